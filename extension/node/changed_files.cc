@@ -75,7 +75,7 @@ vfs::Members members_of(const vfs::NodePaths& paths, const raft::Identity& self)
 }
 
 // Returns what was taken over, as a message. kRefused: nothing was, and the message says why.
-Result<std::string> take_changed_files(vfs::DatabaseSet& databases, const Files& files,
+Result<std::string> take_changed_files(vfs::DatabaseDirectory& databases, const Files& files,
                                        raft::IdentityFile& identity) {
   if (!is_member(identity)) return refuse("it is not a cluster member, or its node directory is a copy");
   const vfs::NodePaths& paths = databases.paths();
@@ -99,14 +99,15 @@ Result<std::string> take_changed_files(vfs::DatabaseSet& databases, const Files&
 }
 
 // Carries out the FileAction of each database. Those for which that fails stay unavailable.
-Status recover_files(vfs::DatabaseSet& databases, const std::vector<vfs::SharedDatabase>& unusable,
+Status recover_files(vfs::DatabaseSet& set, const std::vector<vfs::SharedDatabase>& unusable,
                      raft::IdentityFile& identity, bool may_call_sqlite, OpenedDatabases& report) {
+  vfs::DatabaseDirectory& databases = set.directory();
   const vfs::Members members =
       is_member(identity) ? members_of(databases.paths(), identity.identity()) : vfs::Members::kAlone;
   Files changed;
   for (const vfs::SharedDatabase& database : unusable) {
     const vfs::DatabaseFile& file = database->versions().file();
-    if (databases.action_for(*database, members) == vfs::FileAction::kTakeOver)
+    if (set.action_for(*database, members) == vfs::FileAction::kTakeOver)
       changed.push_back({file.record(), file.path()});
   }
   if (may_call_sqlite && !changed.empty()) {
@@ -125,7 +126,7 @@ Status recover_files(vfs::DatabaseSet& databases, const std::vector<vfs::SharedD
     // A copy that was made while the node ran may lack a record.
     if (!may_start && file.state() != vfs::FileState::kRecordLost)
       return {file.failure().code(), file.failure().message() + report.refusal};
-    const Result<std::string> warning = databases.reopen(*database, members);
+    const Result<std::string> warning = set.reopen(*database, members);
     if (failure_class(warning.status().code()) == FailureClass::kTemporary) return warning.status();
     if (warning && !warning->empty()) warnings.push_back(*warning);
   }
@@ -140,10 +141,10 @@ Status recover_files(vfs::DatabaseSet& databases, const std::vector<vfs::SharedD
 Result<OpenedDatabases> open_databases(const vfs::NodePaths& paths, raft::IdentityFile& identity,
                                        bool may_call_sqlite) {
   OpenedDatabases opened;
-  const auto recover = [&](vfs::DatabaseSet& databases, const std::vector<vfs::SharedDatabase>& unusable) {
-    return recover_files(databases, unusable, identity, may_call_sqlite, opened);
+  const auto recover = [&](vfs::DatabaseSet& set, const std::vector<vfs::SharedDatabase>& unusable) {
+    return recover_files(set, unusable, identity, may_call_sqlite, opened);
   };
-  DQLITE_TRY_VALUE(opened.databases, vfs::DatabaseSet::open(vfs::posix_files(), paths, recover));
+  DQLITE_TRY_VALUE(opened.storage, vfs::NodeStorage::open(vfs::posix_files(), paths, recover));
   return opened;
 }
 

@@ -23,12 +23,12 @@
 #include <string>
 
 #include "raft/log/identity.h"
-#include "vfs/replica/database_set.h"
+#include "vfs/replica/node_storage.h"
 
 namespace dqlite::extension {
 
 struct OpenedDatabases {
-  std::unique_ptr<vfs::DatabaseSet> databases;
+  std::unique_ptr<vfs::NodeStorage> storage;
   std::string notice;     // what was done about changed files; empty if there were none
   std::string refusal{};  // why changed files were not taken over
 };

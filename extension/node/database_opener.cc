@@ -13,6 +13,7 @@
 #include "extension/node/start/provisional_restore.h"
 #include "extension/node/start/start_inspection.h"
 #include "vfs/os/launcher.h"
+#include "vfs/replica/repairer.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
 namespace dqlite::extension {
@@ -26,6 +27,8 @@ constexpr std::chrono::milliseconds kWaitOfOneOpen{500};
 DatabaseOpener::DatabaseOpener(LocalNode& node, const StartPlan& plan, std::string adoption_refusal)
     : node_(node),
       databases_(node.databases()),
+      set_(node.storage().database_set()),
+      repairer_(node.storage().repairer()),
       consensus_(node.consensus()),
       formation_(node.formation()),
       adoption_refusal_(std::move(adoption_refusal)),
@@ -37,10 +40,10 @@ DatabaseOpener::DatabaseOpener(LocalNode& node, const StartPlan& plan, std::stri
             return node_.first_files().found_for(request, node_.settings().timeout_ms);
           },
           [this](const std::string& name) { node_.existing_data().reserve_for_adoption(name); }) {
-  if (databases_.on_delete() != vfs::OnDelete::kDrop) return;
+  if (set_.on_delete() != vfs::OnDelete::kDrop) return;
 
   deleted_files_ = std::make_unique<DeletedFiles>(
-      databases_, [this] { return node_.has_original_directory(); },
+      set_, [this] { return node_.has_original_directory(); },
       [this](vfs::Database& database) {
         return drop_database(node_, database, DropCause::kInferred, node_.settings().deadline()).status();
       });
@@ -77,7 +80,7 @@ Status DatabaseOpener::prepare_and_open(const vfs::OpenRequest& request, bool cr
   DQLITE_TRY(make_restore_final());
   DQLITE_TRY(prepare_file(request.path.name, deadline_for(request.parameters)));
   DQLITE_TRY(adopt(request, timeout_ms));
-  return vfs::open_on_node(databases_, request, create, timeout_ms, prepare);
+  return vfs::open_on_node(set_, request, create, timeout_ms, prepare);
 }
 
 std::string DatabaseOpener::warning_about(const std::string& name) {
@@ -168,9 +171,9 @@ Status DatabaseOpener::await_record(const std::string& name, Deadline end) {
 
       // The start of a copied directory leaves a changed or missing file to the repairer.
       const bool awaits_repairer = decide(database->versions().file().state(), vfs::Members::kSeveral,
-                                          databases_.on_delete()) == vfs::FileAction::kMoveAside &&
+                                          set_.on_delete()) == vfs::FileAction::kMoveAside &&
                                    node_.members() == vfs::Members::kSeveral &&
-                                   databases_.repairer().fetches_first_copy(*database);
+                                   repairer_.fetches_first_copy(*database);
       if (awaits_repairer && backoff.pause(end)) continue;
       return Status::ok();
     }
@@ -190,14 +193,14 @@ Status DatabaseOpener::prepare_file(const std::string& name, Deadline deadline) 
   const bool is_stale =
       (deleted_files_ && !consensus_.wait_caught_up(node_.settings().deadline())) || database->file_lags();
   const vfs::FileState missing = is_stale ? vfs::FileState::kMissingStale : vfs::FileState::kMissing;
-  if (is_missing && decide(missing, node_.members(), databases_.on_delete()) == vfs::FileAction::kDrop) {
+  if (is_missing && decide(missing, node_.members(), set_.on_delete()) == vfs::FileAction::kDrop) {
     const Status dropped =
         drop_database(node_, *database, DropCause::kInferred, node_.settings().deadline()).status();
     if (database->is_dropped()) return Status::ok();
     base::queue_log(dropped.message());
   }
   // Only the repairer knows whether another member has a copy.
-  const Status reopened = databases_.reopen(*database, vfs::Members::kAlone).status();
+  const Status reopened = set_.reopen(*database, vfs::Members::kAlone).status();
   if (reopened.is_ok()) return Status::ok();
   if (!is_missing) return {Code::kRefused, reopened.message() + adoption_refusal_};
 
@@ -217,8 +220,8 @@ void DatabaseOpener::drop_deleted_at_exit(Deadline deadline) {
 Status DatabaseOpener::database_opened(vfs::Database& database, const vfs::OpenParameters& parameters) {
   Status found = find_cluster(parameters);
   const Deadline end = deadline_for(parameters);
-  for (Backoff backoff; database.is_quarantined() && databases_.repairer().fetches_first_copy(database) &&
-                        backoff.pause(end);) {
+  for (Backoff backoff;
+       database.is_quarantined() && repairer_.fetches_first_copy(database) && backoff.pause(end);) {
   }
 
   const int timeout_ms = parameters.timeout_ms.value_or(node_.settings().timeout_ms);

@@ -59,7 +59,9 @@ class DatabaseOpener {
   void report_other_cluster();
 
   LocalNode& node_;
-  vfs::DatabaseSet& databases_;
+  vfs::DatabaseDirectory& databases_;
+  vfs::DatabaseSet& set_;
+  vfs::Repairer& repairer_;
   raft::Node& consensus_;
   FormationDriver& formation_;
   const std::string adoption_refusal_;

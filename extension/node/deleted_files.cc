@@ -22,8 +22,8 @@ constexpr std::chrono::seconds kLongestDeletion{10};
 
 }  // namespace
 
-DeletedFiles::DeletedFiles(vfs::DatabaseSet& databases, std::function<bool()> has_directory, Drop drop)
-    : databases_(databases), has_directory_(std::move(has_directory)), drop_(std::move(drop)) {
+DeletedFiles::DeletedFiles(vfs::DatabaseSet& set, std::function<bool()> has_directory, Drop drop)
+    : set_(set), has_directory_(std::move(has_directory)), drop_(std::move(drop)) {
   worker_.start(Clock::now() + kDeletionCheckInterval);
 }
 
@@ -100,7 +100,7 @@ void DeletedFiles::before_open(const std::string& name) {
 void DeletedFiles::before_exit(Deadline deadline, const Drop& drop) {
   for (const vfs::SharedDatabase& database : await_last_deletion(kForegroundPause, deadline))
     decide(*database, drop);
-  databases_.set_on_delete(vfs::OnDelete::kRestore);
+  set_.set_on_delete(vfs::OnDelete::kRestore);
 }
 
 }  // namespace dqlite::extension

@@ -45,7 +45,7 @@ class DeletedFiles {
   using Drop = std::function<Status(vfs::Database&)>;
 
   // Starts a thread that notices deletions. `has_directory` tells whether `dqlite-node` is still the node's own.
-  DeletedFiles(vfs::DatabaseSet& databases, std::function<bool()> has_directory, Drop drop);
+  DeletedFiles(vfs::DatabaseSet& set, std::function<bool()> has_directory, Drop drop);
 
   // Decides about the database that is about to be opened, if its file was deleted.
   void before_open(const std::string& name);
@@ -65,7 +65,8 @@ class DeletedFiles {
   Databases await_last_deletion(Clock::duration pause, Deadline deadline);
   void decide(vfs::Database& database, const Drop& drop);
 
-  vfs::DatabaseSet& databases_;
+  vfs::DatabaseSet& set_;
+  vfs::DatabaseDirectory& databases_ = set_.directory();
   const std::function<bool()> has_directory_;
   const Drop drop_;
   DirectoryWatch watch_;  // belongs to the thread

@@ -22,14 +22,14 @@ Result<uint64_t> drop_database(LocalNode& node, vfs::Database& database, DropCau
 
   const uint64_t id = database.id();
   if (id == 0) {
-    const Status dropped = node.databases().drop_unwritten(database);
+    const Status dropped = node.storage().database_set().drop_unwritten(database);
     return dropped ? Result<uint64_t>(0) : dropped.in(failure);
   }
   if (Status raised = consensus.raise_feature_level(raft::kFeatureLevelEndedStreams, deadline); !raised)
     return raised.in(failure);
   // An explicit drop needs a mark only to cancel the mark of a failed inferred drop.
   if (const bool is_inferred = cause == DropCause::kInferred;
-      is_inferred || node.databases().dropped_copies().is_marked(id)) {
+      is_inferred || node.storage().database_set().dropped_copies().is_marked(id)) {
     const auto mark = std::make_shared<const Bytes>(codec::encode_drop_mark({id, is_inferred}));
     DQLITE_TRY(consensus.propose_anywhere(mark, deadline, 0, fence).status().in(failure));
   }

@@ -29,7 +29,7 @@ class FileImport {
     former_warnings.reserve(files.size());
     uint64_t total_bytes = 0;
     for (const vfs::UnreplicatedFile& file : files) {
-      former_warnings.push_back(node_.databases().strays().warning_about(file.name));
+      former_warnings.push_back(node_.storage().database_set().strays().warning_about(file.name));
       total_bytes += file.size_bytes;
     }
     node_.first_files().progress().begin(total_bytes, received_log_bytes(node_));
@@ -50,7 +50,7 @@ class FileImport {
         if (outcome.code() == Code::kFull) return stopped(outcome, report.imported, files.size());
       }
 
-      const std::string aside = node_.databases().strays().warning_about(name);
+      const std::string aside = node_.storage().database_set().strays().warning_about(name);
       if (!aside.empty() && aside != former_warnings[i]) outcome = {Code::kRefused, aside};
       if (outcome.is_ok()) {
         report.imported++;

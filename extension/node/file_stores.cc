@@ -13,7 +13,7 @@ bool belongs_to_application(vfs::Database& database) {
 }
 
 // A launcher commits the first page of a store before the tables and the header's mark.
-Status check_client_access(vfs::DatabaseSet& databases, const std::string& name) {
+Status check_client_access(vfs::DatabaseDirectory& databases, const std::string& name) {
   if (!codec::is_file_store(name)) return Status::ok();
 
   const vfs::SharedDatabase database = databases.find_name(name);

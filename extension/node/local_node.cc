@@ -21,6 +21,7 @@
 #include "extension/node/start/risky_options.h"
 #include "vfs/os/descriptor_cache.h"
 #include "vfs/os/launcher.h"
+#include "vfs/replica/checkpointer.h"
 #include "vfs/sqlite/open_mark.h"
 #include "vfs/sqlite/unreplicated_files.h"
 
@@ -114,10 +115,10 @@ Status LocalNode::assemble(PreparedStart start, const vfs::OpenParameters& param
   const raft::ClusterId former = file.identity().cluster_id;
   DQLITE_TRY_VALUE(OpenedDatabases opened, open_databases(paths_, file, !takes_over));
   if (!opened.notice.empty()) health_.add_notice(opened.notice);
-  databases_ = std::move(opened.databases);
-  databases_->attach(replicator_);  // before anything can fail, because the destructor stops the checkpointer
-  if (parameters.subdirectories == false && !databases_->has_subdirectories())
-    DQLITE_TRY(vfs::mark_subdirectories(databases_->files(), directory(), false));
+  storage_ = std::move(opened.storage);
+  storage_->attach(replicator_);  // before anything can fail, because the destructor stops the checkpointer
+  if (parameters.subdirectories == false && !databases().has_subdirectories())
+    DQLITE_TRY(vfs::mark_subdirectories(databases().files(), directory(), false));
   DQLITE_TRY(start_formation(start, parameters, remembered));
   // With its address, the node would join at any later start. So its key and its role are stored first.
   if (plan.begins_join()) DQLITE_TRY(remembered.save().in(kCannotStoreJoin));
@@ -126,15 +127,16 @@ Status LocalNode::assemble(PreparedStart start, const vfs::OpenParameters& param
     previous_identity_ = file.identity();
     DQLITE_TRY(file.save(wanted));
   }
-  file_survey_ = std::make_unique<FileSurvey>(*databases_, !takes_over);
+  file_survey_ = std::make_unique<FileSurvey>(databases(), storage_->database_set().strays(), !takes_over);
 
   DQLITE_TRY(vfs::OpenMark::enable(directory(), settings_.drops_deleted));
-  databases_->set_on_delete(settings_.drops_deleted ? vfs::OnDelete::kDrop : vfs::OnDelete::kRestore);
-  databases_->checkpointer().set_file_delay(milliseconds(settings_.file_delay_ms));
+  storage_->database_set().set_on_delete(settings_.drops_deleted ? vfs::OnDelete::kDrop
+                                                                 : vfs::OnDelete::kRestore);
+  storage_->checkpointer().set_file_delay(milliseconds(settings_.file_delay_ms));
   inherits_guests_ = takes_over || hooks_.has_guests();
-  if (inherits_guests_) databases_->checkpointer().wait_for_guests(Clock::now() + kLongestReplay);
+  if (inherits_guests_) storage_->checkpointer().wait_for_guests(Clock::now() + kLongestReplay);
 
-  existing_data_ = std::make_unique<ExistingData>(*databases_, *formation_);
+  existing_data_ = std::make_unique<ExistingData>(databases(), replicator_, *formation_);
   DQLITE_TRY(existing_data_->load());
   first_files_->exclude([this](const std::string& name) { return existing_data_->is_undecided(name); });
   existing_data_->before_membership(
@@ -142,9 +144,10 @@ Status LocalNode::assemble(PreparedStart start, const vfs::OpenParameters& param
   replicator_.set_reserved_files(existing_data_->reserved_files());
 
   state_machine_ =
-      std::make_unique<ReplicatedDatabases>(*databases_, *formation_, &existing_data_->reserved_files());
+      std::make_unique<ReplicatedDatabases>(*storage_, *formation_, &existing_data_->reserved_files());
   if (settings_.has_archive) {
-    archive_ = std::make_unique<NodeArchive>(remembered, *databases_, *state_machine_, descent_);
+    archive_ = std::make_unique<NodeArchive>(remembered, databases(), storage_->replication().leadership(),
+                                             storage_->applier(), *state_machine_, descent_);
     replicator_.mark_time();
     if (file.identity().cluster_id != former) DQLITE_TRY(descent_.expect_new_cluster(former));
   }
@@ -192,12 +195,12 @@ Result<RememberedParameters> LocalNode::take_parameters(const PreparedStart& sta
 
 Status LocalNode::start_formation(const PreparedStart& start, const vfs::OpenParameters& parameters,
                                   RememberedParameters& remembered) {
-  founding_restore_ = std::make_unique<FoundingRestore>(*databases_, descent_, start.plan.archive);
+  founding_restore_ = std::make_unique<FoundingRestore>(*storage_, descent_, start.plan.archive);
   DQLITE_TRY_VALUE(const raft::Index downloaded, founding_restore_->begin(start));
 
   const raft::Identity& identity = start.identity->identity();
   formation_ = std::make_unique<FormationDriver>(
-      FormationDriver::Parts{*databases_, *founding_restore_, stored_facts_.writer(),
+      FormationDriver::Parts{*storage_, *founding_restore_, stored_facts_.writer(),
                              settings_.addresses.listen},
       formation::Start{
           .plan = start.plan,
@@ -210,13 +213,14 @@ Status LocalNode::start_formation(const PreparedStart& start, const vfs::OpenPar
           .takes_over = start.caller.kind == StartCaller::Kind::kTakeOver});
   remembered.set(kAwaitedMachines, awaited_machines_text(formation_->get(&Formation::awaited_machines)));
 
-  first_files_ = std::make_unique<FirstFiles>(*databases_, *formation_);
+  first_files_ =
+      std::make_unique<FirstFiles>(storage_->database_set(), replicator_, storage_->applier(), *formation_);
   return first_files_->begin(identity);
 }
 
 void LocalNode::start_access(const StartPlan& plan, const std::string& adoption_refusal) {
   leader_dialer_ = std::make_unique<LeaderDialer>(*consensus_, settings_.security.settings());
-  access_ = std::make_unique<vfs::HostAccess>(*databases_);
+  access_ = std::make_unique<vfs::HostAccess>(*storage_);
   access_->lease_from(*leader_dialer_, milliseconds(settings_.client_limits.idle_ms));
   if (inherits_guests_) access_->expect_guests();
   opener_ = std::make_unique<DatabaseOpener>(*this, plan, adoption_refusal);
@@ -232,7 +236,9 @@ Status LocalNode::start_consensus(std::unique_ptr<raft::IdentityFile> file, cons
   options.local_data = existing_data_.get();
   options.each_second = hooks_.each_second;
   options.client_arrived = hooks_.client_arrived;
-  options.log_leaves_free = [databases = databases_.get()] { return databases->checkpoint_space(); };
+  options.log_leaves_free = [checkpointer = &storage_->checkpointer()] {
+    return checkpointer->checkpoint_space();
+  };
   if (archive_) options.log_hold = [archive = archive_.get()] { return archive->hold(); };
   const raft::ClusterId cluster = file->identity().cluster_id;
   DQLITE_TRY_VALUE(std::unique_ptr<raft::Node> node,
@@ -246,7 +252,7 @@ Status LocalNode::start_consensus(std::unique_ptr<raft::IdentityFile> file, cons
         now.text());
   }
   replicator_.connect(*consensus_, *formation_);
-  databases_->begin_reading(cluster.is_set() ? members() : vfs::Members::kAlone);
+  storage_->begin_reading(cluster.is_set() ? members() : vfs::Members::kAlone);
   return Status::ok();
 }
 
@@ -285,10 +291,10 @@ Status LocalNode::check_parameters(const vfs::OpenParameters& parameters, vfs::O
 void LocalNode::maintain() {
   try {
     vfs::DescriptorCache::of_process().close_idle(Clock::now());
-    databases_->permissions().refresh(vfs::NodePermissions::kFilesPerSecond);
-    databases_->strays().check();
-    databases_->exports().expire(Clock::now());
-    if (has_original_directory()) databases_->dropped_copies().expire(Clock::now());
+    storage_->database_set().permissions().refresh(vfs::NodePermissions::kFilesPerSecond);
+    storage_->database_set().strays().check();
+    storage_->exports().expire(Clock::now());
+    if (has_original_directory()) storage_->database_set().dropped_copies().expire(Clock::now());
 
     health_.observe();
     formation_->tick();

@@ -26,7 +26,7 @@
 #include "extension/node/stored_facts.h"
 #include "raft/node.h"
 #include "vfs/access/host_access.h"
-#include "vfs/replica/database_set.h"
+#include "vfs/replica/node_storage.h"
 #include "vfs/sharing/lease_server.h"
 
 namespace dqlite::extension {
@@ -61,7 +61,8 @@ class LocalNode {
 
   [[nodiscard]] const std::string& directory() const { return paths_.directory; }
   [[nodiscard]] const std::string& node_directory() const { return paths_.node_directory; }
-  [[nodiscard]] vfs::DatabaseSet& databases() { return *databases_; }
+  [[nodiscard]] vfs::NodeStorage& storage() { return *storage_; }
+  [[nodiscard]] vfs::DatabaseDirectory& databases() { return storage_->databases(); }
   [[nodiscard]] vfs::HostAccess& access() { return *access_; }
   [[nodiscard]] vfs::LeaseServer& lease_server() { return *lease_server_; }
   [[nodiscard]] raft::Node& consensus() { return *consensus_; }
@@ -119,7 +120,7 @@ class LocalNode {
   // Members in the order in which they are created; each uses those above it.
   NodeReplicator replicator_;
   DescentFile descent_{paths_.node_directory};
-  std::unique_ptr<vfs::DatabaseSet> databases_;
+  std::unique_ptr<vfs::NodeStorage> storage_;
   std::unique_ptr<FoundingRestore> founding_restore_;
   std::unique_ptr<FormationDriver> formation_;  // uses the consensus, too
   std::unique_ptr<FirstFiles> first_files_;

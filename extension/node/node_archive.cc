@@ -46,9 +46,12 @@ std::string archive_mismatch(const std::optional<std::string>& given, const std:
          "; restart the process that runs the node with the new value";
 }
 
-NodeArchive::NodeArchive(const RememberedParameters& remembered, vfs::DatabaseSet& databases,
+NodeArchive::NodeArchive(const RememberedParameters& remembered, vfs::DatabaseDirectory& databases,
+                         vfs::Leadership& leadership, vfs::LogApplier& applier,
                          ReplicatedDatabases& state_machine, DescentFile& descent)
     : databases_(databases),
+      leadership_(leadership),
+      applier_(applier),
       state_machine_(state_machine),
       descent_(descent),
       archiver_(remembered.value(kArchiveParameter), *this, required_archive_settings(remembered)) {}
@@ -84,13 +87,13 @@ Status NodeArchive::wait_applied(raft::Index index, Deadline deadline) {
   DQLITE_TRY(node_->wait_caught_up(deadline));
   // After a restart, the databases have no applied point until they get the first entry of the log.
   const raft::Index first = node_->status().applied_index + 1;
-  return node_->wait_applied(databases_.applier().applied_point().index == 0 ? first : index, deadline);
+  return node_->wait_applied(applier_.applied_point().index == 0 ? first : index, deadline);
 }
 
 archive::LogFacts NodeArchive::facts() {
   using Role = archive::LogFacts::Role;
   const bool is_caught_up = node_->is_caught_up();
-  const bool leads = databases_.leadership().write_term() != 0;
+  const bool leads = leadership_.write_term() != 0;
   const raft::NodeStatus status = node_->status();
   if (std::exchange(log_start_, status.log_start) != status.log_start)
     stored_change_ = databases_.newest_checkpoint().index;
@@ -102,7 +105,7 @@ archive::LogFacts NodeArchive::facts() {
                           .term = status.term,
                           .rank = static_cast<size_t>(self - status.members.begin()),
                           .start = {status.log_start, status.log_start_term},
-                          .applied = databases_.applier().applied_point().index,
+                          .applied = applier_.applied_point().index,
                           .appended_bytes = status.log_bytes + status.log_bytes_dropped,
                           .time = now(),
                           .is_alone = is_only_member(status),
@@ -118,8 +121,7 @@ Result<std::vector<raft::Entry>> NodeArchive::read(raft::Index from, size_t max_
   const Deadline deadline = Clock::now() + kLogReadTime;
   for (Backoff backoff;;) {
     Result<std::vector<raft::Entry>> entries = node_->read_committed(from, max_bytes, deadline);
-    if (!entries || !entries->empty() || from > databases_.applier().applied_point().index ||
-        !backoff.pause(deadline))
+    if (!entries || !entries->empty() || from > applier_.applied_point().index || !backoff.pause(deadline))
       return entries;
   }
 }

@@ -22,9 +22,10 @@ std::string archive_mismatch(const std::optional<std::string>& given, const std:
 
 class NodeArchive final : private archive::LogSource {
  public:
-  // The last three references, and the node of `begin`, must outlive this object.
-  NodeArchive(const RememberedParameters& remembered, vfs::DatabaseSet& databases,
-              ReplicatedDatabases& state_machine, DescentFile& descent);
+  // All references but the first, and the node of `begin`, must outlive this object.
+  NodeArchive(const RememberedParameters& remembered, vfs::DatabaseDirectory& databases,
+              vfs::Leadership& leadership, vfs::LogApplier& applier, ReplicatedDatabases& state_machine,
+              DescentFile& descent);
 
   void begin(raft::Node& node);
   [[nodiscard]] archive::Archiver& archiver() { return archiver_; }
@@ -49,7 +50,9 @@ class NodeArchive final : private archive::LogSource {
   Status end_duty() override { return descent_.end_duty(); }
   uint64_t database_bytes();
 
-  vfs::DatabaseSet& databases_;
+  vfs::DatabaseDirectory& databases_;
+  vfs::Leadership& leadership_;
+  vfs::LogApplier& applier_;
   ReplicatedDatabases& state_machine_;
   DescentFile& descent_;
   raft::Node* node_ = nullptr;

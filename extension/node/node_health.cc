@@ -45,7 +45,7 @@ HealthFacts NodeHealth::facts(Use use) {
   const NodeSettings& settings = node_.settings();
   raft::Node& consensus = node_.consensus();
   FormationDriver& formation = node_.formation();
-  vfs::DatabaseSet& databases = node_.databases();
+  vfs::NodeStorage& storage = node_.storage();
   archive::Archiver* archiver = node_.archiver();
 
   HealthFacts facts;
@@ -63,7 +63,7 @@ HealthFacts NodeHealth::facts(Use use) {
   facts.missing_voters = formation.commit_obstacle();
   facts.expired_certificate = settings.security.expiry();
 
-  facts.storage_faults.push_back(databases.applier().apply_waits_for());
+  facts.storage_faults.push_back(storage.applier().apply_waits_for());
   facts.problems.push_back(why_unreachable(facts.status));
   if (const std::string cause = node_.lease_server().refusals().cause(Clock::now()); !cause.empty())
     facts.storage_faults.push_back(
@@ -78,10 +78,10 @@ HealthFacts NodeHealth::facts(Use use) {
   }
   facts.archiving_member = node_.stored_facts().archiving_member();
 
-  monitor_.add_facts(databases, facts);
+  monitor_.add_facts(storage.databases(), storage.repairer(), facts);
   if (archiver != nullptr && is_only_member(facts.status) && !facts.lost_databases.empty())
     facts.warnings.push_back(restore_advice(facts.directory, archiver->location()));
-  facts.warnings.push_back(databases.dropped_copies().warning());
+  facts.warnings.push_back(storage.database_set().dropped_copies().warning());
 
   if (settings.client_limits.clients != 0) facts.notices.push_back(clients_.problem());
   if (facts.status.is_on_network && !settings.security.settings().keyring)
@@ -91,25 +91,25 @@ HealthFacts NodeHealth::facts(Use use) {
 
 // Users see the warnings in this order.
 void NodeHealth::add_warnings(HealthFacts& facts) {
-  vfs::DatabaseSet& databases = node_.databases();
+  vfs::DatabaseSet& set = node_.storage().database_set();
   std::vector<std::string>& warnings = facts.warnings;
 
   warnings.push_back(node_.settings().security.warning());
-  warnings.push_back(databases.permissions().warning());
+  warnings.push_back(set.permissions().warning());
   {
     const MutexLock lock(mutex_);
     warnings.push_back(parameter_error_);
     warnings.push_back(notice_);
   }
 
-  warnings.push_back(vfs::plain_write_warning(databases));
+  warnings.push_back(vfs::plain_write_warning(node_.databases()));
   warnings.push_back(vfs::unchecked_commit_warning(facts.directory));
   std::ranges::move(nested_node_warnings(facts.directory), std::back_inserter(warnings));
   if (facts.status.feature_level >= raft::kFeatureLevelFiles)
     facts.files_warnings = files_warnings(facts.directory);
   warnings.push_back(node_.file_survey().mount_warning());
   warnings.push_back(base::event_log_trouble());
-  for (std::string& stray : databases.strays().warnings()) warnings.push_back(std::move(stray));
+  for (std::string& stray : set.strays().warnings()) warnings.push_back(std::move(stray));
 
   warnings.push_back(node_.formation().get(&Formation::notice, Clock::now()));
   warnings.push_back(node_.first_files().warning());
@@ -117,7 +117,7 @@ void NodeHealth::add_warnings(HealthFacts& facts) {
 }
 
 void NodeHealth::observe() {
-  monitor_.take_sample(node_.access(), node_.databases(), node_.consensus().is_caught_up());
+  monitor_.take_sample(node_.access(), node_.storage().applier(), node_.consensus().is_caught_up());
 
   // The recreation of a deleted file must not disturb the removal of the whole directory.
   const bool may_be_in_removal = node_.usage().is_unused() && removal_watch_.has_changed(node_.directory());
@@ -131,7 +131,7 @@ std::optional<raft::NodeStatus> NodeHealth::report() {
 
   monitor_.report_removal(found.status);
   monitor_.report_rollback(node_.directory(), found.status);
-  monitor_.report_losses(node_.databases(), found);
+  monitor_.report_losses(node_.databases(), node_.storage().repairer(), found);
   if (base::is_logging()) monitor_.log_warnings(node_.databases(), health);
 
   if (health.fitness != raft::Fitness::kFit) return std::nullopt;

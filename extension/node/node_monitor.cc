@@ -10,6 +10,7 @@
 #include "extension/node/health/advisor.h"
 #include "extension/node/health/node_condition.h"
 #include "vfs/os/launcher.h"
+#include "vfs/replica/repairer.h"
 
 namespace dqlite::extension {
 namespace {
@@ -40,7 +41,7 @@ std::string without_amounts(const std::string& message) {
 }
 
 // Returns the databases that may have something to report, in the order of their names.
-std::vector<vfs::SharedDatabase> non_idle(vfs::DatabaseSet& databases) {
+std::vector<vfs::SharedDatabase> non_idle(vfs::DatabaseDirectory& databases) {
   std::vector<vfs::SharedDatabase> found = databases.catalog().recent();
   for (vfs::SharedDatabase& database : databases.active_databases()) found.push_back(std::move(database));
   std::ranges::sort(found, {}, &vfs::Database::name);
@@ -69,7 +70,8 @@ std::vector<NodeMonitor::Sample> NodeMonitor::history() {
   return {history_.begin(), history_.end()};
 }
 
-void NodeMonitor::add_facts(vfs::DatabaseSet& databases, HealthFacts& facts) const {
+void NodeMonitor::add_facts(vfs::DatabaseDirectory& databases, vfs::Repairer& repairer,
+                            HealthFacts& facts) const {
   if (!has_directory_) {
     facts.storage_faults.push_back(
         databases.paths().node_directory +
@@ -86,14 +88,14 @@ void NodeMonitor::add_facts(vfs::DatabaseSet& databases, HealthFacts& facts) con
   for (const vfs::SharedDatabase& database : examined) {
     vfs::FileWatcher& watcher = database->file_watcher();
     const Status fault = database->is_quarantined() ? database->availability() : watcher.lasting_error();
-    const bool is_everywhere = !fault.is_ok() && databases.repairer().is_missing_everywhere(*database);
+    const bool is_everywhere = !fault.is_ok() && repairer.is_missing_everywhere(*database);
     if (is_everywhere) {
       faults.push_back(loss_everywhere(*database, fault));
     } else if (!fault.is_ok()) {
       faults.push_back(fault.message());
     }
     if (!fault.is_ok() && !is_everywhere) has_own_fault = true;
-    if (is_lost(databases, *database, facts.status) && facts.lost_databases.size() < kMostLostDatabases)
+    if (is_lost(repairer, *database, facts.status) && facts.lost_databases.size() < kMostLostDatabases)
       facts.lost_databases.push_back(database->name());
     if (fault.is_ok() && !facts.has_sound_database) facts.has_sound_database = database->id() != 0;
     if (std::string wait = database->long_wait(now); !wait.empty()) warnings.push_back(std::move(wait));
@@ -119,7 +121,7 @@ void NodeMonitor::scan_names(vfs::Catalog& catalog, Deadline deadline) {
   }
 }
 
-void NodeMonitor::check_files(vfs::DatabaseSet& databases) {
+void NodeMonitor::check_files(vfs::DatabaseDirectory& databases) {
   const Deadline deadline = Clock::now() + kRewriteTime;
   vfs::Catalog& catalog = databases.catalog();
   // The watchers keep the results.
@@ -140,11 +142,11 @@ void NodeMonitor::check_files(vfs::DatabaseSet& databases) {
   has_directory_ = base::inode_at(databases.paths().node_directory + "/identity") != 0;
 }
 
-void NodeMonitor::take_sample(vfs::HostAccess& access, vfs::DatabaseSet& databases, bool is_caught_up) {
+void NodeMonitor::take_sample(vfs::HostAccess& access, vfs::LogApplier& applier, bool is_caught_up) {
   if (counters_ && Clock::now() < counters_->at + kInterval) return;
   const vfs::CommitStatistics& statistics = access.statistics();
   const vfs::CommitStatistics::Buckets buckets = statistics.buckets();
-  const Counters now{Clock::now(), is_caught_up, databases.applier().applied_transactions(),
+  const Counters now{Clock::now(), is_caught_up, applier.applied_transactions(),
                      std::accumulate(buckets.begin(), buckets.end(), uint64_t{0}), statistics.total_us()};
   const std::optional<Counters> before = std::exchange(counters_, now);
   if (!before) return;
@@ -161,7 +163,7 @@ void NodeMonitor::take_sample(vfs::HostAccess& access, vfs::DatabaseSet& databas
   if (history_.size() > kSamples) history_.pop_front();
 }
 
-void NodeMonitor::log_warnings(vfs::DatabaseSet& databases, const Health& health) {
+void NodeMonitor::log_warnings(vfs::DatabaseDirectory& databases, const Health& health) {
   std::set<std::string> troubles;
   const auto report = [&](const char* words, const char* key, const std::string& message) {
     if (message.empty()) return;
@@ -187,11 +189,12 @@ void NodeMonitor::report_rollback(const std::string& directory, const raft::Node
     vfs::report_warning_to_launcher(rollback_warning(directory));
 }
 
-void NodeMonitor::report_losses(vfs::DatabaseSet& databases, const HealthFacts& facts) {
+void NodeMonitor::report_losses(vfs::DatabaseDirectory& databases, vfs::Repairer& repairer,
+                                const HealthFacts& facts) {
   if (facts.lost_databases.empty()) reported_losses_.clear();
   for (const std::string& name : facts.lost_databases) {
     const vfs::SharedDatabase database = databases.find_name(name);
-    if (database == nullptr || !databases.repairer().is_missing_everywhere(*database)) continue;
+    if (database == nullptr || !repairer.is_missing_everywhere(*database)) continue;
 
     const Status fault = database->availability();
     if (!fault.is_ok() && reported_losses_.insert(name).second)
@@ -199,13 +202,13 @@ void NodeMonitor::report_losses(vfs::DatabaseSet& databases, const HealthFacts& 
   }
 }
 
-bool is_lost(vfs::DatabaseSet& databases, vfs::Database& database, const raft::NodeStatus& status) {
+bool is_lost(vfs::Repairer& repairer, vfs::Database& database, const raft::NodeStatus& status) {
   if (!database.is_quarantined() || database.versions().file().state() == vfs::FileState::kForbidden)
     return false;
-  return is_only_member(status) || databases.repairer().is_missing_everywhere(database);
+  return is_only_member(status) || repairer.is_missing_everywhere(database);
 }
 
-std::string long_writers(vfs::DatabaseSet& databases) {
+std::string long_writers(vfs::DatabaseDirectory& databases) {
   std::vector<std::string> writers;
   for (const vfs::SharedDatabase& database : non_idle(databases)) {
     const std::string holder = database->write_lock().long_holder();

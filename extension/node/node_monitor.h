@@ -17,7 +17,7 @@
 #include "extension/node/health/health.h"
 #include "extension/node/health/warning_delay.h"
 #include "vfs/access/host_access.h"
-#include "vfs/replica/database_set.h"
+#include "vfs/replica/node_storage.h"
 
 namespace dqlite::extension {
 
@@ -32,15 +32,15 @@ class NodeMonitor {
   };
 
   // Does nothing if the last sample is younger than kInterval.
-  void take_sample(vfs::HostAccess& access, vfs::DatabaseSet& databases, bool is_caught_up);
+  void take_sample(vfs::HostAccess& access, vfs::LogApplier& applier, bool is_caught_up);
   // Checks some of the files, in rotation, and the names of all if the directory has changed.
-  void check_files(vfs::DatabaseSet& databases);
+  void check_files(vfs::DatabaseDirectory& databases);
   // Logs the warnings that have become due since the last call.
-  void log_warnings(vfs::DatabaseSet& databases, const Health& health);
+  void log_warnings(vfs::DatabaseDirectory& databases, const Health& health);
   // Has dqlite-run say once that this replica was removed, because no operator has ordered that.
   void report_removal(const raft::NodeStatus& status);
   // Has dqlite-run say once that no member can provide a database.
-  void report_losses(vfs::DatabaseSet& databases, const HealthFacts& facts);
+  void report_losses(vfs::DatabaseDirectory& databases, vfs::Repairer& repairer, const HealthFacts& facts);
 
   // Warns once, through dqlite-run, that the cluster undoes the return to an older directory. Any thread.
   void report_rollback(const std::string& directory, const raft::NodeStatus& status);
@@ -48,7 +48,7 @@ class NodeMonitor {
   // The oldest comes first.
   [[nodiscard]] std::vector<Sample> history();
   // Adds what is wrong with the node's directory and its databases.
-  void add_facts(vfs::DatabaseSet& databases, HealthFacts& facts) const;
+  void add_facts(vfs::DatabaseDirectory& databases, vfs::Repairer& repairer, HealthFacts& facts) const;
 
  private:
   struct Counters {
@@ -79,9 +79,9 @@ class NodeMonitor {
 };
 
 // True if neither this node nor a member that it can reach has a usable copy.
-bool is_lost(vfs::DatabaseSet& databases, vfs::Database& database, const raft::NodeStatus& status);
+bool is_lost(vfs::Repairer& repairer, vfs::Database& database, const raft::NodeStatus& status);
 
 // Returns who has held a write lock for more than a second, or an empty text.
-std::string long_writers(vfs::DatabaseSet& databases);
+std::string long_writers(vfs::DatabaseDirectory& databases);
 
 }  // namespace dqlite::extension

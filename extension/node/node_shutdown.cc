@@ -17,6 +17,7 @@
 #include "extension/node/replicated_databases.h"
 #include "extension/node/start/backoff.h"
 #include "vfs/os/launcher.h"
+#include "vfs/replica/checkpointer.h"
 
 namespace dqlite::extension {
 namespace {
@@ -128,7 +129,7 @@ bool NodeShutdown::Steps::must_flush_archive() const {
   const bool replaces_leader =
       state == raft::NodeState::kFollower && !node_.archive_->can_leave_to_leader(consensus.status());
   return (is_leaderless || replaces_leader) && consensus.is_caught_up() && !consensus.is_spare() &&
-         node_.databases().applier().applied_point().index != 0;
+         node_.storage().applier().applied_point().index != 0;
 }
 
 // Archives what no other member will, unless an earlier flush has failed.
@@ -180,7 +181,7 @@ void NodeShutdown::Steps::flush_while_serving() {
 bool NodeShutdown::Steps::begin() {
   if (node_.shutdown().has_begun_.exchange(true)) return false;
 
-  node_.databases().checkpointer().resume();
+  node_.storage().checkpointer().resume();
   node_.state_machine_->expect_stop();
   node_.formation().cancel();
   node_.first_files().cancel();
@@ -258,20 +259,20 @@ void NodeShutdown::Steps::prepare_for_successor() {
 }
 
 void NodeShutdown::Steps::finish_databases() {
-  vfs::DatabaseSet& databases = node_.databases();
-  databases.failed({Code::kUnknown, "the node was shut down by dqlite_stop() or by process exit"});
+  vfs::NodeStorage& storage = node_.storage();
+  storage.failed({Code::kUnknown, "the node was shut down by dqlite_stop() or by process exit"});
 
   if (is_last_) {
     // A guest may have come, written and left since the node was found idle.
     const auto lags = [](const vfs::SharedDatabase& database) { return database->file_lags(); };
-    if (!node_.shutdown().is_idle_ || std::ranges::any_of(databases.active_databases(), lags)) {
-      const Status checkpointed = databases.checkpoint_locally(deadline());
+    if (!node_.shutdown().is_idle_ || std::ranges::any_of(storage.databases().active_databases(), lags)) {
+      const Status checkpointed = storage.checkpointer().checkpoint_locally(deadline());
       if (!checkpointed) base::queue_log(checkpointed.message());
     }
     node_.stored_facts().save_for_launchers();
   }
 
-  databases.checkpointer().end();
+  storage.checkpointer().end();
   write_locks_.clear();
 }
 
@@ -292,7 +293,7 @@ void NodeShutdown::Steps::release(LocalNode& node, Deadline deadline) {
   if (!node.lease_server().close(deadline) || !node.consensus().stop(deadline)) return;
   join_threads(node, Kind::kOrderly);
 
-  node.databases().release_files();
+  node.storage().release_files();
   {
     const base::NoFork no_fork;  // a child closes the descriptor of the lock
     node.consensus().release_directory();
@@ -312,8 +313,8 @@ void NodeShutdown::Steps::join_threads(LocalNode& node, Kind kind) {
   if (node.formation_) node.formation_->stop();
   if (node.opener_) node.opener_->stop();
   if (node.access_) node.access_->note_release();
-  if (node.databases_) node.databases_->stop_reading();
-  if (node.databases_) node.databases_->checkpointer().stop();
+  if (node.storage_) node.storage_->stop_reading();
+  if (node.storage_) node.storage_->checkpointer().stop();
 }
 
 Clock::duration NodeShutdown::run(Deadline deadline) {

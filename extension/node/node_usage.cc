@@ -6,6 +6,7 @@
 
 #include "extension/node/health/node_condition.h"
 #include "extension/node/local_node.h"
+#include "vfs/replica/checkpointer.h"
 
 namespace dqlite::extension {
 namespace {
@@ -19,7 +20,7 @@ bool has_complete_file(const vfs::SharedDatabase& database) {
 }  // namespace
 
 void NodeUsage::add_user() {
-  if (users_++ == 0 && node_.settings().is_private()) node_.databases().checkpointer().resume();
+  if (users_++ == 0 && node_.settings().is_private()) node_.storage().checkpointer().resume();
 }
 
 void NodeUsage::remove_user() noexcept {
@@ -29,8 +30,8 @@ void NodeUsage::remove_user() noexcept {
   try {
     // The replay after a start writes files, too.
     const std::chrono::milliseconds timeout(node_.settings().timeout_ms);
-    (void)node_.databases().leadership().wait_timed_out(timeout);
-    node_.databases().checkpointer().pause(timeout, may_write);
+    (void)node_.storage().replication().leadership().wait_timed_out(timeout);
+    node_.storage().checkpointer().pause(timeout, may_write);
   } catch (const std::exception&) {
     // Memory has run out. The node continues as if it was in use.
   }
@@ -44,7 +45,7 @@ bool NodeUsage::is_idle() const {
   if (!node_.settings().is_private() || node_.shutdown().has_begun()) return false;
   if (node_.lease_server().guest_count() != 0 || has_guests_()) return false;
   // Only a running node takes the deletion of a file for a drop.
-  if (node_.databases().on_delete() == vfs::OnDelete::kDrop) return false;
+  if (node_.storage().database_set().on_delete() == vfs::OnDelete::kDrop) return false;
 
   raft::Node& consensus = node_.consensus();
   const raft::NodeState state = consensus.node_state();

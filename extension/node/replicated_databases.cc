@@ -3,7 +3,9 @@
 #include "codec/base/log_queue.h"
 #include "codec/command.h"
 #include "extension/node/import/reserved_files.h"
+#include "vfs/replica/responder.h"
 #include "vfs/replica/snapshot.h"
+#include "vfs/replica/snapshot_fetcher.h"
 
 namespace dqlite::extension {
 namespace {
@@ -42,11 +44,10 @@ class DatabasesSink : public raft::SnapshotSink {
   std::unique_ptr<vfs::SnapshotWriter> writer_;
 };
 
-Result<std::unique_ptr<raft::SnapshotSource>> open_source(vfs::DatabaseSet& databases,
-                                                          raft::EntryId log_start,
+Result<std::unique_ptr<raft::SnapshotSource>> open_source(vfs::NodeStorage& storage, raft::EntryId log_start,
                                                           vfs::SnapshotReader::Pages pages) {
   DQLITE_TRY_VALUE(std::unique_ptr<vfs::SnapshotReader> reader,
-                   vfs::SnapshotReader::open(databases, {log_start.index, log_start.term}, pages));
+                   vfs::SnapshotReader::open(storage, {log_start.index, log_start.term}, pages));
   return std::unique_ptr<raft::SnapshotSource>(std::make_unique<DatabasesSource>(std::move(reader)));
 }
 
@@ -57,9 +58,9 @@ Status ReplicatedDatabases::apply(const raft::Entry& entry, std::optional<raft::
     ByteView payload = entry.payload ? ByteView(*entry.payload) : ByteView();
     if (codec::changes_databases(payload)) newest_change_.store(entry.index, std::memory_order_relaxed);
     if (reserved_files_ != nullptr) reserved_files_->note_entry(entry.index, payload);
-    DQLITE_TRY(databases_.applier().apply(entry.index, entry.term, payload, own));
+    DQLITE_TRY(storage_.applier().apply(entry.index, entry.term, payload, own));
   }
-  databases_.applier().applied(entry.index, entry.term);
+  storage_.applier().applied(entry.index, entry.term);
   if (entry.kind == raft::EntryKind::kConfiguration) {
     newest_configuration_ = entry.index;
     formation_.tick();
@@ -68,51 +69,53 @@ Status ReplicatedDatabases::apply(const raft::Entry& entry, std::optional<raft::
 }
 
 void ReplicatedDatabases::proposal_dropped(raft::ProposalId id, const Status& reason) {
-  databases_.proposal_dropped(id, reason);
+  storage_.proposal_dropped(id, reason);
 }
 
 void ReplicatedDatabases::poisoned(const Status& reason) {
-  base::queue_log("the node of " + databases_.paths().directory + " stopped: " + reason.message(),
+  base::queue_log("the node of " + storage_.databases().paths().directory + " stopped: " + reason.message(),
                   expects_stop_ ? base::Level::kInfo : base::Level::kError);
   formation_.leadership_lost();
-  databases_.failed(reason);
+  storage_.failed(reason);
 }
 
 raft::EntryId ReplicatedDatabases::durable_point() {
-  vfs::LogPoint point = databases_.durable_point();
+  vfs::LogPoint point = storage_.applier().durable_point();
   return {point.index, point.term};
 }
 
 raft::EntryId ReplicatedDatabases::newest_held() {
-  vfs::LogPoint point = databases_.newest_checkpoint();
+  vfs::LogPoint point = storage_.databases().newest_checkpoint();
   return {point.index, point.term};
 }
 
 Result<std::unique_ptr<raft::SnapshotSource>> ReplicatedDatabases::open_snapshot(raft::EntryId log_start) {
-  return open_source(databases_, log_start, vfs::SnapshotReader::Pages::kInStream);
+  return open_source(storage_, log_start, vfs::SnapshotReader::Pages::kInStream);
 }
 
 Result<std::unique_ptr<raft::SnapshotSource>> ReplicatedDatabases::open_snapshot_to_fetch(
     raft::EntryId log_start) {
-  return open_source(databases_, log_start, vfs::SnapshotReader::Pages::kExported);
+  return open_source(storage_, log_start, vfs::SnapshotReader::Pages::kExported);
 }
 
 Result<std::unique_ptr<raft::SnapshotSink>> ReplicatedDatabases::begin_install(raft::EntryId, uint64_t) {
-  DQLITE_TRY_VALUE(std::unique_ptr<vfs::SnapshotWriter> writer, vfs::SnapshotWriter::open(databases_));
+  DQLITE_TRY_VALUE(std::unique_ptr<vfs::SnapshotWriter> writer, vfs::SnapshotWriter::open(storage_));
   return std::unique_ptr<raft::SnapshotSink>(std::make_unique<DatabasesSink>(std::move(writer)));
 }
 
 void ReplicatedDatabases::inquire(Bytes question, std::function<void(Result<Bytes>)> answer) {
-  if (vfs::CopyModes::is_question(question)) return answer(databases_.copy_modes().answer(question));
-  if (vfs::DroppedCopies::is_question(question)) return answer(databases_.dropped_copies().answer());
+  if (vfs::CopyModes::is_question(question))
+    return answer(storage_.database_set().copy_modes().answer(question));
+  if (vfs::DroppedCopies::is_question(question))
+    return answer(storage_.database_set().dropped_copies().answer());
   if (reserved_files_ != nullptr && ReservedFiles::is_question(question))
     return answer(reserved_files_->answer(question));
-  databases_.responder().ask(question, std::move(answer));
+  storage_.responder().ask(question, std::move(answer));
 }
 
 // If the file cannot be removed, the next installation begins with it.
 void ReplicatedDatabases::discard_kept_install() {
-  (void)vfs::discard_kept_stream(databases_);
+  (void)vfs::discard_kept_stream(storage_);
 }
 
 }  // namespace dqlite::extension

@@ -1,5 +1,5 @@
 // The adapter through which the consensus changes the databases of a node: raft::StateMachine on top of
-// vfs::DatabaseSet.
+// vfs::NodeStorage.
 //
 // It only translates, since both interfaces state the same order of events. Changes of leadership go
 // through the FormationDriver. Called by the node's applier, and
@@ -11,7 +11,7 @@
 
 #include "extension/node/formation/formation_driver.h"
 #include "raft/state_machine.h"
-#include "vfs/replica/database_set.h"
+#include "vfs/replica/node_storage.h"
 
 namespace dqlite::extension {
 
@@ -19,9 +19,9 @@ class ReservedFiles;
 
 class ReplicatedDatabases : public raft::StateMachine {
  public:
-  ReplicatedDatabases(vfs::DatabaseSet& databases, FormationDriver& formation,
+  ReplicatedDatabases(vfs::NodeStorage& storage, FormationDriver& formation,
                       ReservedFiles* reserved_files = nullptr)
-      : databases_(databases), formation_(formation), reserved_files_(reserved_files) {}
+      : storage_(storage), formation_(formation), reserved_files_(reserved_files) {}
 
   // Says that the node is being stopped on purpose, so that the event log does not call that an error.
   void expect_stop() { expects_stop_ = true; }
@@ -38,7 +38,7 @@ class ReplicatedDatabases : public raft::StateMachine {
   void poisoned(const Status& reason) override;
   raft::EntryId durable_point() override;
   raft::EntryId newest_held() override;
-  raft::Index partly_held() override { return databases_.withheld().awaited_entry(); }
+  raft::Index partly_held() override { return storage_.database_set().withheld().awaited_entry(); }
   Result<std::unique_ptr<raft::SnapshotSource>> open_snapshot(raft::EntryId log_start) override;
   Result<std::unique_ptr<raft::SnapshotSource>> open_snapshot_to_fetch(raft::EntryId log_start) override;
   Result<std::unique_ptr<raft::SnapshotSink>> begin_install(raft::EntryId last, uint64_t size_bytes) override;
@@ -46,7 +46,7 @@ class ReplicatedDatabases : public raft::StateMachine {
   void inquire(Bytes question, std::function<void(Result<Bytes>)> answer) override;
 
  private:
-  vfs::DatabaseSet& databases_;
+  vfs::NodeStorage& storage_;
   FormationDriver& formation_;
   ReservedFiles* const reserved_files_;
   std::atomic<bool> expects_stop_{false};

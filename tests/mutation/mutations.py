@@ -400,7 +400,7 @@ PARTS = "vfs/commit/committer_proposals.cc"
 mutation("the log may lose parts of a set that is open", LOG_APPLIER,
          "return retention_point && retention_point->index < applied.index ? *retention_point : applied;", "return applied;")
 mutation("a snapshot passes the first part of a set that is open", "vfs/replica/snapshot.cc",
-         "last = databases.applier().transaction_boundary();", "last = databases.applier().applied_point();")
+         "last = storage.applier().transaction_boundary();", "last = storage.applier().applied_point();")
 mutation("parts outlive the term of their leader", STAGE, "return set.term < term;", "return set.term + 100 < term;")
 mutation("parts outlive a snapshot", LOG_APPLIER,
          "  stage_.clear();\n", "")
@@ -417,14 +417,14 @@ mutation("parts of what is in the file are staged", LOG_APPLIER,
 mutation("a node whose disk is full stops at once", STAGE, "while (status.code() == Code::kFull && !is_cancelled_())", "if (false)")
 mutation("a node that ends goes on waiting for space", STAGE, " && !is_cancelled_()", "")
 mutation("an old set that is given up takes newer ones with it", PARTS, "set.second.term < write_term", "set.second.term != write_term")
-mutation("no space is left for the checkpoint of parts", SET, "applier_.staged_bytes() + ", "")
+mutation("no space is left for the checkpoint of parts", "vfs/replica/checkpointer.cc", "applier_.staged_bytes() + ", "")
 mutation("the closing entry is proposed before the parts are applied", PARTS,
          "    DQLITE_TRY(sender.finish());\n", "")
 mutation("a set that fails is not aborted", PARTS, "    if (set_ != 0) committer_.give_up(set_);\n", "")
 mutation("a set whose closing entry is refused is not aborted", "vfs/commit/committer.cc",
          "  if (pending->closed_set != 0) give_up(pending->closed_set);\n", "")
 mutation("an abort that is refused is not tried again", LOG_APPLIER,
-         "  if (!stage_.empty()) databases_.committer().retry_aborts(leadership_.write_term());\n", "")
+         "  if (!stage_.empty()) replication_.committer().retry_aborts(leadership_.write_term());\n", "")
 mutation("a part of unknown fate makes COMMIT one of unknown fate", "vfs/commit/committer.cc",
          "if (unknown && !pending.is_of_set) {", "if (unknown) {")
 mutation("a spilled page is not checked when it is read", "vfs/pages/spill_file.cc",
@@ -496,7 +496,7 @@ mutation("a transaction stays on its snapshot behind a plain database", CONNECTI
          "return follows_foreign_database(handle(), write_of, write_) ?", "return false ?")
 mutation("a transaction on an older snapshot commits its own size", WRITE,
          "transaction_.tip ? base.mark.page_count : transaction_.page_count", "transaction_.page_count")
-mutation("a writer builds on an overdue proposal", "vfs/access/host_access.cc", "if (databases_.committer().has_overdue(database_) &&", "if (false &&")
+mutation("a writer builds on an overdue proposal", "vfs/access/host_access.cc", "if (replication_.committer().has_overdue(database_) &&", "if (false &&")
 mutation("a fetched page does not count as read", "vfs/sqlite/wal_view.cc",
          "  cached_pages_.add(page_number);\n  return fetched_", "  return fetched_")
 mutation("an old snapshot fetches pages of a later checkpoint", "vfs/file/file_versions.cc",
@@ -571,7 +571,7 @@ mutation("a foreign entry leaves the proposals on the tip", TIP, "  discard_all_
 mutation("a new term leaves the proposals on a follower's tip", "vfs/replica/leadership.cc",
          "database->discard_all();\n  follow_term_.store(term);", "(void)database;\n  follow_term_.store(term);")
 # FollowerTip.commits_whose_proposals_a_quarantine_discards_learn_their_outcomes_W13
-mutation("a quarantine leaves the proposals on a follower's tip", SET, "  if (leadership_.write_term() == 0) database.discard_all();\n", "")
+mutation("a quarantine leaves the proposals on a follower's tip", SET, "  if (replication_.leadership().write_term() == 0) database.discard_all();\n", "")
 # LinkHandler.G45_a_proposal_that_is_damaged_or_made_on_another_copy_is_refused_W19
 mutation("the leader ignores the checksum before a proposal", CHANGE_CODEC, " || change.checksum_before != tip.mark.checksum", "")
 mutation("the leader ignores the checksum after a proposal", CHANGE_CODEC,
@@ -580,7 +580,7 @@ mutation("the link stays open after the leader refuses a proposal", SESSION,
          "    return false;\n  }\n  server_.committed_for(", "    return true;\n  }\n  server_.committed_for(")
 # LinkHandler.a_proposal_needs_the_lease_of_a_member_in_the_present_term_W2
 mutation("a proposal is taken under the lease of an earlier term", SESSION,
-         "leased.grant.term, request.name,", "databases_.leadership().write_term(), request.name,",
+         "leased.grant.term, request.name,", "replication_.leadership().write_term(), request.name,",
          "!write_lock.reserve(&leased, BlockingWriteLock::kUnlimited) || ", "!(write_lock.reserve(&leased, BlockingWriteLock::kUnlimited), true) || ")
 # LinkHandler.the_link_is_closed_if_the_cluster_refuses_a_proposal_later_W9
 mutation("the link stays open after the cluster refuses a proposal", SESSION, "open->shut_down();", "(void)open;")

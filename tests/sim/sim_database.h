@@ -1,4 +1,4 @@
-// The database that is written under leases, in one process: what Database and DatabaseSet do with its tip.
+// The database that is written under leases, in one process: what Database and NodeStorage do with its tip.
 //
 // The production MemoryWal, ProposalList, Outcomes and WriteLock hold the state. There are no pages: the content is one
 // of kContents numbers, and is its own checksum. So equal updates of one base are frequent, and checksums recur.

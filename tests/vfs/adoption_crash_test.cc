@@ -138,12 +138,11 @@ TEST(AdoptionCrash, a_stray_file_and_its_wal_stay_together_after_a_stop_at_any_c
     disk.sync_all();
     {
       AdoptingProcess process(disk, directory.path(), {});
-      DatabaseSet& databases = process.node.databases();
+      LogApplier& applier = process.node.storage().applier();
       disk.crash_at(call);
       for (size_t i = 0; i < log.size(); i++) {
-        if (log[i].payload && !databases.applier().apply(i + 1, log[i].term, *log[i].payload, std::nullopt))
-          break;
-        databases.applier().applied(i + 1, log[i].term);
+        if (log[i].payload && !applier.apply(i + 1, log[i].term, *log[i].payload, std::nullopt)) break;
+        applier.applied(i + 1, log[i].term);
       }
       in_time = disk.is_off();
     }

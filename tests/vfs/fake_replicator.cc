@@ -5,6 +5,8 @@
 #include "codec/base/clock.h"
 #include "codec/command.h"
 #include "tests/vfs/failing_new.h"
+#include "vfs/replica/checkpointer.h"
+#include "vfs/replica/responder.h"
 
 namespace dqlite::vfs::test {
 
@@ -14,9 +16,9 @@ bool LogEntry::is_checkpoint() const {
   return command && std::holds_alternative<codec::Checkpoint>(*command);
 }
 
-FakeReplicator::FakeReplicator(DatabaseSet& databases, std::vector<LogEntry> log, uint64_t dropped)
-    : databases_(databases), log_(std::move(log)) {
-  databases_.attach(*this);
+FakeReplicator::FakeReplicator(NodeStorage& storage, std::vector<LogEntry> log, uint64_t dropped)
+    : storage_(storage), log_(std::move(log)) {
+  storage_.attach(*this);
   uint64_t checkpoint = 0;
   for (size_t i = 0; i < log_.size(); i++) {
     {
@@ -29,14 +31,14 @@ FakeReplicator::FakeReplicator(DatabaseSet& databases, std::vector<LogEntry> log
     }
     if (i < dropped) continue;
     if (log_[i].payload != nullptr) {
-      Status status = databases_.applier().apply(i + 1, log_[i].term, *log_[i].payload, std::nullopt);
-      if (!status) queue_.push_back({0, 0, [status, this] { databases_.failed(status); }});
+      Status status = storage_.applier().apply(i + 1, log_[i].term, *log_[i].payload, std::nullopt);
+      if (!status) queue_.push_back({0, 0, [status, this] { storage_.failed(status); }});
     }
-    databases_.applier().applied(i + 1, log_[i].term);
+    storage_.applier().applied(i + 1, log_[i].term);
     if (log_[i].is_checkpoint()) checkpoint = i + 1;
   }
   // The requested checkpoint ends here. Later it would also move to the files what the test writes next.
-  if (checkpoint != 0) databases_.checkpointer().try_all(checkpoint, Deadline::max());
+  if (checkpoint != 0) storage_.checkpointer().try_all(checkpoint, Deadline::max());
   thread_ = std::thread([this] { run(); });
   if (!log_.empty()) gain_leadership();
 }
@@ -52,7 +54,7 @@ void FakeReplicator::stop() {
     changed_.notify_all();
   }
   if (thread_.joinable()) thread_.join();
-  databases_.checkpointer().stop();
+  storage_.checkpointer().stop();
 }
 
 // --- the applier thread ---
@@ -95,10 +97,10 @@ void FakeReplicator::commit(const Step& step) {
   if (listener && !step.is_held) listener(step.index, entry);
   if (entry.payload != nullptr) {
     std::optional<uint64_t> own = step.own != 0 ? std::optional<uint64_t>(step.own) : std::nullopt;
-    Status status = databases_.applier().apply(step.index, entry.term, *entry.payload, own);
-    if (!status) databases_.failed(status);
+    Status status = storage_.applier().apply(step.index, entry.term, *entry.payload, own);
+    if (!status) storage_.failed(status);
   }
-  databases_.applier().applied(step.index, entry.term);
+  storage_.applier().applied(step.index, entry.term);
   if (listener && step.is_held) listener(step.index, entry);
   std::lock_guard lock(mutex_);
   applied_ = step.index;
@@ -160,7 +162,7 @@ uint64_t FakeReplicator::append_proposal(const ReplicatedProposal& proposal) {
     if (proposal.is_held) held_entries_++;
     return index;
   }
-  queue_.push_back({0, 0, [this, id = proposal.id, status] { databases_.proposal_dropped(id, status); }});
+  queue_.push_back({0, 0, [this, id = proposal.id, status] { storage_.proposal_dropped(id, status); }});
   changed_.notify_all();
   return 0;
 }
@@ -172,10 +174,9 @@ void FakeReplicator::truncate_to_applied() {
     if (step.action) {
       queue_.push_back(std::move(step));
     } else if (step.own != 0) {
-      queue_.push_back(
-          {0, 0, [this, id = step.own] {
-             databases_.proposal_dropped(id, {Code::kNotCommitted, "overwritten by a new leader"});
-           }});
+      queue_.push_back({0, 0, [this, id = step.own] {
+                          storage_.proposal_dropped(id, {Code::kNotCommitted, "overwritten by a new leader"});
+                        }});
     }
   }
   log_.resize(committed_);
@@ -282,7 +283,7 @@ Status FakeReplicator::wait_leader(Deadline deadline) {
 
 void FakeReplicator::checkpoint_done() {
   checkpoints_++;
-  droppable_ = databases_.durable_point().index;
+  droppable_ = storage_.applier().durable_point().index;
 }
 
 Result<uint64_t> FakeReplicator::request_checkpoint(Deadline deadline) {
@@ -312,7 +313,7 @@ void FakeReplicator::gain_leadership() {
                         node_state_ = NodeState::kLeader;
                       }
                       changed_.notify_all();
-                      databases_.leadership_gained(term);
+                      storage_.leadership_gained(term);
                       std::lock_guard inner(mutex_);
                       gained = true;
                     }});
@@ -323,7 +324,7 @@ void FakeReplicator::gain_leadership() {
 void FakeReplicator::lose_leadership(bool keep) {
   std::lock_guard lock(mutex_);
   node_state_ = NodeState::kFollower;
-  queue_.push_front({0, 0, [this] { databases_.leadership_lost(); }});
+  queue_.push_front({0, 0, [this] { storage_.leadership_lost(); }});
   if (!keep) truncate_to_applied();
   changed_.notify_all();
 }
@@ -451,7 +452,7 @@ void FakeReplicator::fail(const Status& reason) {
 }
 
 Result<Bytes> FakeReplicator::ask_others(const Bytes& question, Deadline deadline) {
-  DatabaseSet* other = nullptr;
+  NodeStorage* other = nullptr;
   {
     std::lock_guard lock(mutex_);
     other = other_;
@@ -475,7 +476,7 @@ Result<Bytes> FakeReplicator::ask_leader(const Bytes& question, Deadline deadlin
   if (drop_marks_failure != Code::kOk) return Status::unexplained(drop_marks_failure);
 
   std::lock_guard lock(mutex_);
-  return other_ != nullptr ? other_->dropped_copies().answer() : Bytes();
+  return other_ != nullptr ? other_->database_set().dropped_copies().answer() : Bytes();
 }
 
 Result<std::vector<uint64_t>> FakeReplicator::members_to_ask(bool only_leader) {
@@ -486,7 +487,7 @@ Result<std::vector<uint64_t>> FakeReplicator::members_to_ask(bool only_leader) {
 }
 
 PendingAnswer FakeReplicator::send_question(uint64_t /*member*/, const Bytes& question) {
-  DatabaseSet* other = nullptr;
+  NodeStorage* other = nullptr;
   AnswerHook hook;
   {
     std::lock_guard lock(mutex_);
@@ -512,7 +513,7 @@ void FakeReplicator::at_answer(AnswerHook hook) {
   at_answer_ = std::move(hook);
 }
 
-void FakeReplicator::set_other(DatabaseSet* other) {
+void FakeReplicator::set_other(NodeStorage* other) {
   std::lock_guard lock(mutex_);
   other_ = other;
 }

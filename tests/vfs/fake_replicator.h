@@ -18,7 +18,8 @@
 
 #include "codec/base/clock.h"
 #include "vfs/commit/replicator.h"
-#include "vfs/replica/database_set.h"
+#include "vfs/replica/node_storage.h"
+#include "vfs/replica/verification.h"
 
 namespace dqlite::vfs::test {
 
@@ -33,7 +34,7 @@ class FakeReplicator : public Replicator {
  public:
   // Returns when the checkpoints that the log asks for were tried. `dropped` is the number of entries at the
   // start of the log that the node did not need and that are gone.
-  explicit FakeReplicator(DatabaseSet& databases, std::vector<LogEntry> log = {}, uint64_t dropped = 0);
+  explicit FakeReplicator(NodeStorage& storage, std::vector<LogEntry> log = {}, uint64_t dropped = 0);
   ~FakeReplicator() override;
 
   // --- Replicator ---
@@ -45,7 +46,7 @@ class FakeReplicator : public Replicator {
   Status confirm_leadership(uint64_t term, Deadline deadline) override;
   Status read_barrier(Deadline deadline) override;
   uint64_t durable_index() override;
-  uint64_t applied_index() override { return databases_.applier().applied_point().index; }
+  uint64_t applied_index() override { return storage_.applier().applied_point().index; }
   bool is_caught_up() override;
   Status check_first_state() override {
     if (!awaits_first_state_) return Status::ok();
@@ -107,7 +108,7 @@ class FakeReplicator : public Replicator {
   void set_caught_up(bool caught_up);
   void await_first_state(bool awaits) { awaits_first_state_ = awaits; }
   // Sets the node that is asked; null: there is none.
-  void set_other(DatabaseSet* other);
+  void set_other(NodeStorage* other);
   std::atomic<Code> drop_marks_failure{Code::kOk};  // of the question for the leader's dropped copies
   // Calls `hook` with each answer to `send_question`, on the thread that takes it. The hook may change the answer.
   using AnswerHook = std::function<void(const Question&, Result<Bytes>& answer)>;
@@ -153,7 +154,7 @@ class FakeReplicator : public Replicator {
   void note_newest(const LogEntry& entry, uint64_t index, uint64_t proposal);
   void truncate_to_applied();
 
-  DatabaseSet& databases_;
+  NodeStorage& storage_;
   std::mutex mutex_;
   std::condition_variable changed_;
   std::deque<Step> queue_;
@@ -175,7 +176,7 @@ class FakeReplicator : public Replicator {
   bool busy_ = false;
   bool stopping_ = false;
   bool refuse_confirmation_ = false;
-  DatabaseSet* other_ = nullptr;
+  NodeStorage* other_ = nullptr;
   std::vector<std::string> corruption_reports_;
   std::string difference_;
   size_t proposals_ = 0;

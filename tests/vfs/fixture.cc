@@ -60,31 +60,31 @@ std::shared_ptr<LockTimings> test_timings() {
 
 TestNode::TestNode(std::string directory, std::vector<LogEntry> log, const TransactionLimits& limits,
                    Files& files, uint64_t dropped, std::shared_ptr<LockTimings> timings,
-                   const DatabaseSet::Recover& recover)
+                   const NodeStorage::Recover& recover)
     : directory_(std::move(directory)), timings_(std::move(timings)) {
   TestProvider::instance();
   std::string node_directory = directory_ + "/dqlite-node";
   std::filesystem::create_directories(node_directory);
-  Result<std::unique_ptr<DatabaseSet>> databases =
-      DatabaseSet::open(files, {directory_, node_directory}, recover, *timings_);
-  if (!databases) FAIL(databases.status().message().c_str());
-  databases_ = std::move(*databases);
-  databases_->limits() = limits;
-  replicator_ = std::make_unique<FakeReplicator>(*databases_, std::move(log), dropped);
-  databases_->checkpointer().set_quiet(kTestTimeout);
-  databases_->begin_reading();
-  access_ = std::make_unique<HostAccess>(*databases_);
+  Result<std::unique_ptr<NodeStorage>> storage =
+      NodeStorage::open(files, {directory_, node_directory}, recover, *timings_);
+  if (!storage) FAIL(storage.status().message().c_str());
+  storage_ = std::move(*storage);
+  databases().limits() = limits;
+  replicator_ = std::make_unique<FakeReplicator>(*storage_, std::move(log), dropped);
+  storage_->checkpointer().set_quiet(kTestTimeout);
+  storage_->begin_reading();
+  access_ = std::make_unique<HostAccess>(*storage_);
   adopter_ = std::make_unique<Adopter>(*access_, [this](const OpenRequest& request) -> Status {
     const std::string& name = request.path.name;
-    const bool has_file = is_occupied(databases_->files(), databases_->paths().directory + "/" + name);
+    const bool has_file = is_occupied(databases().files(), databases().paths().directory + "/" + name);
     if (replicator_->node_state() != NodeState::kNew || !has_file || codec::is_in_subdirectory(name))
       return Status::ok();
 
-    if (const SharedDatabase known = databases_->find_name(name)) known->close_unrecorded();
+    if (const SharedDatabase known = databases().find_name(name)) known->close_unrecorded();
     Status damage;
-    DQLITE_TRY(open_checked_file(*databases_, name, true, damage));
-    DQLITE_TRY_VALUE(const SharedDatabase database, databases_->open_database(name, false));
-    const Status adopted = databases_->adopt(name);
+    DQLITE_TRY(open_checked_file(databases(), name, true, damage));
+    DQLITE_TRY_VALUE(const SharedDatabase database, storage_->database_set().open_database(name, false));
+    const Status adopted = storage_->database_set().adopt(name);
     database->close_unrecorded();
     DQLITE_TRY(adopted);
     return replicator_->found(true);
@@ -94,21 +94,26 @@ TestNode::TestNode(std::string directory, std::vector<LogEntry> log, const Trans
 
 TestNode::~TestNode() {
   TestProvider::instance().remove(this);
-  databases_->stop_reading();
+  storage_->stop_reading();
   replicator_->stop();
 }
 
 CheckpointReport TestNode::checkpoint() {
   Result<CheckpointReport> report =
-      databases_->checkpoint_cluster(std::chrono::steady_clock::now() + kTestTimeout);
+      storage_->checkpointer().checkpoint_cluster(std::chrono::steady_clock::now() + kTestTimeout);
   if (!report) FAIL(report.status().message().c_str());
   return *report;
 }
 
 Database& TestNode::database(const std::string& name) {
-  Result<SharedDatabase> found = databases_->open_database(name, false);
+  Result<SharedDatabase> found = storage_->database_set().open_database(name, false);
   if (!found) FAIL(found.status().message().c_str());
   return **found;
+}
+
+std::unique_ptr<LocalSnapshot> TestNode::snapshot(const std::string& name) {
+  return std::make_unique<LocalSnapshot>(storage_->replication(), storage_->database_set().withheld(),
+                                         storage_->verifier(), database(name), 0);
 }
 
 TestProvider& TestProvider::instance() {
@@ -150,7 +155,7 @@ Result<OpenedNode> TestProvider::open(const OpenRequest& request, bool create) {
   Status status =
       adopter.is_needed(request.path.name) ? adopter.adopt(request, opened.timeout_ms) : Status::ok();
   if (status)
-    status = open_on_node(own->databases(), request, create, opened.timeout_ms,
+    status = open_on_node(own->storage().database_set(), request, create, opened.timeout_ms,
                           [](Database&) { return Status::ok(); });
   if (!status) return status;
   return opened;

@@ -12,6 +12,8 @@
 #include "tests/lib/temporary_directory.h"
 #include "tests/vfs/fake_replicator.h"
 #include "vfs/access/host_access.h"
+#include "vfs/access/local_snapshot.h"
+#include "vfs/replica/checkpointer.h"
 #include "vfs/sqlite/adopter.h"
 #include "vfs/sqlite/error_codes.h"
 #include "vfs/sqlite/sqlite_vfs.h"
@@ -33,10 +35,11 @@ class TestNode {
   explicit TestNode(std::string directory, std::vector<LogEntry> log = {},
                     const TransactionLimits& limits = {}, Files& files = posix_files(), uint64_t dropped = 0,
                     std::shared_ptr<LockTimings> timings = test_timings(),
-                    const DatabaseSet::Recover& recover = {});
+                    const NodeStorage::Recover& recover = {});
   ~TestNode();
 
-  [[nodiscard]] DatabaseSet& databases() { return *databases_; }
+  [[nodiscard]] NodeStorage& storage() { return *storage_; }
+  [[nodiscard]] DatabaseDirectory& databases() { return storage_->databases(); }
   [[nodiscard]] LockTimings& timings() { return *timings_; }
   [[nodiscard]] HostAccess& access() { return *access_; }
   [[nodiscard]] Adopter& adopter() { return *adopter_; }
@@ -45,11 +48,13 @@ class TestNode {
   // Checkpoints everything that is committed; fails the test if that fails.
   CheckpointReport checkpoint();
   Database& database(const std::string& name = "app.db");
+  // Returns a reader of that database, as a connection has one.
+  std::unique_ptr<LocalSnapshot> snapshot(const std::string& name = "app.db");
 
  private:
   std::string directory_;
   std::shared_ptr<LockTimings> timings_;
-  std::unique_ptr<DatabaseSet> databases_;
+  std::unique_ptr<NodeStorage> storage_;
   std::unique_ptr<FakeReplicator> replicator_;
   std::unique_ptr<HostAccess> access_;
   std::unique_ptr<Adopter> adopter_;

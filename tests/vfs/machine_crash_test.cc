@@ -125,7 +125,7 @@ class Workload {
     const Result<uint64_t> asked = node_.cluster().request_checkpoint(end);
     while (asked && !disk_.is_off() && std::chrono::steady_clock::now() < end) {
       const Deadline soon = std::chrono::steady_clock::now() + std::chrono::milliseconds(2);
-      if (node_.databases().checkpointer().wait(*asked, soon)) return;
+      if (node_.storage().checkpointer().wait(*asked, soon)) return;
     }
     CHECK_TEXT(disk_.is_off(), "the checkpoint failed or timed out although the machine is running");
   }
@@ -217,13 +217,13 @@ TEST(MachineCrash, B10_a_first_copy_stopped_at_any_call_leaves_a_node_that_takes
     for (int i = 1; i <= 20; i++) sql.run("INSERT INTO t(x) VALUES(randomblob(500))");
   }
   sender.checkpoint();
-  Result<std::unique_ptr<SnapshotReader>> reader = SnapshotReader::open(sender.databases());
+  Result<std::unique_ptr<SnapshotReader>> reader = SnapshotReader::open(sender.storage());
   CHECK_TRUE(reader.is_ok());
   Result<Bytes> stream = (*reader)->read(0, (*reader)->size_bytes());
   CHECK_TRUE(stream.is_ok());
   constexpr size_t kPiece = 10000;
   const auto install = [&](TestNode& node) -> Status {
-    Result<std::unique_ptr<SnapshotWriter>> writer = SnapshotWriter::open(node.databases());
+    Result<std::unique_ptr<SnapshotWriter>> writer = SnapshotWriter::open(node.storage());
     if (!writer) return writer.status();
     for (size_t at = 0; at < stream->size(); at += kPiece) {
       const ByteView piece = ByteView(*stream).subspan(at, std::min(kPiece, stream->size() - at));
@@ -238,7 +238,7 @@ TEST(MachineCrash, B10_a_first_copy_stopped_at_any_call_leaves_a_node_that_takes
       FaultDisk disk(call);
       {
         ProcessRun process(disk, directory.path(), {});
-        CHECK_TRUE(process.node().databases().open_database("app.db", true).is_ok());
+        CHECK_TRUE(process.node().storage().database_set().open_database("app.db", true).is_ok());
         disk.crash_at(call);
         const Status installed = install(process.node());
         in_time = disk.is_off();
@@ -276,12 +276,12 @@ TEST(MachineCrash, B10_an_installation_stopped_at_any_call_leaves_a_node_that_ta
     second.run("DELETE FROM t WHERE id % 2");
   }
   sender.checkpoint();
-  Result<std::unique_ptr<SnapshotReader>> reader = SnapshotReader::open(sender.databases());
+  Result<std::unique_ptr<SnapshotReader>> reader = SnapshotReader::open(sender.storage());
   CHECK_TRUE(reader.is_ok());
   Result<Bytes> stream = (*reader)->read(0, (*reader)->size_bytes());
   CHECK_TRUE(stream.is_ok());
   const auto install = [&](TestNode& node) -> Status {
-    Result<std::unique_ptr<SnapshotWriter>> writer = SnapshotWriter::open(node.databases());
+    Result<std::unique_ptr<SnapshotWriter>> writer = SnapshotWriter::open(node.storage());
     if (!writer) return writer.status();
     if (Status status = (*writer)->write(0, *stream); !status) return status;
     return (*writer)->install();

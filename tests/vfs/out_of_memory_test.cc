@@ -139,8 +139,8 @@ TEST(OutOfMemory, B13_a_commit_in_parts_fails_whole_or_succeeds) {
   sql.run("CREATE TABLE t(id INTEGER PRIMARY KEY, x); PRAGMA cache_size = 2; PRAGMA cache_spill = 1");
   exhaust(sql, "INSERT INTO t(x) VALUES(randomblob(20000))", 1);
   node->cluster().wait_idle();
-  CHECK_EQUAL(node->databases().applier().applied_point().index,
-              node->databases().applier().transaction_boundary().index);
+  CHECK_EQUAL(node->storage().applier().applied_point().index,
+              node->storage().applier().transaction_boundary().index);
 }
 
 TEST(OutOfMemory, what_depends_on_a_proposal_fails_whole_or_succeeds) {

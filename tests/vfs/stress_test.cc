@@ -184,8 +184,8 @@ void read_on(Bank& bank, bool pooled) {
 void checkpoint_on(Bank& bank) {
   while (bank.writers_left > 0) {
     // A checkpoint is refused while there is no leader.
-    (void)bank.node.databases().checkpoint_cluster(std::chrono::steady_clock::now() +
-                                                   std::chrono::seconds(10));
+    (void)bank.node.storage().checkpointer().checkpoint_cluster(std::chrono::steady_clock::now() +
+                                                                std::chrono::seconds(10));
     std::this_thread::yield();
   }
 }

@@ -105,8 +105,8 @@ void disturb(MixedWork& shared) {
         cluster.gain_leadership();
         break;
       default:
-        (void)shared.node.databases().checkpoint_locally(std::chrono::steady_clock::now() +
-                                                         std::chrono::seconds(10));
+        (void)shared.node.storage().checkpointer().checkpoint_locally(std::chrono::steady_clock::now() +
+                                                                      std::chrono::seconds(10));
     }
   }
 }

@@ -6,7 +6,7 @@
 
 namespace dqlite::vfs {
 
-Result<SharedDatabase> find_database(DatabaseSet& databases, const std::string& name, uint64_t id) {
+Result<SharedDatabase> find_database(DatabaseDirectory& databases, const std::string& name, uint64_t id) {
   SharedDatabase database = databases.find_id(id);
   if (database != nullptr ? database->is_dropped() : databases.catalog().was_dropped(id))
     return dropped_error(name);
@@ -17,20 +17,20 @@ Result<SharedDatabase> find_database(DatabaseSet& databases, const std::string& 
 }
 
 // After a restart the drop is known before the entries up to it have been applied again.
-Result<uint64_t> find_outcome_after_drop(DatabaseSet& databases, uint64_t id, uint64_t name,
-                                         uint64_t sent_after, Deadline deadline) {
+Result<uint64_t> find_outcome_after_drop(DatabaseDirectory& databases, LogApplier& applier, uint64_t id,
+                                         uint64_t name, uint64_t sent_after, Deadline deadline) {
   Catalog& catalog = databases.catalog();
   const auto is_applied = [&] {
     if (!catalog.was_dropped(id)) return false;
     const uint64_t last_drop = catalog.last_drop().index;
-    return databases.applier().applied_point().index >= last_drop;
+    return applier.applied_point().index >= last_drop;
   };
   if (id == 0) return Status::unexplained(Code::kUnknown);
   while (!is_applied()) {
     if (Clock::now() >= deadline) return Status::unexplained(Code::kUnknown);
     std::this_thread::sleep_for(databases.timings().retry_pause);
   }
-  Result<uint64_t> index = databases.applier().outcomes().find(name, sent_after);
+  Result<uint64_t> index = applier.outcomes().find(name, sent_after);
   return index.status().code() == Code::kNotFound ? Status::unexplained(Code::kNotCommitted) : index;
 }
 

@@ -37,9 +37,9 @@ bool FollowerTip::try_adopt(const sharing::Grant& grant, Deadline deadline) {
     keys.push_back(ProposalKey::of(listed.name, *change));
     changes.push_back(std::move(*change));
   }
-  if (!databases_.applier().applying().try_lock_until(deadline)) return false;
-  const MutexLock applying(databases_.applier().applying(), std::adopt_lock);
-  if (databases_.leadership().write_term() != 0) return false;
+  if (!databases_.applying().try_lock_until(deadline)) return false;
+  const MutexLock applying(databases_.applying(), std::adopt_lock);
+  if (replication_.leadership().write_term() != 0) return false;
   // Counting is the only way to tell which of the list are committed here, because a checksum may occur twice [G70].
   // If a checkpoint has passed `newest`, all are taken to be.
   const size_t committed = std::min(database_.commits_after(grant.newest).value_or(SIZE_MAX), keys.size());
@@ -49,8 +49,8 @@ bool FollowerTip::try_adopt(const sharing::Grant& grant, Deadline deadline) {
     Result<DecodedChange> decoded = decode_on_tip(database_, tip, changes[i], grant.term);
     if (!decoded) return false;
     const uint64_t id = decoded->mark.proposal = Committer::next_proposal_id();
-    if (!database_.put_on_tip(tip.mark, decoded->frames, decoded->mark, databases_.leadership().follow_term(),
-                              {id, keys[i]}))
+    if (!database_.put_on_tip(tip.mark, decoded->frames, decoded->mark,
+                              replication_.leadership().follow_term(), {id, keys[i]}))
       return false;
   }
   return is_same_content(database_.tip().mark, wanted);
@@ -71,7 +71,8 @@ std::optional<Status> FollowerTip::commit(LeaseClient& client, CommitPart& part,
   const sharing::Grant grant = part.grant.lease->grant();
   if (terms.sent_term != 0 || !can_propose(part, grant)) return std::nullopt;
   // The leader refuses such a transaction, and nobody must build on it here meanwhile.
-  if (terms.fence.is_set() && !databases_.replicator().check_fence(terms.fence).is_ok()) return std::nullopt;
+  if (terms.fence.is_set() && !replication_.replicator().check_fence(terms.fence).is_ok())
+    return std::nullopt;
   const Result<uint64_t> name = terms.name != 0 ? terms.name : client.next_name();
   if (!name) return std::nullopt;
   Sent sent{
@@ -116,7 +117,7 @@ bool FollowerTip::send(LeaseClient& client, CommitPart& part, const sharing::Gra
     MutexLock lock(mutex_);
     sent.step = open_.add(sent.id, std::chrono::milliseconds(sent.retry.timeout_ms), Clock::now());
   }
-  if (!database_.put_on_tip(change.base.mark, change.frames, mark, databases_.leadership().follow_term(),
+  if (!database_.put_on_tip(change.base.mark, change.frames, mark, replication_.leadership().follow_term(),
                             {sent.id, key, nullptr, sent.waiter})) {
     return false;
   }

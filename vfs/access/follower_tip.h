@@ -15,13 +15,14 @@
 
 #include "vfs/access/lease_client.h"
 #include "vfs/access/lease_protocol.h"
-#include "vfs/replica/database_set.h"
+#include "vfs/replica/replication.h"
 
 namespace dqlite::vfs {
 
 class FollowerTip {
  public:
-  FollowerTip(DatabaseSet& databases, Database& database) : databases_(databases), database_(database) {}
+  FollowerTip(DatabaseDirectory& databases, Replication& replication, Database& database)
+      : databases_(databases), replication_(replication), database_(database) {}
 
   // Makes the tip that of the leader, which `grant` describes. The entry `grant.newest` must be applied. Returns false
   // if the two still differ at `deadline`, and nobody may write then.
@@ -51,7 +52,8 @@ class FollowerTip {
   bool wait_until_retry(LeaseClient& client, Sent& sent);
   void forget(uint64_t id);
 
-  DatabaseSet& databases_;
+  DatabaseDirectory& databases_;
+  Replication& replication_;
   Database& database_;
   Mutex mutex_;
   Condition forgotten_;

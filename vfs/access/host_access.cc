@@ -9,6 +9,7 @@
 #include "vfs/access/local_snapshot.h"
 #include "vfs/access/remote_commit.h"
 #include "vfs/database/dropped_error.h"
+#include "vfs/replica/checkpointer.h"
 
 namespace dqlite::vfs {
 namespace {
@@ -43,14 +44,14 @@ void note_unapplied(const std::string& database) {
 
 Result<WriteGrant> HostWriter::request_grant(Deadline deadline, int timeout_ms, Need need) {
   if (is_dropped()) return dropped_error(name());
-  if (databases_.committer().has_overdue(database_) && !database_.wait_drained(deadline))
+  if (replication_.committer().has_overdue(database_) && !database_.wait_drained(deadline))
     return awaits_majority();
-  const uint64_t term = databases_.leadership().write_term();
+  const uint64_t term = replication_.leadership().write_term();
   if (term == 0) return request_lease(deadline, timeout_ms, need);
   cancel_lease();
 
   // A transfer releases the write locks before the applier thread has ended the term. A transaction of that term would fail.
-  Leadership& leadership = databases_.leadership();
+  Leadership& leadership = replication_.leadership();
   if (!leadership.await_leader(deadline) || leadership.write_term() != term)
     return Status::unexplained(Code::kTimeout);
   return WriteGrant{term};
@@ -61,7 +62,7 @@ void HostWriter::cancel_lease() {
 }
 
 Result<WriteGrant> HostWriter::request_lease(Deadline deadline, int timeout_ms, Need need) {
-  if (lease_client_ == nullptr || databases_.replicator().node_state() != NodeState::kFollower)
+  if (lease_client_ == nullptr || replication_.replicator().node_state() != NodeState::kFollower)
     return Status::unexplained(Code::kTimeout);
   DQLITE_TRY(lease_client_->links().dialer().obstacle());
   // The leader would commit, but whoever replaced the file here expects the rows to go into that one.
@@ -113,18 +114,18 @@ Result<sharing::Grant> HostWriter::await_as_follower(Lease& lease, Deadline dead
     // Only a version that does not know subdirectories finds such a name invalid.
     if (granted.status().code() == Code::kInvalid && id() == 0 && codec::is_in_subdirectory(name())) {
       return Status(Code::kNotLeader, "cannot create " + name() + ": the leader (" +
-                                          databases_.replicator().leader_address() +
+                                          replication_.replicator().leader_address() +
                                           ") runs an older version; upgrade all members first");
     }
     if (granted.status().code() != Code::kTimeout || Clock::now() >= deadline ||
-        databases_.leadership().write_term() != 0)
+        replication_.leadership().write_term() != 0)
       return granted;
   }
 }
 
 void HostWriter::expect_entry(uint64_t index) {
   try {
-    databases_.replicator().expect_entry(index);
+    replication_.replicator().expect_entry(index);
   } catch (const std::bad_alloc&) {
     // The entry is applied a moment later. A committed transaction must not become an error [G47].
   }
@@ -148,13 +149,13 @@ void HostWriter::release(WriteLock::Owner owner) {
 // Reads the ID last, so that a database without one has had none at `applied`.
 void HostWriter::identify(sharing::Acquire& request) {
   request.database = name();
-  request.applied = databases_.applier().applied_point().index;
+  request.applied = applier_.applied_point().index;
   request.last_drop = databases_.catalog().last_drop().index;
   request.database_id = id_to_send(id());
 }
 
 Result<uint64_t> HostWriter::outcome_after_drop(uint64_t name, uint64_t sent_after, Deadline deadline) {
-  return find_outcome_after_drop(databases_, id(), name, sent_after, deadline);
+  return find_outcome_after_drop(databases_, applier_, id(), name, sent_after, deadline);
 }
 
 void HostAccess::lease_from(Dialer& leader, Clock::duration idle) {
@@ -164,7 +165,8 @@ void HostAccess::lease_from(Dialer& leader, Clock::duration idle) {
 std::shared_ptr<HostWriter> HostAccess::writer(Database& database) {
   MutexLock lock(mutex_);
   if (std::shared_ptr<HostWriter> known = writers_.find(&database)) return known;
-  auto created = std::make_shared<HostWriter>(databases_, database, lease_client_);
+  auto created =
+      std::make_shared<HostWriter>(databases_, replication_, storage_.applier(), database, lease_client_);
   writers_.set(&database, created);
   return created;
 }
@@ -175,11 +177,13 @@ std::shared_ptr<WriteAccess> HostAccess::find_writer(const WriteAccess* address)
 }
 
 Result<DatabaseAccess> HostAccess::access_id(const std::string& name, uint64_t id, int timeout_ms) {
+  DatabaseSet& set = storage_.database_set();
   DQLITE_TRY_VALUE(const SharedDatabase database,
-                   id != 0 ? find_database(databases_, name, id) : databases_.open_database(name, false));
+                   id != 0 ? find_database(databases_, name, id) : set.open_database(name, false));
   const std::shared_ptr<HostWriter> shared = writer(*database);
-  return DatabaseAccess{this, std::make_unique<LocalSnapshot>(databases_, *database, timeout_ms, shared),
-                        shared.get()};
+  auto snapshot = std::make_unique<LocalSnapshot>(replication_, set.withheld(), storage_.verifier(),
+                                                  *database, timeout_ms, shared);
+  return DatabaseAccess{this, std::move(snapshot), shared.get()};
 }
 
 FrameList HostAccess::frame_list() {
@@ -195,32 +199,32 @@ bool HostAccess::can_lease(NodeState node_state) const {
 }
 
 bool HostAccess::can_write(bool may_lease) {
-  return leads_here() || (may_lease && can_lease(databases_.replicator().node_state()));
+  return leads_here() || (may_lease && can_lease(replication_.replicator().node_state()));
 }
 
 // A leader's grace period begins with its term, and a follower's with its first writer.
 bool HostAccess::is_writable(bool may_lease) {
   if (!can_write(may_lease)) return false;
   if (const Deadline until = expects_guests_until_; until != Deadline::min()) {
-    if (!leads_here() && Clock::now() < until) databases_.leadership().failover_grace().begin(Clock::now());
+    if (!leads_here() && Clock::now() < until) replication_.leadership().failover_grace().begin(Clock::now());
     expects_guests_until_ = Deadline::min();
   }
-  return !databases_.leadership().failover_grace().lasts(Clock::now());
+  return !replication_.leadership().failover_grace().lasts(Clock::now());
 }
 
 Status HostAccess::become_writable(bool may_lease, int timeout_ms, const BusyHandler& busy_handler,
                                    const Cancel& is_cancelled) {
   const std::chrono::milliseconds timeout(timeout_ms);
   const Deadline begin = Clock::now();
-  if (databases_.replicator().node_state() == NodeState::kNew) {
-    Status status = databases_.replicator().bootstrap(begin + timeout);
+  if (replication_.replicator().node_state() == NodeState::kNew) {
+    Status status = replication_.replicator().bootstrap(begin + timeout);
     // kNotLeader: another cluster misses a member at this node's address. It would not help to try again.
     if (!status)
       return status.code() == Code::kNotLeader ? status : Status(Code::kNoQuorum, status.message());
   }
 
   // The leader can change again while this thread waits for the end of the grace period.
-  Leadership& leadership = databases_.leadership();
+  Leadership& leadership = replication_.leadership();
   for (;;) {
     const bool may_wait_again =
         busy_handler && leadership.wait_for_leader(begin, timeout, busy_handler, is_cancelled);
@@ -229,7 +233,7 @@ Status HostAccess::become_writable(bool may_lease, int timeout_ms, const BusyHan
       leadership.failover_grace().wait(
           std::max(begin + timeout, Clock::now() + timings().grace_period.load()));
 
-    const NodeState node_state = databases_.replicator().node_state();
+    const NodeState node_state = replication_.replicator().node_state();
     if (leads_here() || (may_lease && can_lease(node_state))) return Status::ok();
     if (!may_wait_again || !Leadership::may_lead(node_state)) return refuse_write(node_state);
   }
@@ -237,7 +241,7 @@ Status HostAccess::become_writable(bool may_lease, int timeout_ms, const BusyHan
 
 // Says why this node may not write.
 Status HostAccess::refuse_write(NodeState node_state) {
-  Replicator& replicator = databases_.replicator();
+  Replicator& replicator = replication_.replicator();
   switch (node_state) {
     case NodeState::kFollower:
       return {Code::kNotLeader,
@@ -304,10 +308,10 @@ Status HostAccess::commit_anywhere(std::span<CommitPart> parts, const CommitTerm
 // been kept for the open transaction of another guest (failover_grace.h). Returns false, and has changed nothing, unless
 // the transaction is committed.
 bool HostAccess::find_in_own_log(CommitPart& part, const CommitTerms& terms) {
-  FailoverGrace& grace = databases_.leadership().failover_grace();
+  FailoverGrace& grace = replication_.leadership().failover_grace();
   if (terms.sent_term == 0 || !grace.lasts(Clock::now())) return false;
   (void)writer_of(part).wait_applied(part.grant.lease->grant().newest, Clock::now() + timings().catch_up);
-  const Result<uint64_t> index = databases_.applier().outcomes().find(terms.name, terms.sent_after);
+  const Result<uint64_t> index = storage_.applier().outcomes().find(terms.name, terms.sent_after);
   if (!index) return false;
   part.after = {.index = *index};
   grace.begin(Clock::now());
@@ -330,7 +334,7 @@ Status HostAccess::commit_pages(std::span<CommitPart> parts, const CommitTerms& 
           terms.timeout_ms - static_cast<int>((Clock::now() - begin) / std::chrono::milliseconds(1));
     }
     if (has_changes(part) && database_of(part).id() == 0)
-      databases_.copy_modes().announce_original(part.access->name(), databases_.replicator());
+      storage_.database_set().copy_modes().announce_original(part.access->name(), replication_.replicator());
   }
   return commit_remotely(*lease_client_, parts, rest);
 }
@@ -339,7 +343,7 @@ Status HostAccess::commit_here(std::span<CommitPart> parts, const CommitTerms& t
   const Deadline deadline = Clock::now() + std::chrono::milliseconds(terms.timeout_ms);
   const uint64_t term = parts.front().grant.term;
   // A grant of an older term is invalid, because another leader may have written since [A1].
-  bool is_stale = term != databases_.leadership().write_term();
+  bool is_stale = term != replication_.leadership().write_term();
   std::vector<DatabaseCommit> changes;
   std::vector<HeldLock> unchanged;
   for (CommitPart& part : parts) {
@@ -353,7 +357,7 @@ Status HostAccess::commit_here(std::span<CommitPart> parts, const CommitTerms& t
   }
   if (is_stale || changes.empty()) {
     for (CommitPart& part : parts) part.access->write_lock().release(part.change.holder);
-    return changes.empty() ? databases_.replicator().confirm_leadership(term, deadline) : base_is_lost();
+    return changes.empty() ? replication_.replicator().confirm_leadership(term, deadline) : base_is_lost();
   }
   for (const DatabaseCommit& change : changes) {
     if (change.base.mark.page_count != 0 || change.database->is_dropped()) continue;
@@ -361,8 +365,8 @@ Status HostAccess::commit_here(std::span<CommitPart> parts, const CommitTerms& t
     // An interrupted adoption may have left a database without pages.
     const std::string& name = change.database->name();
     const Status prepared = change.base.database == 0
-                                ? databases_.prepare_creation(name, deadline)
-                                : databases_.replicator().check_creation(name, deadline);
+                                ? storage_.database_set().prepare_creation(name, deadline)
+                                : replication_.replicator().check_creation(name, deadline);
     if (prepared) continue;
     for (CommitPart& part : parts) part.access->write_lock().release(part.change.holder);
     return {prepared.code() == Code::kFull ? Code::kFull : Code::kNotCommitted,
@@ -371,11 +375,11 @@ Status HostAccess::commit_here(std::span<CommitPart> parts, const CommitTerms& t
   std::function<Status()> admit;
   if (terms.named_after != 0)
     admit = [this, named = TransactionName{terms.name, terms.named_after}] {
-      return databases_.applier().outcomes().admit(named);
+      return storage_.applier().outcomes().admit(named);
     };
   DQLITE_TRY_VALUE(const Committer::After after,
-                   databases_.committer().commit(std::move(changes), term, deadline, unchanged, terms.name,
-                                                 std::move(admit), terms.fence));
+                   replication_.committer().commit(std::move(changes), term, deadline, unchanged, terms.name,
+                                                   std::move(admit), terms.fence));
   for (CommitPart& part : parts) {
     if (const auto found = after.find(&database_of(part)); found != after.end()) part.after = found->second;
   }
@@ -383,17 +387,17 @@ Status HostAccess::commit_here(std::span<CommitPart> parts, const CommitTerms& t
 }
 
 Status HostAccess::read_barrier(Deadline deadline, const Cancel&) {
-  if (databases_.replicator().node_state() == NodeState::kNew)
+  if (replication_.replicator().node_state() == NodeState::kNew)
     return Status::ok();  // nothing is committed yet
-  return databases_.replicator().read_barrier(deadline);
+  return replication_.replicator().read_barrier(deadline);
 }
 
 Status HostAccess::checkpoint(Deadline deadline, const BusyHandler& busy_handler) {
-  return databases_.checkpoint_cluster(deadline, busy_handler).status();
+  return storage_.checkpointer().checkpoint_cluster(deadline, busy_handler).status();
 }
 
 void HostAccess::update_file(const std::string& name, FileUpdate cause, int timeout_ms) {
-  databases_.checkpointer().update_file(name, cause, std::chrono::milliseconds(timeout_ms));
+  storage_.checkpointer().update_file(name, cause, std::chrono::milliseconds(timeout_ms));
 }
 
 }  // namespace dqlite::vfs

@@ -14,7 +14,8 @@
 #include "vfs/access/lease_client.h"
 #include "vfs/access/node_access.h"
 #include "vfs/access/weak_map.h"
-#include "vfs/replica/database_set.h"
+#include "vfs/lock/app_threads.h"
+#include "vfs/replica/node_storage.h"
 
 namespace dqlite::vfs {
 
@@ -55,11 +56,14 @@ class CommitStatistics {
 
 class HostWriter final : public WriteAccess {
  public:
-  HostWriter(DatabaseSet& databases, Database& database, const std::unique_ptr<LeaseClient>& lease_client)
+  HostWriter(DatabaseDirectory& databases, Replication& replication, LogApplier& applier, Database& database,
+             const std::unique_ptr<LeaseClient>& lease_client)
       : databases_(databases),
+        replication_(replication),
+        applier_(applier),
         database_(database),
         lease_client_(lease_client),
-        follower_tip_(databases, database) {}
+        follower_tip_(databases, replication, database) {}
 
   [[nodiscard]] Database& database() { return database_; }
   [[nodiscard]] FollowerTip& follower_tip() { return follower_tip_; }
@@ -90,7 +94,9 @@ class HostWriter final : public WriteAccess {
   bool catch_up(Lease& lease, uint64_t newest, Deadline deadline);
   Result<sharing::Grant> await_as_follower(Lease& lease, Deadline deadline);
 
-  DatabaseSet& databases_;
+  DatabaseDirectory& databases_;
+  Replication& replication_;
+  LogApplier& applier_;
   Database& database_;
   const SharedDatabase owned_ = database_.shared_from_this();
   const std::unique_ptr<LeaseClient>& lease_client_;
@@ -103,7 +109,7 @@ class HostWriter final : public WriteAccess {
 
 class HostAccess final : public NodeAccess {
  public:
-  explicit HostAccess(DatabaseSet& databases) : databases_(databases) {}
+  explicit HostAccess(NodeStorage& storage) : storage_(storage) {}
 
   // Lets this node write as a follower. `leader` reaches whoever leads, which may be this node by the time
   // of a COMMIT. `idle`: see LeaseState. Called before the first connection.
@@ -116,7 +122,8 @@ class HostAccess final : public NodeAccess {
   void note_release() { is_released_ = true; }
   // True if this node leads or may request a lease, even during the failover grace.
   [[nodiscard]] bool can_write(bool may_lease);
-  [[nodiscard]] DatabaseSet& databases() { return databases_; }
+  [[nodiscard]] NodeStorage& storage() { return storage_; }
+  [[nodiscard]] DatabaseDirectory& databases() { return databases_; }
   // Returns the one writer of `database`, which ends with its last owner.
   [[nodiscard]] std::shared_ptr<HostWriter> writer(Database& database);
   [[nodiscard]] CommitStatistics& statistics() { return statistics_; }
@@ -128,14 +135,14 @@ class HostAccess final : public NodeAccess {
   FrameList frame_list() override;
   [[nodiscard]] const LockTimings& timings() const override { return databases_.timings(); }
   Checks& checks() override { return databases_.checks(); }
-  AppThreads& app_threads() override { return databases_.app_threads(); }
+  AppThreads& app_threads() override { return app_threads_; }
   NodeAccess* successor() override { return successor_; }
   bool is_retired() override { return is_released_ && successor_ != nullptr; }
-  bool leads_here() override { return databases_.leadership().write_term() != 0; }
+  bool leads_here() override { return replication_.leadership().write_term() != 0; }
   bool is_writable(bool may_lease) override;
   Status become_writable(bool may_lease, int timeout_ms, const BusyHandler& busy_handler,
                          const Cancel& is_cancelled = {}) override;
-  void await_leader(Deadline deadline) override { databases_.leadership().await_leader(deadline); }
+  void await_leader(Deadline deadline) override { replication_.leadership().await_leader(deadline); }
   Status commit(std::span<CommitPart> parts, const CommitTerms& terms) override;
   Status read_barrier(Deadline deadline, const Cancel& is_cancelled = {}) override;
   Status checkpoint(Deadline deadline, const BusyHandler& busy_handler) override;
@@ -149,7 +156,10 @@ class HostAccess final : public NodeAccess {
   Status commit_pages(std::span<CommitPart> parts, const CommitTerms& terms);
   Status commit_here(std::span<CommitPart> parts, const CommitTerms& terms);
 
-  DatabaseSet& databases_;
+  NodeStorage& storage_;
+  DatabaseDirectory& databases_ = storage_.databases();
+  Replication& replication_ = storage_.replication();
+  AppThreads app_threads_;
   CommitStatistics statistics_;
   std::atomic<Deadline> expects_guests_until_{Deadline::min()};
   std::atomic<NodeAccess*> successor_{nullptr};

@@ -3,11 +3,18 @@
 #include <algorithm>
 #include <utility>
 
+#include "vfs/replica/verifier.h"
+
 namespace dqlite::vfs {
 
-LocalSnapshot::LocalSnapshot(DatabaseSet& databases, Database& database, int timeout_ms,
-                             std::shared_ptr<WriteAccess> writer)
-    : databases_(databases), database_(database), writer_(std::move(writer)), timeout_(timeout_ms) {
+LocalSnapshot::LocalSnapshot(Replication& replication, WithheldDatabases& withheld, Verifier& verifier,
+                             Database& database, int timeout_ms, std::shared_ptr<WriteAccess> writer)
+    : replication_(replication),
+      withheld_(withheld),
+      verifier_(verifier),
+      database_(database),
+      writer_(std::move(writer)),
+      timeout_(timeout_ms) {
   MutexLock lock(database_.mutex());
   database_.readers().add(reader_);
   read_state_ = &database_.readers().read_state();
@@ -16,10 +23,14 @@ LocalSnapshot::LocalSnapshot(DatabaseSet& databases, Database& database, int tim
 Status LocalSnapshot::has_state() {
   if (has_state_) return Status::ok();
   const bool has_pages = database_.committed().mark.page_count != 0;
-  DQLITE_TRY(databases_.has_state(database_));
-  if (!has_pages) DQLITE_TRY(databases_.replicator().check_unreserved(database_.name()));
+  DQLITE_TRY(replication_.has_state(database_));
+  if (!has_pages) DQLITE_TRY(replication_.replicator().check_unreserved(database_.name()));
   has_state_ = has_pages;
   return Status::ok();
+}
+
+void LocalSnapshot::suspect_disk() {
+  verifier_.suspect();
 }
 
 DatabaseView LocalSnapshot::hold(const CommitMark& mark) {

@@ -4,24 +4,27 @@
 
 #include "vfs/access/state_access.h"
 #include "vfs/access/write_access.h"
-#include "vfs/replica/database_set.h"
+#include "vfs/replica/replication.h"
+#include "vfs/replica/withheld_databases.h"
 
 namespace dqlite::vfs {
+
+class Verifier;
 
 class LocalSnapshot final : public StateAccess {
  public:
   // `writer` is kept alive for the connection.
-  LocalSnapshot(DatabaseSet& databases, Database& database, int timeout_ms,
-                std::shared_ptr<WriteAccess> writer = nullptr);
+  LocalSnapshot(Replication& replication, WithheldDatabases& withheld, Verifier& verifier, Database& database,
+                int timeout_ms, std::shared_ptr<WriteAccess> writer = nullptr);
   ~LocalSnapshot() override { database_.remove_reader(reader_); }
   LocalSnapshot(const LocalSnapshot&) = delete;
   LocalSnapshot& operator=(const LocalSnapshot&) = delete;
 
   Status has_state() override;
   bool wait_timed_out(const Cancel& is_cancelled) override {
-    return databases_.leadership().wait_timed_out(timeout_, is_cancelled);
+    return replication_.leadership().wait_timed_out(timeout_, is_cancelled);
   }
-  Status availability() override { return databases_.withheld().wait_readable(database_, timeout_); }
+  Status availability() override { return withheld_.wait_readable(database_, timeout_); }
   DatabaseView committed() override { return database_.committed(); }
   Result<SharedPage> newest_page(uint32_t page_number) override { return database_.newest_page(page_number); }
   WritePredictor& write_predictor() override { return write_predictor_; }
@@ -45,7 +48,7 @@ class LocalSnapshot final : public StateAccess {
   SharedPage cached_page(const DatabaseView& shown, uint32_t page_number) override {
     return database_.versions().cached_page(*shown.file, page_number);
   }
-  void suspect_disk() override { databases_.verifier().suspect(); }
+  void suspect_disk() override;
 
   bool is_tip(const CommitMark& mark) override;
   Result<SharedPage> tip_page(uint32_t page_number) override { return database_.tip_page(page_number); }
@@ -63,7 +66,9 @@ class LocalSnapshot final : public StateAccess {
  private:
   DatabaseView hold(const CommitMark& mark) DQLITE_REQUIRES(database_.mutex());
 
-  DatabaseSet& databases_;
+  Replication& replication_;
+  WithheldDatabases& withheld_;
+  Verifier& verifier_;
   Database& database_;
   const SharedDatabase owned_ = database_.shared_from_this();
   const std::shared_ptr<WriteAccess> writer_;

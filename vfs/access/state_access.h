@@ -20,7 +20,7 @@ class StateAccess {
   virtual ~StateAccess() = default;
 
   // --- before a snapshot ---
-  // See DatabaseSet::has_state. Once it is ok for a database with pages, it stays so.
+  // See Replication::has_state. Once it is ok for a database with pages, it stays so.
   virtual Status has_state() = 0;
   virtual bool wait_timed_out(const Cancel& is_cancelled) = 0;  // Leadership::wait_timed_out
   virtual Status availability() = 0;                            // WithheldDatabases::wait_readable

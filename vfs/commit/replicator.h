@@ -2,7 +2,7 @@
 //
 // The extension implements this over raft::Node, and tests have fakes. `vfs` and `raft` do not include each
 // other, so indexes and terms are plain numbers here. Any thread; the applier thread calls only what never
-// waits. The other direction (entries, changes of role, outcomes of proposals) arrives at vfs::DatabaseSet on
+// waits. The other direction (entries, changes of role, outcomes of proposals) arrives at vfs::NodeStorage on
 // the applier thread.
 #pragma once
 
@@ -42,7 +42,7 @@ struct ReplicatedProposal {
 enum class NodeState : uint8_t {
   kNew,         // member of no cluster: the first write creates one
   kJoining,     // a join has begun: no write may create a cluster
-  kLeader,      // ordered events tell the DatabaseSet whether this node may write
+  kLeader,      // ordered events tell the NodeStorage whether this node may write
   kFollower,    // another node leads
   kLeaderless,  // no leader is known
   kSpare,       // a member that receives no entries, and is told of no leader
@@ -72,7 +72,7 @@ class Replicator {
   // Raises the cluster's feature level, so that a database may be created in a subdirectory. kRefused names the members
   // that run an older version.
   virtual Status allow_subdirectories(Deadline /*deadline*/) { return Status::ok(); }
-  // Proposes an entry and does not wait; the outcome arrives at the DatabaseSet. If it throws, nothing was
+  // Proposes an entry and does not wait; the outcome arrives at the NodeStorage. If it throws, nothing was
   // proposed.
   virtual void propose(ReplicatedProposal proposal) = 0;
   // Returns an error if a proposal with this fence would certainly be refused. Never waits.

@@ -6,7 +6,10 @@
 #include "codec/base/log_queue.h"
 #include "vfs/file/checkpoint_record.h"
 #include "vfs/replica/database_set.h"
+#include "vfs/replica/log_applier.h"
+#include "vfs/replica/repairer.h"
 #include "vfs/replica/snapshot_header.h"
+#include "vfs/replica/verification.h"
 
 namespace dqlite::vfs {
 namespace {
@@ -18,11 +21,6 @@ struct Offer {
   CheckpointRecord newest;
   size_t member_count = 0;
 };
-
-// The applier knows its position only after the first entry since the start.
-uint64_t applied_index_of(DatabaseSet& databases) {
-  return std::max(databases.applier().applied_point().index, databases.replicator().applied_index());
-}
 
 // Older versions name their databases only in the result of a verification, which reads all pages.
 Result<SnapshotHeader> ask_older_leader(Replicator& replicator) {
@@ -38,9 +36,8 @@ Result<SnapshotHeader> ask_older_leader(Replicator& replicator) {
   return list;
 }
 
-std::vector<SnapshotHeader> collect_lists(DatabaseSet& databases, uint64_t horizon,
+std::vector<SnapshotHeader> collect_lists(Catalog& catalog, Replicator& replicator, uint64_t horizon,
                                           CatalogFindings& findings) {
-  Replicator& replicator = databases.replicator();
   const std::vector<Result<Bytes>> answers =
       replicator.ask_each(encode_question(ListAll{}), Clock::now() + kCatalogAnswerTime);
   std::vector<SnapshotHeader> lists;
@@ -49,7 +46,7 @@ std::vector<SnapshotHeader> collect_lists(DatabaseSet& databases, uint64_t horiz
     Result<SnapshotHeader> list = answer ? decode_snapshot_header(*answer) : answer.status();
     if (list && list->last.index >= horizon) lists.push_back(std::move(*list));
   }
-  if (lists.empty() && findings.has_older_member && !databases.catalog().check_complete()) {
+  if (lists.empty() && findings.has_older_member && !catalog.check_complete()) {
     if (Result<SnapshotHeader> list = ask_older_leader(replicator)) lists.push_back(std::move(*list));
   }
   findings.is_alone = answers.empty();
@@ -58,7 +55,8 @@ std::vector<SnapshotHeader> collect_lists(DatabaseSet& databases, uint64_t horiz
 }
 
 // Adds a database that others have. If it may have been dropped, all who answer must have it.
-Status add_offered(DatabaseSet& databases, const Offer& offer, size_t answer_count) {
+Status add_offered(DatabaseSet& set, const Offer& offer, size_t answer_count) {
+  DatabaseDirectory& databases = set.directory();
   const CheckpointRecord& theirs = offer.newest;
   const bool may_be_dropped = databases.catalog().was_dropped(theirs.database);
   if (databases.catalog().has_drop_of(theirs.database) ||
@@ -67,27 +65,27 @@ Status add_offered(DatabaseSet& databases, const Offer& offer, size_t answer_cou
   if (const SharedDatabase named = databases.find_name(theirs.name); named != nullptr && named->id() != 0) {
     // Of two CREATE entries the first counts, unless a drop lies between them. One member cannot disprove that.
     if (named->id() < theirs.database || (may_be_dropped && offer.member_count == 1)) return Status::ok();
-    DQLITE_TRY(databases.remove(*named, Removal::kMoveAside));
+    DQLITE_TRY(set.remove(*named, Removal::kMoveAside));
   }
-  return databases.add_missing(theirs, "other members have it, and this node had no record of it");
+  return set.add_missing(theirs, "other members have it, and this node had no record of it");
 }
 
-void compare_position(DatabaseSet& databases, Database& database, const CheckpointRecord& theirs,
+void compare_position(DatabaseSet& set, Database& database, const CheckpointRecord& theirs,
                       uint64_t applied) {
   const CommitMark own = database.committed().mark;
   if (theirs.index <= own.index) return;
   if (theirs.index <= applied && !database.is_quarantined()) {
-    databases.quarantine(database, {Code::kCorrupt, "the copy of " + theirs.name + " lacks Raft log entry " +
-                                                        std::to_string(theirs.index) +
-                                                        ", as if its files had been replaced by older ones"});
+    set.quarantine(database, {Code::kCorrupt, "the copy of " + theirs.name + " lacks Raft log entry " +
+                                                  std::to_string(theirs.index) +
+                                                  ", as if its files had been replaced by older ones"});
   }
   if (!database.is_quarantined()) return;
   database.skip_entry(theirs.index);
-  databases.request_copy(database);
+  set.request_copy(database);
 }
 
 // Stops waiting for unnamed databases that no member has. A node that is alone waits until their files are gone.
-Status dismiss_unnamed(DatabaseSet& databases, const std::vector<uint64_t>& asked,
+Status dismiss_unnamed(DatabaseDirectory& databases, const std::vector<uint64_t>& asked,
                        const CatalogFindings& findings) {
   if (asked.empty() || (!findings.has_answer && !findings.is_alone)) return Status::ok();
   DQLITE_TRY_VALUE(const std::vector<uint64_t> with_files,
@@ -105,9 +103,9 @@ Status dismiss_unnamed(DatabaseSet& databases, const std::vector<uint64_t>& aske
 
 }  // namespace
 
-Bytes encode_own_catalog(DatabaseSet& databases) {
+Bytes encode_own_catalog(DatabaseDirectory& databases, uint64_t applied_index) {
   SnapshotHeader list;
-  list.last.index = applied_index_of(databases);  // first: later entries only make the list newer
+  list.last.index = applied_index;
   for (const SharedDatabase& database : databases.databases()) {
     const bool is_served = database->availability().is_ok();
     const DatabaseView view = database->committed();
@@ -121,16 +119,18 @@ Bytes encode_own_catalog(DatabaseSet& databases) {
   return encode(list);
 }
 
-Result<CatalogFindings> compare_catalogs(DatabaseSet& databases, uint64_t horizon) {
+Result<CatalogFindings> compare_catalogs(DatabaseSet& set, Replicator& replicator, LogApplier& applier,
+                                         Repairer& repairer, uint64_t horizon) {
+  DatabaseDirectory& databases = set.directory();
   Catalog& catalog = databases.catalog();
-  if (applied_index_of(databases) < horizon) return Status::unexplained(Code::kBusy);
+  if (applier.known_applied_index() < horizon) return Status::unexplained(Code::kBusy);
   const std::vector<uint64_t> unnamed = catalog.unnamed();
   CatalogFindings findings;
-  const std::vector<SnapshotHeader> lists = collect_lists(databases, horizon, findings);
-  const MutexLock applying(databases.applier().applying());
+  const std::vector<SnapshotHeader> lists = collect_lists(catalog, replicator, horizon, findings);
+  const MutexLock applying(databases.applying());
   // A snapshot may have removed databases that the lists still have.
-  if (databases.repairer().horizon() != horizon) return Status::unexplained(Code::kBusy);
-  const uint64_t applied = applied_index_of(databases);
+  if (repairer.horizon() != horizon) return Status::unexplained(Code::kBusy);
+  const uint64_t applied = applier.known_applied_index();
   std::map<uint64_t, Offer> offers;
   for (const SnapshotHeader& list : lists) {
     for (const CheckpointRecord& record : list.databases) {
@@ -140,15 +140,15 @@ Result<CatalogFindings> compare_catalogs(DatabaseSet& databases, uint64_t horizo
     }
     for (const CheckpointRecord& record : list.missing) {
       if (catalog.skipped_of_unnamed(record.database) && databases.lacks(record))
-        DQLITE_TRY(databases.add_missing(record, "its checkpoint record was lost"));
+        DQLITE_TRY(set.add_missing(record, "its checkpoint record was lost"));
     }
   }
   for (const auto& [id, offer] : offers) {
     findings.offered.insert(id);
     if (id != 0 && id <= applied && catalog.find_id(id) == nullptr)
-      DQLITE_TRY(add_offered(databases, offer, lists.size()));
+      DQLITE_TRY(add_offered(set, offer, lists.size()));
     if (const SharedDatabase database = catalog.find_id(id))
-      compare_position(databases, *database, offer.newest, applied);
+      compare_position(set, *database, offer.newest, applied);
   }
   DQLITE_TRY(dismiss_unnamed(databases, unnamed, findings));
   return findings;

@@ -13,10 +13,15 @@
 
 namespace dqlite::vfs {
 
+class DatabaseDirectory;
 class DatabaseSet;
+class LogApplier;
+class Repairer;
+class Replicator;
 
-// Returns the answer to the question for this node's databases (vfs/replica/verification.h). Any thread.
-Bytes encode_own_catalog(DatabaseSet& databases);
+// Returns the answer to the question for this node's databases (vfs/replica/verification.h). The caller reads
+// `applied_index` first, because later entries only make the list newer. Any thread.
+Bytes encode_own_catalog(DatabaseDirectory& databases, uint64_t applied_index);
 
 struct CatalogFindings {
   bool is_alone = false;
@@ -30,6 +35,7 @@ struct CatalogFindings {
 
 // `horizon`: this process sees every entry after it. kBusy: this node has not applied that entry yet. Waits for the
 // other members, on the repairer's thread.
-Result<CatalogFindings> compare_catalogs(DatabaseSet& databases, uint64_t horizon);
+Result<CatalogFindings> compare_catalogs(DatabaseSet& set, Replicator& replicator, LogApplier& applier,
+                                         Repairer& repairer, uint64_t horizon);
 
 }  // namespace dqlite::vfs

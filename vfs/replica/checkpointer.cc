@@ -9,7 +9,9 @@
 #include "codec/base/large_blocks.h"
 #include "codec/base/log_queue.h"
 #include "codec/command.h"
-#include "vfs/replica/database_set.h"
+#include "vfs/replica/log_applier.h"
+#include "vfs/replica/repairer.h"
+#include "vfs/replica/verifier.h"
 
 namespace dqlite::vfs {
 
@@ -26,6 +28,8 @@ constexpr milliseconds kDurableWait{2};
 constexpr milliseconds kLongestDurableWait{100};
 constexpr milliseconds kGuestWait{1000};
 constexpr milliseconds kShortGuestWait{150};
+// How often a wait for a checkpoint checks whether that has failed.
+constexpr milliseconds kFailureCheckInterval{100};
 // A proposal that got lost is made again after this time.
 constexpr std::chrono::seconds kProposalTimeout{5};
 // Under load a checkpoint is due every second. Memory that is kept for the next one is freed when there was
@@ -42,8 +46,13 @@ bool needs_update(Database& database, FileUpdate cause) {
 
 }  // namespace
 
-Checkpointer::Checkpointer(DatabaseSet& databases, Replicator& replicator)
-    : databases_(databases), replicator_(replicator) {
+Checkpointer::Checkpointer(DatabaseDirectory& databases, Replication& replication, LogApplier& applier,
+                           Repairer& repairer, Verifier& verifier)
+    : databases_(databases),
+      replication_(replication),
+      applier_(applier),
+      repairer_(repairer),
+      verifier_(verifier) {
   worker_.start();
 }
 
@@ -120,7 +129,7 @@ Checkpointer::Time Checkpointer::next_attempt() const {
 
 Checkpointer::Time Checkpointer::next_wake(Time now) const {
   if (requested_ > report_.index) return next_attempt();
-  if (!armed_ || databases_.leadership().write_term() == 0) return Time::max();
+  if (!armed_ || replication_.leadership().write_term() == 0) return Time::max();
   if (proposed_) return proposed_at_ + kProposalTimeout;
   return schedule_.next_check(due_known_, now);
 }
@@ -128,11 +137,11 @@ Checkpointer::Time Checkpointer::next_wake(Time now) const {
 void Checkpointer::propose_if_due(Time now) {
   {
     MutexLock lock(mutex_);
-    if (!armed_ || databases_.leadership().write_term() == 0) return;
+    if (!armed_ || replication_.leadership().write_term() == 0) return;
     if (proposed_ && now < proposed_at_ + kProposalTimeout) return;
   }
   PendingFrames pending = databases_.pending_frames();
-  const uint64_t newest = databases_.applier().applied_point().index;
+  const uint64_t newest = applier_.applied_point().index;
   const Result<uint64_t> free = databases_.files().free_bytes(databases_.paths().directory);
   {
     MutexLock lock(mutex_);
@@ -162,11 +171,11 @@ Result<CheckpointReport> Checkpointer::attempt(uint64_t requested, bool follows_
   // Entries that are durable but not applied yet are in no frame, so a later request for them must not count
   // as done. A request arrives while its own entry, which changes nothing, is being applied: so that one
   // counts as applied.
-  uint64_t applied = std::max(databases_.applier().applied_point().index, requested);
+  uint64_t applied = std::max(applier_.applied_point().index, requested);
   const uint64_t durable = std::min(replicator_.durable_index(), applied);
   report.index = durable;
   Status failure;
-  const uint64_t corrupt_pages = databases_.repairer().pages_found();
+  const uint64_t corrupt_pages = repairer_.pages_found();
   for (const SharedDatabase& database : databases_.active_databases()) {
     if (MutexLock lock(mutex_); !worker_.is_stopping())
       serve_update();  // its caller need not wait for all databases
@@ -179,7 +188,7 @@ Result<CheckpointReport> Checkpointer::attempt(uint64_t requested, bool follows_
     report.pages += done->cost.pages;
     report.bytes += done->cost.bytes;
   }
-  databases_.repairer().maybe_read_again(corrupt_pages);
+  repairer_.maybe_read_again(corrupt_pages);
   report.duration_us = std::chrono::duration_cast<std::chrono::microseconds>(Clock::now() - begin).count();
   if (report.pages > 0 || follows_updates) replicator_.checkpoint_done();
   if (!failure.is_ok()) return failure;
@@ -317,7 +326,7 @@ void Checkpointer::serve_request() {
   } else {
     // The verifier finds out whether the copy is corrupt, and where. It is asked once for each failure.
     const bool is_corrupt = result.status().code() == Code::kCorrupt;
-    if (is_corrupt && last_failure_.message() != result.status().message()) databases_.verifier().suspect();
+    if (is_corrupt && last_failure_.message() != result.status().message()) verifier_.suspect();
     last_failure_ = result.status();
     base::queue_log(last_failure_.message());
     retry_at_ = now + kRetryInterval;
@@ -409,10 +418,10 @@ PendingFrames Checkpointer::checkpoint_one(const std::string& name) {
   const Time end = Clock::now() + kLongestDurableWait;
   while (replicator_.durable_index() < newest && Clock::now() < end)
     std::this_thread::sleep_for(kDurableWait);
-  const uint64_t corrupt_pages = databases_.repairer().pages_found();
+  const uint64_t corrupt_pages = repairer_.pages_found();
   const bool is_done =
       database->checkpoint(replicator_.durable_index(), Clock::now() + kUpdateLockWait).status().is_ok();
-  databases_.repairer().maybe_read_again(corrupt_pages);
+  repairer_.maybe_read_again(corrupt_pages);
   return is_done ? PendingFrames{size.frames, size.pending_bytes} : PendingFrames{};
 }
 
@@ -437,6 +446,53 @@ void Checkpointer::try_all(uint64_t index, Deadline deadline) {
   while (ended_ < next && report_.index < index && !worker_.is_stopping() &&
          done_.wait_until(mutex_, deadline)) {
   }
+}
+
+Result<CheckpointReport> Checkpointer::checkpoint_cluster(Deadline deadline,
+                                                          const AppBusyHandler& busy_handler) {
+  if (replicator_.node_state() == NodeState::kNew) return CheckpointReport{};  // nothing was written yet
+  DQLITE_TRY_VALUE(uint64_t index, replicator_.request_checkpoint(deadline));
+  if (!busy_handler) return wait(index, deadline);
+  Result<CheckpointReport> report =
+      wait(index, std::min(deadline, Clock::now() + databases_.timings().brief_wait));
+  bool may_wait = true;
+  while (report.status().code() == Code::kTimeout && Clock::now() < deadline) {
+    may_wait = may_wait && busy_handler();
+    // A reader in the way may be of this process, and need what the application keeps locked during this call.
+    if (!may_wait && !last_failure().is_ok()) break;
+    report = wait(index, may_wait ? Clock::now() : std::min(deadline, Clock::now() + kFailureCheckInterval));
+  }
+  return report;
+}
+
+Status Checkpointer::checkpoint_locally(Deadline deadline) {
+  wait_for_guests({});
+  // Checks the names of the files first: there may be nothing to checkpoint, which would check them as well.
+  Status path_error;
+  for (const SharedDatabase& database : databases_.databases()) {
+    Status checked = database->file_watcher().restore_at_exit();
+    if (checked && database->is_quarantined()) checked = database->availability();
+    if (path_error.is_ok()) path_error = std::move(checked);
+  }
+  uint64_t bound = checkpoint_bound();
+  if (!path_error.is_ok()) {
+    try_all(bound, deadline);
+    return path_error;
+  }
+  request(bound);
+  return wait(bound, deadline).status();
+}
+
+uint64_t Checkpointer::checkpoint_bound() {
+  return std::min(replicator_.durable_index(), applier_.applied_point().index);
+}
+
+uint64_t Checkpointer::checkpoint_space() {
+  constexpr uint64_t kRecords = 1 << 20;  // records and page sums
+  uint64_t bytes =
+      kRecords + checkpoint_space_for(applier_.staged_bytes() + replication_.committer().size_bytes());
+  for (const SharedDatabase& database : databases_.active_databases()) bytes += database->checkpoint_space();
+  return bytes;
 }
 
 Status Checkpointer::last_failure() {

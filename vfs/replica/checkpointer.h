@@ -19,13 +19,14 @@
 #include "codec/base/mutex.h"
 #include "codec/base/status.h"
 #include "codec/base/worker.h"
-#include "vfs/commit/replicator.h"
 #include "vfs/replica/checkpoint_schedule.h"
+#include "vfs/replica/replication.h"
 
 namespace dqlite::vfs {
 
-class Database;
-class DatabaseSet;
+class LogApplier;
+class Repairer;
+class Verifier;
 
 struct CheckpointReport {
   uint64_t index = 0;  // every database file holds its entries up to here
@@ -44,7 +45,9 @@ class Checkpointer {
   // With more, a program that has a connection for each request would pay for more checkpoints.
   static constexpr int kFlushingPauses = 4;
 
-  Checkpointer(DatabaseSet& databases, Replicator& replicator);
+  // `replication` must be attached.
+  Checkpointer(DatabaseDirectory& databases, Replication& replication, LogApplier& applier,
+               Repairer& repairer, Verifier& verifier);
 
   // Ends the thread after the step that it is in, and waits for that. Called before destruction.
   void stop();
@@ -58,6 +61,19 @@ class Checkpointer {
   void leadership_gained();                                     // this node proposes checkpoints from then on
 
   // --- any thread ---
+  // Asks for a checkpoint of the whole cluster, and waits until this node has carried it out. With `busy_handler` it
+  // waits in the busy handler; once that has given up, it does not wait for readers any more.
+  Result<CheckpointReport> checkpoint_cluster(Deadline deadline, const AppBusyHandler& busy_handler = {});
+  // Moves what this node has applied and holds durably into its own files, without asking the cluster: for an
+  // orderly end, after which stock SQLite finds it there. A database file that has lost its name does not
+  // keep the others from that; the failure is returned.
+  Status checkpoint_locally(Deadline deadline);
+  // Returns how far a checkpoint may go: entries up to here are published, and durable on this node.
+  uint64_t checkpoint_bound();
+  // Disk space that the next checkpoint may take at most, for its journal and the growth of the files.
+  // Includes transactions that are on their way here: when they are published, the log may have taken the
+  // space.
+  [[nodiscard]] uint64_t checkpoint_space();
   // Called when a database file was deleted: this thread writes it anew.
   void file_lost();
   // Checkpoints one database on this node. If that is due at once, waits until it has succeeded or failed, or until it
@@ -111,8 +127,12 @@ class Checkpointer {
   [[nodiscard]] Time next_attempt() const DQLITE_REQUIRES(mutex_);
   [[nodiscard]] Time next_wake(Time now) const DQLITE_REQUIRES(mutex_);
 
-  DatabaseSet& databases_;
-  Replicator& replicator_;
+  DatabaseDirectory& databases_;
+  Replication& replication_;
+  Replicator& replicator_ = replication_.replicator();
+  LogApplier& applier_;
+  Repairer& repairer_;
+  Verifier& verifier_;
   // Read without the mutex for speed, changed under it.
   std::atomic<bool> armed_{false};        // frames wait for a checkpoint, and the thread knows
   std::atomic<bool> due_known_{false};    // there are many of them, and the thread knows

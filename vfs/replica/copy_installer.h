@@ -1,18 +1,21 @@
 // Moves a database to the state of a copy that has arrived in a snapshot (snapshot.h) or from the archive, and creates
-// the database if this node lacks it. Each call holds LogApplier::applying.
+// the database if this node lacks it. Each call holds DatabaseDirectory::applying.
 #pragma once
 
 #include <functional>
 #include <string>
 #include <vector>
 
+#include "vfs/replica/database_set.h"
 #include "vfs/replica/staged_copy.h"
 
 namespace dqlite::vfs {
 
+class Repairer;
+
 class CopyInstaller {
  public:
-  explicit CopyInstaller(DatabaseSet& databases) : databases_(databases) {}
+  CopyInstaller(DatabaseSet& set, Repairer& repairer) : set_(set), repairer_(repairer) {}
 
   // Returns true if the database was changed, and false if its file is at least as new, is unusable, or was dropped.
   Result<bool> install(const CheckpointRecord& record, const PageSource& source);
@@ -29,7 +32,9 @@ class CopyInstaller {
   Result<SharedDatabase> find_or_create(const CheckpointRecord& record);
   Result<bool> install_with(const CheckpointRecord& record, const Move& move);
 
-  DatabaseSet& databases_;
+  DatabaseSet& set_;
+  DatabaseDirectory& databases_ = set_.directory();
+  Repairer& repairer_;
 };
 
 }  // namespace dqlite::vfs

@@ -84,7 +84,7 @@ Status DatabaseSet::load(const CheckpointRecord& listed) {
     catalog_.note_unnamed(id, 0);
     return Status::ok();
   }
-  if (const SharedDatabase older = find_name(name)) {
+  if (const SharedDatabase older = catalog_.find_name(name)) {
     if (!is_unusable(older->versions().file().state())) {
       return {Code::kCorrupt, "two checkpoint records in " + paths_.node_directory +
                                   " refer to the same database, " + name + "; move db-" +
@@ -110,10 +110,10 @@ SharedDatabase DatabaseSet::add_inspected(std::unique_ptr<DatabaseFile> file, st
 }
 
 Result<std::string> DatabaseSet::reopen(Database& unusable, Members members) {
-  MutexLock applying(applier_.applying());
+  MutexLock applying(databases_.applying());
   const std::string& name = unusable.name();
-  if (find_id(unusable.id()).get() != &unusable) return std::string();
-  DQLITE_TRY(check_directory());
+  if (catalog_.find_id(unusable.id()).get() != &unusable) return std::string();
+  DQLITE_TRY(databases_.check_directory());
   DQLITE_TRY_VALUE(std::unique_ptr<DatabaseFile> file, inspect(unusable.versions().file().record()));
   const FileAction action = decide(file->state(), members, on_delete_);
   if (action == FileAction::kRecreate) {
@@ -124,7 +124,7 @@ Result<std::string> DatabaseSet::reopen(Database& unusable, Members members) {
   std::string warning;
   Status served = skipped != 0 ? Status(Code::kCorrupt, "its file was unusable for a while") : Status::ok();
   if (action == FileAction::kMoveAside) {
-    DQLITE_TRY(check_name(name));
+    DQLITE_TRY(databases_.check_name(name));
     const FileState found = file->state();
     DQLITE_TRY_VALUE(const std::string aside, file->move_aside());
     if (aside.empty() || found != FileState::kChanged) permissions_.restore(name);
@@ -144,19 +144,15 @@ Result<std::string> DatabaseSet::reopen(Database& unusable, Members members) {
   return warning;
 }
 
-bool DatabaseSet::lacks(const CheckpointRecord& record) {
-  const SharedDatabase named = find_name(record.name);
-  return (named == nullptr || named->id() == 0) && !catalog_.was_dropped(record.database);
-}
-
 // The database is quarantined before it gets its ID, because a reader would otherwise find it empty.
 Status DatabaseSet::add_missing(const CheckpointRecord& listed, const std::string& reason) {
-  DQLITE_TRY(check_directory());
+  DQLITE_TRY(databases_.check_directory());
   const CheckpointRecord stub = stub_record(listed.database, listed.name, listed.page_size);
   const std::string path = paths_.directory + "/" + stub.name;
   uint64_t skipped = catalog_.skipped_of_unnamed(stub.database).value_or(0);
-  if (const SharedDatabase unusable = find_id(stub.database)) {
-    if (!DQLITE_CHECK(checks_, is_unusable(unusable->versions().file().state()))) return checks_.failure();
+  if (const SharedDatabase unusable = catalog_.find_id(stub.database)) {
+    if (!DQLITE_CHECK(databases_.checks(), is_unusable(unusable->versions().file().state())))
+      return databases_.checks().failure();
     skipped = unusable->skipped_entry();
     MutexLock opening(opening_);
     add(stub.name, DatabaseFile::without_file(files_, paths_.directory, paths_.node_directory, stub.name),
@@ -166,7 +162,7 @@ Status DatabaseSet::add_missing(const CheckpointRecord& listed, const std::strin
   Status created = RecordStore(files_, paths_.node_directory, stub.database).remove_all();
   if (created) created = create(stub.database, {stub.name, stub.page_size}, {stub.index, 0});
   if (!created) DQLITE_TRY(add_unusable(stub, created));
-  const SharedDatabase database = find_id(stub.database);
+  const SharedDatabase database = catalog_.find_id(stub.database);
   database->skip_entry(skipped);
   (void)files_.copy_owner(candidate_path(path), path);  // if there was a file
   catalog_.set_outdated(*database, true);
@@ -176,7 +172,7 @@ Status DatabaseSet::add_missing(const CheckpointRecord& listed, const std::strin
 }
 
 Status DatabaseSet::add_unusable(const CheckpointRecord& listed, const Status& cause) {
-  DQLITE_TRY(check_directory());
+  DQLITE_TRY(databases_.check_directory());
   const Status failure = cause.in("cannot create the files of " + listed.name + " on this node");
   without_foreign_file(listed.name)
       ->quarantine(failure.message() + "; close this connection, and open a new one");
@@ -209,7 +205,7 @@ Status DatabaseSet::install_copy(Database& database, const CheckpointRecord& cop
 
   catalog_.set_outdated(database, false);
   (void)catalog_.save();
-  staging_.remove(database.id());
+  databases_.staging().remove(database.id());
   return Status::ok();
 }
 

@@ -1,10 +1,13 @@
 #include "vfs/replica/log_applier.h"
 
+#include <algorithm>
 #include <new>
 
 #include "codec/base/log_queue.h"
 #include "codec/base/memory_budget.h"
+#include "vfs/replica/checkpointer.h"
 #include "vfs/replica/database_set.h"
+#include "vfs/replica/repairer.h"
 
 namespace dqlite::vfs {
 namespace {
@@ -21,12 +24,14 @@ bool is_about_the_copy(const Status& status) {
 
 }  // namespace
 
-LogApplier::LogApplier(DatabaseSet& databases)
-    : databases_(databases),
-      catalog_(databases.catalog()),
-      leadership_(databases.leadership()),
-      stage_(databases.files(), databases.paths().node_directory, databases.limits(),
-             [this] { return databases_.replicator().node_state() == NodeState::kFailed; }) {}
+LogApplier::LogApplier(DatabaseSet& set, Replication& replication)
+    : set_(set),
+      databases_(set.directory()),
+      catalog_(databases_.catalog()),
+      replication_(replication),
+      leadership_(replication.leadership()),
+      stage_(databases_.files(), databases_.paths().node_directory, databases_.limits(),
+             [this] { return replication_.replicator().node_state() == NodeState::kFailed; }) {}
 
 void LogApplier::enter_term(uint64_t term) {
   stage_.enter_term(term);
@@ -35,7 +40,7 @@ void LogApplier::enter_term(uint64_t term) {
 
 Status LogApplier::apply(uint64_t index, uint64_t term, ByteView payload,
                          std::optional<uint64_t> own_proposal) {
-  MutexLock applying(applying_);
+  MutexLock applying(databases_.applying());
   DQLITE_TRY(apply_command(index, term, payload, own_proposal));
   newest_command_.store(index, std::memory_order_relaxed);
   return Status::ok();
@@ -46,7 +51,7 @@ Status LogApplier::apply_command(uint64_t index, uint64_t term, ByteView payload
   enter_term(term);
   outcomes_.applying(index, term);
   if (own_proposal) {
-    DQLITE_TRY_VALUE(bool published, databases_.committer().publish(*own_proposal, index, term));
+    DQLITE_TRY_VALUE(bool published, replication_.committer().publish(*own_proposal, index, term));
     if (published) {
       if (!stage_.empty()) {
         DQLITE_TRY_VALUE(codec::Command own, codec::decode(payload));
@@ -66,17 +71,17 @@ Status LogApplier::apply_command(uint64_t index, uint64_t term, ByteView payload
   } else if (const auto* drop = std::get_if<codec::DropDatabase>(&*command)) {
     status = apply_drop({index, term}, *drop);
   } else if (std::holds_alternative<codec::Checkpoint>(*command)) {
-    databases_.checkpointer().request(index);
+    checkpointer_->request(index);
   } else if (const auto* fragment = std::get_if<codec::TransactionFragment>(&*command)) {
     status = apply_fragment(index, term, *fragment, own_proposal.has_value());
   } else if (const auto* abort = std::get_if<codec::TransactionAbort>(&*command)) {
     outcomes_.announced(abort->set, index, term);
-    if (Outcomes::is_fence(abort->set)) databases_.committer().close_name(Outcomes::name_of(abort->set));
+    if (Outcomes::is_fence(abort->set)) replication_.committer().close_name(Outcomes::name_of(abort->set));
     stage_.end(abort->set);
     if (const auto mark = codec::drop_mark_of(*abort); mark && databases_.check_directory())
-      databases_.dropped_copies().mark(*mark);
+      set_.dropped_copies().mark(*mark);
   }
-  if (status && own_proposal) databases_.committer().applied_elsewhere(*own_proposal);
+  if (status && own_proposal) replication_.committer().applied_elsewhere(*own_proposal);
   return status;
 }
 
@@ -96,23 +101,23 @@ Status LogApplier::apply_create(uint64_t index, uint64_t term, const codec::Crea
   }
   Status status;
   for (int i = 0; i < kCreateAttempts; i++) {
-    status = stage_.wait_for_space([&] { return databases_.create(index, command, {index, term}); });
+    status = stage_.wait_for_space([&] { return set_.create(index, command, {index, term}); });
     if (status.code() != Code::kBusy) break;  // another program looks at the file; each attempt waits for it
   }
   // After a failed write or sync, nothing else on that disk can be trusted either.
   if (status || status.code() == Code::kIo || status.code() == Code::kFull) return status;
-  return databases_.add_unusable(stub_record(index, command.name, command.page_size), status);
+  return set_.add_unusable(stub_record(index, command.name, command.page_size), status);
 }
 
 // A database whose record was lost needs no other member if the log still begins before its CREATE.
 Status LogApplier::rebuild_if_lost(const CheckpointRecord& first) {
   if (catalog_.find_id(first.database)->versions().file().state() == FileState::kRecordLost)
-    DQLITE_TRY(databases_.add_missing(first, "its checkpoint record was lost"));
+    DQLITE_TRY(set_.add_missing(first, "its checkpoint record was lost"));
   const SharedDatabase database = catalog_.find_id(first.database);
   if (!catalog_.is_outdated(first.database) || database->committed().mark.index > first.index ||
       is_unusable(database->versions().file().state()))
     return Status::ok();
-  return databases_.install_copy(
+  return set_.install_copy(
       *database, first, [&] { return database->replace_state(first, {}, Clock::now() + kRebuildLockWait); });
 }
 
@@ -123,10 +128,10 @@ Status LogApplier::apply_drop(LogPoint entry, const codec::DropDatabase& command
   if (database == nullptr && catalog_.has_drop_of(command.database)) return Status::ok();
   DQLITE_TRY(databases_.check_directory());
   const Removal removal =
-      databases_.dropped_copies().is_marked(command.database) ? Removal::kKeepCopy : Removal::kErase;
+      set_.dropped_copies().is_marked(command.database) ? Removal::kKeepCopy : Removal::kErase;
   return stage_.wait_for_space([&] {
     DQLITE_TRY(catalog_.store_last_drop(entry));
-    if (database != nullptr) return databases_.remove(*database, removal);
+    if (database != nullptr) return set_.remove(*database, removal);
     catalog_.note_drop(command.database);
     (void)catalog_.save();
     return Status::ok();
@@ -141,7 +146,7 @@ void LogApplier::skip_unlisted(uint64_t id, uint64_t index) {
         found->second +
         ", which the leader created after it had lost the first; upgrade that member, which then repairs itself");
   } else if (!catalog_.has_drop_of(id) && catalog_.note_unnamed(id, index)) {
-    databases_.repairer().check_catalog(index);
+    repairer_->check_catalog(index);
   }
 }
 
@@ -170,7 +175,7 @@ Status LogApplier::apply_transaction(uint64_t index, uint64_t term, const codec:
     }
     Result<DecodedChange> result = decode(*database, command, change, {index, term});
     if (is_about_the_copy(result.status())) {
-      databases_.quarantine(*database, result.status());
+      set_.quarantine(*database, result.status());
       database->skip_entry(index);
       continue;
     }
@@ -187,7 +192,7 @@ Status LogApplier::apply_transaction(uint64_t index, uint64_t term, const codec:
 // Under a memory limit, commits that outrun the checkpoints must not fill the memory.
 void LogApplier::frames_published() {
   const PendingFrames pending = databases_.pending_frames();
-  databases_.checkpointer().frames_published(pending);
+  checkpointer_->frames_published(pending);
   if (!base::is_memory_limited() || !CheckpointSchedule::are_many(pending)) return;
 
   try {
@@ -215,7 +220,7 @@ Status LogApplier::apply_fragment(uint64_t index, uint64_t term, const codec::Tr
   Status added = stage_.add(command, index, term, applied_point(), is_needed ? database.get() : nullptr);
   if (!is_about_the_copy(added)) return added;
   stage_.end(command.set);
-  databases_.quarantine(*database, added);
+  set_.quarantine(*database, added);
   return Status::ok();
 }
 
@@ -228,9 +233,9 @@ void LogApplier::end_sets(const codec::Transaction& command) {
 void LogApplier::applied(uint64_t index, uint64_t term) {
   enter_term(term);
   outcomes_.applied(index);
-  databases_.withheld().applied(index);
-  databases_.strays().dispose_of_candidates();
-  if (!stage_.empty()) databases_.committer().retry_aborts(leadership_.write_term());
+  set_.withheld().applied(index);
+  set_.strays().dispose_of_candidates();
+  if (!stage_.empty()) replication_.committer().retry_aborts(leadership_.write_term());
   leadership_.note_leader();
   MutexLock lock(mutex_);
   applied_ = {index, term};
@@ -248,6 +253,10 @@ LogPoint LogApplier::applied_point() {
   return applied_;
 }
 
+uint64_t LogApplier::known_applied_index() {
+  return std::max(applied_point().index, replication_.replicator().applied_index());
+}
+
 // Reads the applied point first. If a set was open then, and is closed when the retention point is read, its frames are
 // published, and not in a file yet.
 LogPoint LogApplier::transaction_boundary() {
@@ -256,8 +265,21 @@ LogPoint LogApplier::transaction_boundary() {
   return retention_point && retention_point->index < applied.index ? *retention_point : applied;
 }
 
+LogPoint LogApplier::durable_point() {
+  if (!catalog_.check_complete()) return {};  // the log may have the only copy of the skipped entries
+  LogPoint applied = transaction_boundary();
+  LogPoint point = applied;
+  for (const SharedDatabase& database : databases_.active_databases()) {
+    if (database->id() == 0) continue;
+    uint64_t term = applied.term;
+    uint64_t index = database->durable_point(applied.index, &term);
+    if (index < point.index) point = {index, term};
+  }
+  return point;
+}
+
 uint64_t LogApplier::applied_transactions() const {
-  return databases_.committer().committed_count() + others_transactions_;
+  return replication_.committer().committed_count() + others_transactions_;
 }
 
 }  // namespace dqlite::vfs

@@ -13,15 +13,22 @@
 #include "codec/command.h"
 #include "vfs/commit/outcomes.h"
 #include "vfs/commit/transaction_stage.h"
-#include "vfs/replica/leadership.h"
+#include "vfs/replica/replication.h"
 
 namespace dqlite::vfs {
 
+class Checkpointer;
 class DatabaseSet;
+class Repairer;
 
 class LogApplier {
  public:
-  explicit LogApplier(DatabaseSet& databases);
+  LogApplier(DatabaseSet& set, Replication& replication);
+  // Called before the first `apply`.
+  void attach(Checkpointer& checkpointer, Repairer& repairer) {
+    checkpointer_ = &checkpointer;
+    repairer_ = &repairer;
+  }
 
   // --- the applier thread, in log order ---
   Status apply(uint64_t index, uint64_t term, ByteView payload, std::optional<uint64_t> own_proposal);
@@ -33,17 +40,20 @@ class LogApplier {
   void installing(LogPoint last) { newest_snapshot_ = last.index; }
 
   // --- any thread ---
-  // Mutex that is held while an entry or a snapshot is applied.
-  [[nodiscard]] Mutex& applying() { return applying_; }
   [[nodiscard]] Outcomes& outcomes() { return outcomes_; }
   [[nodiscard]] LogPoint applied_point();
-  // Returns the index of the last successful `apply`. Unlike the applied point, it changes under `applying`.
+  // Returns the applied index, also before the first entry since the start, when only the consensus knows it.
+  [[nodiscard]] uint64_t known_applied_index();
+  // Returns the index of the last successful `apply`. Unlike the applied point, it changes under
+  // DatabaseDirectory::applying.
   [[nodiscard]] uint64_t newest_command() const { return newest_command_; }
   // Returns the index of the last `installing`. Until that entry is applied, the node may have a mix of two states.
   [[nodiscard]] uint64_t newest_snapshot() const { return newest_snapshot_; }
   // The applied point, but never within a transaction whose fragments are still arriving: whoever has the
   // effects up to here needs the log from here on [A3].
   [[nodiscard]] LogPoint transaction_boundary();
+  // The newest entry whose effects on every database are in the files.
+  LogPoint durable_point();
   // Says why the applier waits; empty if it does not.
   [[nodiscard]] std::string apply_waits_for() const { return stage_.waiting_for(); }
   // Transactions of any node that have taken effect here since the start.
@@ -66,16 +76,19 @@ class LogApplier {
   void frames_published();
   void end_sets(const codec::Transaction& command);
 
-  DatabaseSet& databases_;
+  DatabaseSet& set_;
+  DatabaseDirectory& databases_;
   Catalog& catalog_;
+  Replication& replication_;
   Leadership& leadership_;
+  Checkpointer* checkpointer_ = nullptr;
+  Repairer* repairer_ = nullptr;
   TransactionStage stage_;
   Outcomes outcomes_;
   std::map<uint64_t, std::string> void_creates_;  // CREATE entries whose name was taken
   std::atomic<uint64_t> others_transactions_{0};
   std::atomic<uint64_t> newest_command_{0};
   std::atomic<uint64_t> newest_snapshot_{0};
-  Mutex applying_;  // taken before the other mutexes of this directory
   Mutex mutex_;
   LogPoint applied_ DQLITE_GUARDED_BY(mutex_);
 };

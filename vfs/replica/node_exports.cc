@@ -5,7 +5,7 @@
 #include <thread>
 
 #include "codec/base/random.h"
-#include "vfs/replica/database_set.h"
+#include "vfs/replica/log_applier.h"
 
 namespace dqlite::vfs {
 namespace {
@@ -25,18 +25,17 @@ Status check_all_available(const std::vector<SharedDatabase>& databases) {
 }  // namespace
 
 Result<std::unique_ptr<NodeExports::Export>> NodeExports::hold_all() {
-  LogApplier& applier = databases_.applier();
   // The applier keeps its mutex during such a wait, which has no time limit.
-  if (const std::string cause = applier.apply_waits_for(); !cause.empty())
+  if (const std::string cause = applier_.apply_waits_for(); !cause.empty())
     return Status(Code::kRefused, "backup not written: this node cannot apply its Raft log: " + cause);
   auto held = std::make_unique<Export>();
-  const uint64_t known_applied = databases_.replicator().applied_index();
-  const MutexLock applying(applier.applying());
+  const uint64_t known_applied = replication_.replicator().applied_index();
+  const MutexLock applying(databases_.applying());
   DQLITE_TRY(databases_.catalog().check_complete());
   const Catalog::Listing listing = databases_.catalog().list();
   DQLITE_TRY(check_all_available(listing.databases));
-  held->index = std::max({known_applied, applier.applied_point().index, applier.newest_command()});
-  held->needed_index = std::max(listing.last_drop.index, applier.newest_snapshot());
+  held->index = std::max({known_applied, applier_.applied_point().index, applier_.newest_command()});
+  held->needed_index = std::max(listing.last_drop.index, applier_.newest_snapshot());
   for (const SharedDatabase& database : listing.databases) {
     const CheckpointRecord& state = held->states.emplace_back(database).reader.state();
     held->needed_index = std::max(held->needed_index, state.index);

@@ -20,7 +20,9 @@
 
 namespace dqlite::vfs {
 
-class DatabaseSet;
+class DatabaseDirectory;
+class LogApplier;
+class Replication;
 
 struct ExportListing {
   uint64_t id = 0;
@@ -34,7 +36,8 @@ class NodeExports {
   // A backup has to begin again if its disk takes longer than this for one sync.
   static constexpr std::chrono::minutes kIdleTime{2};
 
-  explicit NodeExports(DatabaseSet& databases) : databases_(databases) {}
+  NodeExports(DatabaseDirectory& databases, Replication& replication, LogApplier& applier)
+      : databases_(databases), replication_(replication), applier_(applier) {}
 
   // Fails, and names the database, if one is unavailable. After a snapshot or a repair some databases are ahead of
   // the others [A5]; the call then waits until `deadline` for the entries in between.
@@ -67,7 +70,9 @@ class NodeExports {
   std::unique_ptr<Export> take(uint64_t id);
   void put(uint64_t id, std::unique_ptr<Export> held);
 
-  DatabaseSet& databases_;
+  DatabaseDirectory& databases_;
+  Replication& replication_;
+  LogApplier& applier_;
   Mutex mutex_;
   std::map<uint64_t, std::unique_ptr<Export>> exports_ DQLITE_GUARDED_BY(mutex_);
 };

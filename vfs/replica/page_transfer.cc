@@ -4,7 +4,7 @@
 
 #include "codec/fields.h"
 #include "vfs/pages/page_runs.h"
-#include "vfs/replica/database_set.h"
+#include "vfs/replica/database_directory.h"
 
 namespace dqlite::vfs {
 namespace {
@@ -241,8 +241,8 @@ Status PageTransfer::store_pages(StagedCopy& copy, const std::vector<uint32_t>& 
 Status PageTransfer::request(const Question& question, Handler handle) {
   if (window_.size() == window_requests_) DQLITE_TRY(finish_oldest());
 
-  window_.push_back({databases_.replicator().send_question(member_, encode_question(question)),
-                     std::move(handle), std::holds_alternative<SharedEntry>(question)});
+  window_.push_back({replicator_.send_question(member_, encode_question(question)), std::move(handle),
+                     std::holds_alternative<SharedEntry>(question)});
   return Status::ok();
 }
 

@@ -37,8 +37,8 @@ class PageTransfer {
   // unset until the hashes have been compared.
   using Observer = std::function<bool(std::optional<uint64_t> missing_bytes)>;
 
-  PageTransfer(DatabaseSet& databases, Observer observer)
-      : databases_(databases), observer_(std::move(observer)) {}
+  PageTransfer(DatabaseDirectory& databases, Replicator& replicator, Observer observer)
+      : databases_(databases), replicator_(replicator), observer_(std::move(observer)) {}
 
   // Completes the copies. After a failure they must be opened again. kFull: the disk lacks the space for the pages
   // and their installation. After a success it may be called again, when the same copies have newer targets.
@@ -71,7 +71,8 @@ class PageTransfer {
   Status finish_oldest();
   Status finish_all();
 
-  DatabaseSet& databases_;
+  DatabaseDirectory& databases_;
+  Replicator& replicator_;
   const Observer observer_;
   uint64_t member_ = 0;
   std::deque<Request> window_;

@@ -10,6 +10,7 @@
 #include "vfs/os/launcher.h"
 #include "vfs/replica/database_set.h"
 #include "vfs/replica/resync.h"
+#include "vfs/replica/verifier.h"
 
 namespace dqlite::vfs {
 namespace {
@@ -36,6 +37,13 @@ std::string fetch_progress(uint64_t missing_bytes, const Status& failure) {
 
 }  // namespace
 
+Repairer::Repairer(DatabaseSet& set, Replication& replication, LogApplier& applier, Verifier& verifier)
+    : set_(set),
+      databases_(set.directory()),
+      replication_(replication),
+      applier_(applier),
+      verifier_(verifier) {}
+
 void Repairer::begin(Database& database, uint32_t page_number, const Status& fault) noexcept {
   try {
     {
@@ -47,7 +55,7 @@ void Repairer::begin(Database& database, uint32_t page_number, const Status& fau
       report_corruption();
     }
     base::queue_log(fault.message());
-    databases_.verifier().suspect();
+    verifier_.suspect();
   } catch (const std::bad_alloc&) {
     // Pages that are known already are repaired all the same.
   }
@@ -59,7 +67,7 @@ uint64_t Repairer::pages_found() {
 }
 
 void Repairer::maybe_read_again(uint64_t found_before) {
-  if (pages_found() != found_before) databases_.verifier().suspect();
+  if (pages_found() != found_before) verifier_.suspect();
 }
 
 void Repairer::wake() {
@@ -118,7 +126,7 @@ void Repairer::check_catalog(uint64_t index) {
 
 void Repairer::begin_checking(Members members) {
   const uint64_t start =
-      std::max(databases_.replicator().applied_index(), databases_.catalog().last_drop().index);
+      std::max(replication_.replicator().applied_index(), databases_.catalog().last_drop().index);
   const bool is_complete = databases_.catalog().check_complete().is_ok();
   MutexLock lock(mutex_);
   horizon_ = std::max(horizon_, start);
@@ -142,7 +150,7 @@ void Repairer::maybe_compare_catalogs() {
       return;
     asked = horizon_;
   }
-  Result<CatalogFindings> found = compare_catalogs(databases_, asked);
+  Result<CatalogFindings> found = compare_catalogs(set_, replication_.replicator(), applier_, *this, asked);
   if (!found) {
     if (found.status().reason() != Reason::kUnexplained) base::queue_log(found.status().message());
     return;
@@ -157,25 +165,25 @@ void Repairer::maybe_compare_catalogs() {
 void Repairer::report_corruption() {
   has_corrupt_copy_ = true;  // also if the report fails for lack of memory, so that it is retried
   if (const Status complete = databases_.catalog().check_complete(); !complete)
-    return databases_.replicator().report_corrupt_copy(complete.message());
+    return replication_.replicator().report_corrupt_copy(complete.message());
   for (const auto& [database, difference] : differences_) {
     const bool needs_operator = is_unusable(database->versions().file().state());
     // No other member would lead better. The node's health check reports these databases.
     if (difference.is_everywhere || (needs_operator && members_at_start_ != Members::kSeveral)) continue;
-    if (needs_operator) return databases_.replicator().report_corrupt_copy(difference.reason.message());
-    return databases_.replicator().report_corrupt_copy(
+    if (needs_operator) return replication_.replicator().report_corrupt_copy(difference.reason.message());
+    return replication_.replicator().report_corrupt_copy(
         database->versions().file().path() +
         " is unavailable on this node while it is fetched again from another member: " +
         difference.reason.message() + fetch_progress(difference.missing_bytes, difference.obstacle));
   }
   if (pages_.empty()) {
-    databases_.replicator().report_corrupt_copy("");
+    replication_.replicator().report_corrupt_copy("");
     has_corrupt_copy_ = !differences_.empty();
     return;
   }
   const auto& [database, number] = *pages_.begin();
   const size_t others = pages_.size() - 1;
-  databases_.replicator().report_corrupt_copy(
+  replication_.replicator().report_corrupt_copy(
       "page " + std::to_string(number) + " of " + database->versions().file().path() +
       " is corrupt or unreadable" +
       (others == 0 ? "" : " (other pages affected: " + std::to_string(others) + ")") +
@@ -262,7 +270,7 @@ Status Repairer::fetch_copy(Database& database, const Difference& difference) {
     if (missing_bytes) note_progress(database, *missing_bytes);
     return worker_.is_stopping() || database.is_dropped();
   };
-  Status resynced = Resync(databases_, database,
+  Status resynced = Resync(set_, replication_, database,
                            {.was_served = difference.was_served, .asks_leader = !knows_index}, observe)
                         .run();
   note_progress(database, 0);
@@ -285,7 +293,7 @@ bool Repairer::resync_copy(Database& database, Difference& difference) {
   if (is_unusable(database.versions().file().state())) {
     // What may be the only copy stays where it is.
     if (!findings_ || !findings_->offered.contains(database.id())) return false;
-    const Result<std::string> warning = databases_.reopen(database, Members::kSeveral);
+    const Result<std::string> warning = set_.reopen(database, Members::kSeveral);
     if (warning.is_ok() && !warning->empty()) {
       base::queue_log(*warning);
       report_warning_to_launcher(*warning);
@@ -295,7 +303,7 @@ bool Repairer::resync_copy(Database& database, Difference& difference) {
   const Status resynced = fetch_copy(database, difference);
   if (resynced) {
     base::queue_log(path + " was fetched again from another member, and is available again");
-    databases_.verifier().suspect();  // whatever damaged the file may have continued while pages travelled
+    verifier_.suspect();  // whatever damaged the file may have continued while pages travelled
     return true;
   }
   if (database.is_dropped()) return true;
@@ -312,7 +320,7 @@ bool Repairer::resync_copy(Database& database, Difference& difference) {
     const Status reason(Code::kCorrupt,
                         difference.reason.message() +
                             "; the database cannot be fetched from another member: " + resynced.message());
-    databases_.replicator().fail(reason);
+    replication_.replicator().fail(reason);
   }
   return false;
 }
@@ -333,11 +341,11 @@ void Repairer::forget(const Page& page) {
 void Repairer::resync_overwritten(Database& database, const Status& reason) {
   if (!database.availability()) return;
   const uint64_t hash = database.versions().file().expected_hash(1);
-  const Result<Bytes> answer = databases_.replicator().ask_others(
+  const Result<Bytes> answer = replication_.replicator().ask_others(
       encode_question(PageName{database.id(), 1, hash}), Clock::now() + kAnswerTime);
   const Members members =
       answer || answer.status().code() == Code::kNotFound ? Members::kSeveral : Members::kAlone;
-  if (databases_.action_for(database, members) == FileAction::kFetch) databases_.quarantine(database, reason);
+  if (set_.action_for(database, members) == FileAction::kFetch) set_.quarantine(database, reason);
 }
 
 // Returns the last page that was checked.
@@ -365,7 +373,7 @@ bool Repairer::fetch_page(Database& database, uint32_t page_number, Batch& batch
     return true;
   }
   if (present.code() == Code::kPoisoned) {
-    databases_.replicator().fail(present.in(file.path() + " cannot be repaired"));
+    replication_.replicator().fail(present.in(file.path() + " cannot be repaired"));
     return false;
   }
   if (file.state() == FileState::kOverwritten) {
@@ -377,7 +385,7 @@ bool Repairer::fetch_page(Database& database, uint32_t page_number, Batch& batch
     batch.emplace_back(page_number, nullptr);
     return true;
   }
-  Result<Bytes> found = databases_.replicator().ask_others(
+  Result<Bytes> found = replication_.replicator().ask_others(
       encode_question(PageName{database.id(), page_number, hash}), Clock::now() + kAnswerTime);
   if (found) batch.emplace_back(page_number, std::make_shared<const Bytes>(std::move(*found)));
   return true;

@@ -30,7 +30,11 @@
 
 namespace dqlite::vfs {
 
+class DatabaseDirectory;
 class DatabaseSet;
+class LogApplier;
+class Replication;
+class Verifier;
 
 class Repairer {
  public:
@@ -38,7 +42,7 @@ class Repairer {
   // report may have been lost.
   static constexpr std::chrono::seconds kRetryInterval{1};
 
-  explicit Repairer(DatabaseSet& databases) : databases_(databases) {}
+  Repairer(DatabaseSet& set, Replication& replication, LogApplier& applier, Verifier& verifier);
 
   // Called when a read meets a corrupt page of the file. Any thread, also one that holds locks; never waits.
   // Without memory nothing is done: the next read of the page reports it again.
@@ -99,7 +103,11 @@ class Repairer {
   bool resync_copy(Database& database, Difference& difference);
   void report_corruption() DQLITE_REQUIRES(mutex_);
 
-  DatabaseSet& databases_;
+  DatabaseSet& set_;
+  DatabaseDirectory& databases_;
+  Replication& replication_;
+  LogApplier& applier_;
+  Verifier& verifier_;
   Mutex mutex_;  // taken last, but for the replicator's own
   std::set<Page> pages_ DQLITE_GUARDED_BY(mutex_);
   uint64_t pages_found_ DQLITE_GUARDED_BY(mutex_) = 0;

@@ -3,7 +3,9 @@
 #include <utility>
 
 #include "codec/fields.h"
-#include "vfs/replica/database_set.h"
+#include "vfs/replica/catalog_check.h"
+#include "vfs/replica/log_applier.h"
+#include "vfs/replica/verifier.h"
 
 namespace dqlite::vfs {
 
@@ -12,8 +14,7 @@ void Responder::ask(ByteView bytes, Answer answer) {
     return answer(Status(Code::kNoQuorum, "the member is still reading its Raft log; try again shortly"));
   Result<Question> question = decode_question(bytes);
   if (!question.is_ok()) return answer(question.status());
-  if (std::holds_alternative<VerifyAll>(*question))
-    return databases_.verifier().verify_all(std::move(answer));
+  if (std::holds_alternative<VerifyAll>(*question)) return verifier_.verify_all(std::move(answer));
 
   const MutexLock lock(mutex_);
   if (worker_.is_stopping()) return;
@@ -64,7 +65,7 @@ Result<Bytes> Responder::find_answer(const Question& question) {
     DQLITE_TRY_VALUE(std::vector<uint64_t> hashes, exports_.all_hashes(exported.export_id));
     return encode_sums(exported.export_id, {exported.state, std::move(hashes)});
   }
-  return encode_own_catalog(databases_);
+  return encode_own_catalog(databases_, applier_.known_applied_index());
 }
 
 Result<SharedDatabase> Responder::find_database(uint64_t id) {

@@ -10,13 +10,18 @@
 #include "codec/base/mutex.h"
 #include "codec/base/worker.h"
 #include "vfs/replica/state_export.h"
-#include "vfs/replica/verifier.h"
+#include "vfs/replica/verification.h"
 
 namespace dqlite::vfs {
 
+class DatabaseDirectory;
+class LogApplier;
+class Verifier;
+
 class Responder {
  public:
-  explicit Responder(DatabaseSet& databases) : databases_(databases) {}
+  Responder(DatabaseDirectory& databases, LogApplier& applier, Verifier& verifier)
+      : databases_(databases), applier_(applier), verifier_(verifier) {}
 
   // Lets questions in, which are refused before. Whoever asks must outlive the thread, and a node that does
   // not get through its log is destroyed while its databases are still there.
@@ -40,7 +45,9 @@ class Responder {
   Result<SharedDatabase> find_database(uint64_t id);
   Result<ExportedState> begin_export(const StateName& name);
 
-  DatabaseSet& databases_;
+  DatabaseDirectory& databases_;
+  LogApplier& applier_;
+  Verifier& verifier_;
   std::atomic<bool> answers_{false};
   Mutex mutex_;
   std::vector<Asked> questions_ DQLITE_GUARDED_BY(mutex_);

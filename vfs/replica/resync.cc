@@ -6,7 +6,6 @@
 
 #include "codec/fields.h"
 #include "codec/page.h"
-#include "vfs/replica/database_set.h"
 
 namespace dqlite::vfs {
 namespace {
@@ -23,10 +22,10 @@ Status Resync::run() {
 
   // Opening the copy may read the whole file, which takes longer than an unused export lasts. So each attempt has its own.
   DQLITE_TRY_VALUE(const Offer first, find_offer());
-  DQLITE_TRY_VALUE(copy_, StagedCopy::open(databases_, first.exported.state, is_cancelled_));
+  DQLITE_TRY_VALUE(copy_, StagedCopy::open(databases_, set_.strays(), first.exported.state, is_cancelled_));
 
   for (int attempt = 0;; attempt++) {
-    std::unique_lock applying(databases_.applier().applying(), std::defer_lock);
+    std::unique_lock applying(databases_.applying(), std::defer_lock);
     if (attempt == kAttemptsBesideApplier) applying.lock();
     DQLITE_TRY_VALUE(const Offer offer, find_offer());
     DQLITE_TRY(fetch(offer));
@@ -44,7 +43,7 @@ uint64_t Resync::needed_index() const {
 
 Result<Resync::Offer> Resync::find_offer() {
   DQLITE_TRY_VALUE(const std::vector<uint64_t> members,
-                   databases_.replicator().members_to_ask(options_.asks_leader));
+                   replication_.replicator().members_to_ask(options_.asks_leader));
 
   Status failure(Code::kRefused, "there is no other member to ask");
   for (const uint64_t member : members) {
@@ -53,7 +52,7 @@ Result<Resync::Offer> Resync::find_offer() {
     if (!failure.is_ok()) continue;
 
     // A leader may have commits of its own under way. Its copy is corrupt, so another member will take the lead.
-    if (options_.was_served && databases_.leadership().write_term() != 0)
+    if (options_.was_served && replication_.leadership().write_term() != 0)
       return Status(Code::kBusy, "this node is the leader");
 
     offer->exported.state.database = database_.id();
@@ -78,7 +77,7 @@ Result<Resync::Offer> Resync::ask_for_export(uint64_t member) {
 }
 
 Result<Bytes> Resync::ask(uint64_t member, const Question& question) {
-  return await_answer(databases_.replicator().send_question(member, encode_question(question)),
+  return await_answer(replication_.replicator().send_question(member, encode_question(question)),
                       is_cancelled_);
 }
 
@@ -103,13 +102,13 @@ Status Resync::fetch(const Offer& offer) {
 Status Resync::install() {
   // Commits of this node whose outcome is open may be in the new state, or not.
   if (options_.was_served) {
-    databases_.committer().drop_all(
+    replication_.committer().drop_all(
         {Code::kUnknown, "the copy of " + database_.name() +
                              " was replaced before this node learned the outcome of the Raft log entry"});
   }
   const auto replace = [this] { return copy_->install(database_, Clock::now() + kResyncLockWait); };
-  DQLITE_TRY(databases_.install_copy(database_, copy_->target(), replace));
-  databases_.strays().dispose_of_candidates();
+  DQLITE_TRY(set_.install_copy(database_, copy_->target(), replace));
+  set_.strays().dispose_of_candidates();
   return Status::ok();
 }
 

@@ -12,6 +12,7 @@
 
 #include <optional>
 
+#include "vfs/replica/database_set.h"
 #include "vfs/replica/page_transfer.h"
 
 namespace dqlite::vfs {
@@ -25,8 +26,13 @@ class Resync {
     bool asks_leader = false;  // true if no other member's state will do
   };
 
-  Resync(DatabaseSet& databases, Database& database, Options options, PageTransfer::Observer observer)
-      : databases_(databases), database_(database), options_(options), observer_(std::move(observer)) {}
+  Resync(DatabaseSet& set, Replication& replication, Database& database, Options options,
+         PageTransfer::Observer observer)
+      : set_(set),
+        replication_(replication),
+        database_(database),
+        options_(options),
+        observer_(std::move(observer)) {}
 
   // Ok: the database is served again. kRefused: there is no other member. Other failures may be temporary.
   Status run();
@@ -47,13 +53,15 @@ class Resync {
   Status fetch(const Offer& offer);
   Status install();
 
-  DatabaseSet& databases_;
+  DatabaseSet& set_;
+  DatabaseDirectory& databases_ = set_.directory();
+  Replication& replication_;
   Database& database_;
   const Options options_;
   const PageTransfer::Observer observer_;
   const Cancel is_cancelled_{[this] { return observer_(std::nullopt); }};
   std::optional<StagedCopy> copy_;
-  PageTransfer transfer_{databases_, observer_};
+  PageTransfer transfer_{databases_, replication_.replicator(), observer_};
 };
 
 }  // namespace dqlite::vfs

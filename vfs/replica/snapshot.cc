@@ -10,23 +10,26 @@
 #include "codec/checksum.h"
 #include "vfs/replica/copy_installer.h"
 #include "vfs/replica/incoming_stream.h"
+#include "vfs/replica/repairer.h"
+#include "vfs/replica/responder.h"
+#include "vfs/replica/snapshot_fetcher.h"
 
 namespace dqlite::vfs {
 namespace {
 
-const std::string& directory_of(const DatabaseSet& databases) {
+const std::string& directory_of(const DatabaseDirectory& databases) {
   return databases.paths().node_directory;
 }
 
 // True if this node needs the database, and has no page of it that would have to be protected.
-bool is_empty_here(DatabaseSet& databases, const CheckpointRecord& record) {
+bool is_empty_here(DatabaseDirectory& databases, const CheckpointRecord& record) {
   const SharedDatabase database = databases.find_id(record.database);
   if (database == nullptr) return databases.lacks(record);
   return database->committed().file_page_count == 0 && !is_unusable(database->versions().file().state());
 }
 
 // Finds the database whose pages come first in the arrived file, if the file can become its own.
-std::optional<size_t> find_reusable(DatabaseSet& databases, const SnapshotHeader& header) {
+std::optional<size_t> find_reusable(DatabaseDirectory& databases, const SnapshotHeader& header) {
   for (size_t i = 0; i < header.databases.size(); i++) {
     if (header.databases[i].page_count == 0) continue;
     return is_empty_here(databases, header.databases[i]) ? std::optional(i) : std::nullopt;
@@ -35,43 +38,44 @@ std::optional<size_t> find_reusable(DatabaseSet& databases, const SnapshotHeader
 }
 
 // Decides about the databases of this node that the stream does not name. Their names may be those of others in the stream.
-Status handle_omitted(DatabaseSet& databases, const SnapshotHeader& header, size_t& moved) {
+Status handle_omitted(DatabaseSet& set, Outcomes& outcomes, const SnapshotHeader& header, size_t& moved) {
+  DatabaseDirectory& databases = set.directory();
   const std::set<uint64_t> dropped(header.dropped.begin(), header.dropped.end());
   std::map<std::string, uint64_t> ids;
   for (const CheckpointRecord& record : header.databases) ids[record.name] = record.database;
   for (const CheckpointRecord& record : header.missing) ids[record.name] = record.database;
-  MutexLock applying(databases.applier().applying());
+  MutexLock applying(databases.applying());
   for (const SharedDatabase& database : databases.databases()) {
     const uint64_t id = database->id();
     if (id == 0 || ids[database->name()] == id) continue;
     if (database->committed().mark.index >= header.last_drop.index) {
       // It has outlived all drops. So it is newer than the stream, or a sender of an older version has lost it.
-      DQLITE_TRY(databases.require_entries(*database, header.last.index));
+      DQLITE_TRY(set.require_entries(*database, header.last.index));
       continue;
     }
     moved++;
     // A COMMIT that waits for this drop must not conclude that it is missing from the log.
-    databases.applier().outcomes().skipped_to(std::max(header.last.index, header.last_drop.index));
-    const Removal if_dropped =
-        databases.dropped_copies().is_marked(id) ? Removal::kKeepStaleCopy : Removal::kErase;
-    DQLITE_TRY(databases.remove(*database, dropped.contains(id) ? if_dropped : Removal::kMoveAside));
+    outcomes.skipped_to(std::max(header.last.index, header.last_drop.index));
+    const Removal if_dropped = set.dropped_copies().is_marked(id) ? Removal::kKeepStaleCopy : Removal::kErase;
+    DQLITE_TRY(set.remove(*database, dropped.contains(id) ? if_dropped : Removal::kMoveAside));
   }
   return Status::ok();
 }
 
 // Stores what the sender knows about databases without pages in the stream.
-Status install_catalog(DatabaseSet& databases, const SnapshotHeader& header) {
+Status install_catalog(DatabaseSet& set, const SnapshotHeader& header) {
+  DatabaseDirectory& databases = set.directory();
   Catalog& catalog = databases.catalog();
-  MutexLock applying(databases.applier().applying());
+  MutexLock applying(databases.applying());
   for (const CheckpointRecord& record : header.missing) {
     if (const SharedDatabase database = catalog.find_id(record.database)) {
-      DQLITE_TRY(databases.require_entries(*database, std::min(record.index, header.last.index)));
+      DQLITE_TRY(set.require_entries(*database, std::min(record.index, header.last.index)));
     } else if (databases.lacks(record)) {
-      DQLITE_TRY(databases.add_missing(record, "the member that sent the snapshot did not have it either"));
+      DQLITE_TRY(set.add_missing(record, "the member that sent the snapshot did not have it either"));
     }
   }
   if (header.last_drop.index > catalog.last_drop().index) {
-    databases.strays().give_up_all();
+    set.strays().give_up_all();
     DQLITE_TRY(catalog.store_last_drop(header.last_drop));
   }
   for (const uint64_t id : header.dropped) {
@@ -91,10 +95,11 @@ CheckpointRecord missing_record(Catalog& catalog, Database& database) {
 }
 
 // Moves the databases to their pages in a plain stream.
-Status install_from_stream(DatabaseSet& databases, const SnapshotHeader& header,
+Status install_from_stream(DatabaseSet& set, Repairer& repairer, const SnapshotHeader& header,
                            std::unique_ptr<IncomingStream> stream, size_t& moved) {
+  DatabaseDirectory& databases = set.directory();
   const auto copy = [&](size_t i) {
-    Result<bool> installed = CopyInstaller(databases).install(header.databases[i], stream->pages_of(i));
+    Result<bool> installed = CopyInstaller(set, repairer).install(header.databases[i], stream->pages_of(i));
     if (installed && *installed) moved++;
     return installed.status();
   };
@@ -109,8 +114,9 @@ Status install_from_stream(DatabaseSet& databases, const SnapshotHeader& header,
     // The descriptor of a database file may never be closed [V-C6]. Here it still can be, before the file
     // becomes one.
     stream.reset();
-    Status taken = CopyInstaller(databases).install_file(
-        header.databases[*reusable], IncomingStream::pages_path(directory), std::move(hashes));
+    Status taken = CopyInstaller(set, repairer)
+                       .install_file(header.databases[*reusable], IncomingStream::pages_path(directory),
+                                     std::move(hashes));
     if (taken) moved++;
     if (taken.code() == Code::kUnsupported) {
       DQLITE_TRY_VALUE(std::unique_ptr<IncomingStream> again,
@@ -125,17 +131,18 @@ Status install_from_stream(DatabaseSet& databases, const SnapshotHeader& header,
 
 // Moves the databases to their fetched pages. A copy that is not in `copies`, as after a crash, is read from the
 // staging area.
-Status install_fetched(DatabaseSet& databases, const SnapshotHeader& header, StagedCopies& copies,
-                       size_t& moved) {
+Status install_fetched(DatabaseSet& set, Repairer& repairer, const SnapshotHeader& header,
+                       StagedCopies& copies, size_t& moved) {
   for (const CheckpointRecord& record : header.databases) {
     std::optional<StagedCopy> copy;
     if (auto fetched = copies.extract(record.database)) {
       copy = std::move(fetched.mapped());
     } else {
-      DQLITE_TRY_VALUE(copy, open_staged_copy(databases, record, {}));
+      DQLITE_TRY_VALUE(copy, open_staged_copy(set.directory(), set.strays(), record, {}));
     }
 
-    DQLITE_TRY_VALUE(const bool has_moved, CopyInstaller(databases).install(record, copy ? &*copy : nullptr));
+    DQLITE_TRY_VALUE(const bool has_moved,
+                     CopyInstaller(set, repairer).install(record, copy ? &*copy : nullptr));
     if (has_moved) moved++;
   }
   return Status::ok();
@@ -143,44 +150,48 @@ Status install_fetched(DatabaseSet& databases, const SnapshotHeader& header, Sta
 
 // Moves every database to a stream that is complete and durable, and removes the stream. `moved`: how many
 // have moved.
-Status install_complete(DatabaseSet& databases, std::unique_ptr<IncomingStream> stream, StagedCopies copies,
+Status install_complete(NodeStorage& storage, std::unique_ptr<IncomingStream> stream, StagedCopies copies,
                         size_t& moved) {
+  DatabaseDirectory& databases = storage.databases();
+  DatabaseSet& set = storage.database_set();
+  Repairer& repairer = storage.repairer();
   DQLITE_TRY_VALUE(const SnapshotHeader header, stream->header());
   // First, so that a comparison which is under way does not add what the stream removes.
-  databases.repairer().check_catalog(std::max(header.last.index, header.last_drop.index));
-  databases.applier().installing(header.last);
-  DQLITE_TRY(handle_omitted(databases, header, moved));
+  repairer.check_catalog(std::max(header.last.index, header.last_drop.index));
+  storage.applier().installing(header.last);
+  DQLITE_TRY(handle_omitted(set, storage.applier().outcomes(), header, moved));
   if (header.first_export == 0) {
-    DQLITE_TRY(install_from_stream(databases, header, std::move(stream), moved));
+    DQLITE_TRY(install_from_stream(set, repairer, header, std::move(stream), moved));
   } else {
-    DQLITE_TRY(install_fetched(databases, header, copies, moved));
+    DQLITE_TRY(install_fetched(set, repairer, header, copies, moved));
     remove_staged_pages(databases);
   }
 
-  DQLITE_TRY(install_catalog(databases, header));
-  databases.applier().installed(header.last);
-  databases.repairer().check_catalog(header.last.index);
+  DQLITE_TRY(install_catalog(set, header));
+  storage.applier().installed(header.last);
+  repairer.check_catalog(header.last.index);
   return IncomingStream::remove_complete(databases.files(), directory_of(databases));
 }
 
 }  // namespace
 
-Result<std::unique_ptr<SnapshotReader>> SnapshotReader::open(DatabaseSet& databases, LogPoint log_start,
+Result<std::unique_ptr<SnapshotReader>> SnapshotReader::open(NodeStorage& storage, LogPoint log_start,
                                                              Pages pages) {
-  std::unique_ptr<SnapshotReader> reader(new SnapshotReader(databases.responder().exports()));
+  DatabaseDirectory& databases = storage.databases();
+  std::unique_ptr<SnapshotReader> reader(new SnapshotReader(storage.responder().exports()));
   if (pages == Pages::kExported) {
     DQLITE_TRY_VALUE(const uint64_t random, base::random_number());
     reader->header_.first_export = random / 2 + 1;  // neither 0 nor about to overflow
   }
   // Read first: entries that are applied afterwards only make the files newer than this says.
-  LogPoint last = databases.applier().transaction_boundary();
+  LogPoint last = storage.applier().transaction_boundary();
   DQLITE_TRY(databases.catalog().check_complete());
   Catalog::Listing listing = databases.catalog().list_with_drops();
   reader->header_.last_drop = listing.last_drop;
   reader->header_.dropped = std::move(listing.dropped);
   for (const SharedDatabase& database : listing.databases) {
     if (database->is_quarantined()) {
-      if (!databases.repairer().cannot_fetch(*database))
+      if (!storage.repairer().cannot_fetch(*database))
         return Status(Code::kCorrupt, database->name() + " is being fetched from another member");
       reader->header_.missing.push_back(missing_record(databases.catalog(), *database));
       continue;
@@ -272,13 +283,14 @@ Result<Bytes> SnapshotReader::read(uint64_t offset, size_t size) {
   return bytes;
 }
 
-SnapshotWriter::SnapshotWriter(DatabaseSet& databases, std::unique_ptr<IncomingStream> stream)
-    : databases_(databases), stream_(std::move(stream)) {}
+SnapshotWriter::SnapshotWriter(NodeStorage& storage, std::unique_ptr<IncomingStream> stream)
+    : storage_(storage), stream_(std::move(stream)) {}
 
-Result<std::unique_ptr<SnapshotWriter>> SnapshotWriter::open(DatabaseSet& databases) {
+Result<std::unique_ptr<SnapshotWriter>> SnapshotWriter::open(NodeStorage& storage) {
+  DatabaseDirectory& databases = storage.databases();
   DQLITE_TRY_VALUE(std::unique_ptr<IncomingStream> stream,
                    IncomingStream::open(databases.files(), directory_of(databases)));
-  return std::unique_ptr<SnapshotWriter>(new SnapshotWriter(databases, std::move(stream)));
+  return std::unique_ptr<SnapshotWriter>(new SnapshotWriter(storage, std::move(stream)));
 }
 
 Result<std::vector<uint64_t>> SnapshotWriter::held(size_t piece_bytes) {
@@ -311,7 +323,7 @@ Status SnapshotWriter::begin_fetch(uint64_t member) {
   if (header.first_export == 0) return Status::ok();
 
   DQLITE_TRY(stream_->discard_pages());
-  DQLITE_TRY_VALUE(fetch_, databases_.snapshot_fetcher().begin(std::move(header), member));
+  DQLITE_TRY_VALUE(fetch_, storage_.snapshot_fetcher().begin(std::move(header), member));
   return Status::ok();
 }
 
@@ -327,12 +339,12 @@ Status SnapshotWriter::install() {
   }
 
   if (header.last_drop.index > databases_.catalog().last_drop().index && databases_.has_data())
-    databases_.dropped_copies().fetch_marks(databases_.replicator(), header.dropped);
+    storage_.database_set().dropped_copies().fetch_marks(storage_.replication().replicator(), header.dropped);
   Status status = stream_->complete();
   stays_ = stream_->is_complete();
   if (!status) return status;
   size_t moved = 0;
-  status = install_complete(databases_, std::move(stream_), std::move(copies), moved);
+  status = install_complete(storage_, std::move(stream_), std::move(copies), moved);
   if (!is_temporary(status)) return status;
   // After a temporary failure the node continues from its log as if nothing had happened. So if no database has
   // moved, the stream goes, and the next start does not find it. If one has, only a new start can complete
@@ -345,18 +357,20 @@ Status SnapshotWriter::install() {
           status.message() + "; the snapshot installation resumes when the process restarts"};
 }
 
-Status discard_kept_stream(DatabaseSet& databases) {
-  if (!databases.staging().list().empty()) databases.snapshot_fetcher().discard_pages();
+Status discard_kept_stream(NodeStorage& storage) {
+  DatabaseDirectory& databases = storage.databases();
+  if (!databases.staging().list().empty()) storage.snapshot_fetcher().discard_pages();
   return IncomingStream::discard(databases.files(), directory_of(databases));
 }
 
-Status finish_installation(DatabaseSet& databases) {
+Status finish_installation(NodeStorage& storage) {
+  DatabaseDirectory& databases = storage.databases();
   Files& files = databases.files();
   DQLITE_TRY_VALUE(std::unique_ptr<IncomingStream> stream,
                    IncomingStream::open_complete(files, directory_of(databases)));
   if (stream == nullptr) return IncomingStream::sweep(files, directory_of(databases));
   size_t moved = 0;
-  return install_complete(databases, std::move(stream), {}, moved);
+  return install_complete(storage, std::move(stream), {}, moved);
 }
 
 }  // namespace dqlite::vfs

@@ -24,21 +24,22 @@
 #include <string>
 #include <vector>
 
-#include "vfs/replica/database_set.h"
+#include "vfs/replica/node_storage.h"
 #include "vfs/replica/snapshot_header.h"
 
 namespace dqlite::vfs {
 
 class IncomingStream;
+class StateExports;
 struct SnapshotFetch;
 
-// The sender's side. One thread at a time; the set must outlive it.
+// The sender's side. One thread at a time; the storage must outlive it.
 class SnapshotReader {
  public:
   enum class Pages : uint8_t { kInStream, kExported };
 
   // `log_start`: an entry whose effects are known to be in the files. `last` is not before it.
-  static Result<std::unique_ptr<SnapshotReader>> open(DatabaseSet& databases, LogPoint log_start = {},
+  static Result<std::unique_ptr<SnapshotReader>> open(NodeStorage& storage, LogPoint log_start = {},
                                                       Pages pages = Pages::kInStream);
   ~SnapshotReader();
 
@@ -79,7 +80,7 @@ class SnapshotReader {
 // The receiver's side: `write` and `begin_fetch` on one thread, then `install` on the applier thread.
 class SnapshotWriter {
  public:
-  static Result<std::unique_ptr<SnapshotWriter>> open(DatabaseSet& databases);
+  static Result<std::unique_ptr<SnapshotWriter>> open(NodeStorage& storage);
   ~SnapshotWriter();  // without `install` or `keep`, only the fetched pages stay
 
   // Returns codec::checksum of each piece that was there when the stream was opened; the last one may be
@@ -97,18 +98,19 @@ class SnapshotWriter {
   Status install();
 
  private:
-  SnapshotWriter(DatabaseSet& databases, std::unique_ptr<IncomingStream> stream);
+  SnapshotWriter(NodeStorage& storage, std::unique_ptr<IncomingStream> stream);
 
-  DatabaseSet& databases_;
+  NodeStorage& storage_;
+  DatabaseDirectory& databases_ = storage_.databases();
   std::unique_ptr<IncomingStream> stream_;
   std::shared_ptr<SnapshotFetch> fetch_;
   bool stays_ = false;
 };
 
 // Removes what an interrupted transfer has left. Called when the node needs no snapshot any more.
-Status discard_kept_stream(DatabaseSet& databases);
+Status discard_kept_stream(NodeStorage& storage);
 
 // Completes an installation that a crash interrupted. Called when a node starts.
-Status finish_installation(DatabaseSet& databases);
+Status finish_installation(NodeStorage& storage);
 
 }  // namespace dqlite::vfs

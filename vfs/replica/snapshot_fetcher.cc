@@ -18,7 +18,8 @@ SnapshotFetch::SnapshotFetch(SnapshotHeader fetched, uint64_t sender)
   for (const CheckpointRecord& record : header.databases) total_bytes += pages_bytes(record);
 }
 
-Result<std::optional<StagedCopy>> open_staged_copy(DatabaseSet& databases, const CheckpointRecord& record,
+Result<std::optional<StagedCopy>> open_staged_copy(DatabaseDirectory& databases, StrayFiles& strays,
+                                                   const CheckpointRecord& record,
                                                    const Cancel& is_cancelled) {
   const SharedDatabase database = databases.find_id(record.database);
   if (database == nullptr && databases.catalog().was_dropped(record.database))
@@ -32,11 +33,11 @@ Result<std::optional<StagedCopy>> open_staged_copy(DatabaseSet& databases, const
       return std::optional<StagedCopy>();
   }
 
-  DQLITE_TRY_VALUE(StagedCopy copy, StagedCopy::open(databases, record, is_cancelled));
+  DQLITE_TRY_VALUE(StagedCopy copy, StagedCopy::open(databases, strays, record, is_cancelled));
   return std::optional(std::move(copy));
 }
 
-void remove_staged_pages(DatabaseSet& databases) {
+void remove_staged_pages(DatabaseDirectory& databases) {
   for (const uint64_t id : databases.staging().list()) {
     const SharedDatabase database = databases.find_id(id);
     if (database == nullptr || !database->is_quarantined()) databases.staging().remove(id);
@@ -92,14 +93,15 @@ Status SnapshotFetcher::fetch(SnapshotFetch& work, const Cancel& is_cancelled) {
     if (is_cancelled()) return interrupted();
 
     const CheckpointRecord& record = work.header.databases[i];
-    DQLITE_TRY_VALUE(std::optional<StagedCopy> copy, open_staged_copy(databases_, record, is_cancelled));
+    DQLITE_TRY_VALUE(std::optional<StagedCopy> copy,
+                     open_staged_copy(databases_, strays_, record, is_cancelled));
     if (!copy) continue;
 
     StagedCopy& added = work.copies.emplace(record.database, std::move(*copy)).first->second;
     sources.push_back({&added, work.header.first_export + i});
   }
 
-  PageTransfer transfer(databases_, [&](std::optional<uint64_t> missing_bytes) {
+  PageTransfer transfer(databases_, replication_.replicator(), [&](std::optional<uint64_t> missing_bytes) {
     if (missing_bytes) work.held_bytes = work.total_bytes - *missing_bytes;
     return is_cancelled();
   });

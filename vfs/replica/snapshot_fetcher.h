@@ -14,6 +14,8 @@
 
 namespace dqlite::vfs {
 
+class Replication;
+
 // By the ID of the database.
 using StagedCopies = std::map<uint64_t, StagedCopy>;
 
@@ -35,7 +37,8 @@ struct SnapshotFetch {
 
 class SnapshotFetcher {
  public:
-  explicit SnapshotFetcher(DatabaseSet& databases) : databases_(databases) {}
+  SnapshotFetcher(DatabaseDirectory& databases, StrayFiles& strays, Replication& replication)
+      : databases_(databases), strays_(strays), replication_(replication) {}
 
   // Never waits. An earlier fetch must have been cancelled.
   Result<std::shared_ptr<SnapshotFetch>> begin(SnapshotHeader header, uint64_t member);
@@ -48,7 +51,9 @@ class SnapshotFetcher {
   Deadline step();
   Status fetch(SnapshotFetch& work, const Cancel& is_cancelled);
 
-  DatabaseSet& databases_;
+  DatabaseDirectory& databases_;
+  StrayFiles& strays_;
+  Replication& replication_;
   Mutex mutex_;
   std::weak_ptr<SnapshotFetch> waiting_ DQLITE_GUARDED_BY(mutex_);
   std::atomic<bool> must_discard_{false};
@@ -57,9 +62,10 @@ class SnapshotFetcher {
 };
 
 // Opens the copy into which the pages of `record` are fetched. Returns nothing if this node needs no page of it.
-Result<std::optional<StagedCopy>> open_staged_copy(DatabaseSet& databases, const CheckpointRecord& record,
+Result<std::optional<StagedCopy>> open_staged_copy(DatabaseDirectory& databases, StrayFiles& strays,
+                                                   const CheckpointRecord& record,
                                                    const Cancel& is_cancelled);
 // Removes the staged files, except those of quarantined databases, with which a repair continues.
-void remove_staged_pages(DatabaseSet& databases);
+void remove_staged_pages(DatabaseDirectory& databases);
 
 }  // namespace dqlite::vfs

@@ -8,8 +8,9 @@
 #include "codec/page.h"
 #include "vfs/file/file_lock.h"
 #include "vfs/os/database_path.h"
-#include "vfs/replica/database_set.h"
+#include "vfs/replica/database_directory.h"
 #include "vfs/replica/snapshot_header.h"
+#include "vfs/replica/stray_files.h"
 
 namespace dqlite::vfs {
 namespace {
@@ -26,9 +27,9 @@ Bytes zeros_marker(uint32_t page_size) {
 
 }  // namespace
 
-Result<StagedCopy> StagedCopy::open(DatabaseSet& databases, const CheckpointRecord& target,
-                                    const Cancel& is_cancelled) {
-  StagedCopy copy(databases.files(), databases.strays(), databases.staging().path_of(target.database));
+Result<StagedCopy> StagedCopy::open(DatabaseDirectory& databases, StrayFiles& strays,
+                                    const CheckpointRecord& target, const Cancel& is_cancelled) {
+  StagedCopy copy(databases.files(), strays, databases.staging().path_of(target.database));
   DQLITE_TRY(copy.retarget(target));
 
   const SharedDatabase database = databases.find_id(target.database);

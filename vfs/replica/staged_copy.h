@@ -26,14 +26,14 @@
 
 namespace dqlite::vfs {
 
-class DatabaseSet;
+class DatabaseDirectory;
 class StrayFiles;
 
 class StagedCopy {
  public:
   // Begins with the local file, if there is one, and with the pages that an earlier transfer has left.
-  static Result<StagedCopy> open(DatabaseSet& databases, const CheckpointRecord& target,
-                                 const Cancel& is_cancelled);
+  static Result<StagedCopy> open(DatabaseDirectory& databases, StrayFiles& strays,
+                                 const CheckpointRecord& target, const Cancel& is_cancelled);
 
   [[nodiscard]] const CheckpointRecord& target() const { return target_; }
   // Changes the target to another state with the same page size, and keeps the staged pages.

@@ -37,6 +37,8 @@
 #pragma once
 
 #include <algorithm>
+#include <functional>
+#include <new>
 #include <string>
 #include <variant>
 #include <vector>
@@ -167,6 +169,22 @@ struct ListAll {
 
 using Question = std::variant<VerifyAll, PageName, StateName, ExportedPages, ListAll, BeginExport,
                               RangeHashes, PageHashes, SharedEntry>;
+
+using Answer = std::function<void(Result<Bytes>)>;
+
+// Passes the result of `find` to `answer`. If there is no memory for it, the asker is told so; if there is none for
+// that either, it gets nothing.
+template <typename Find>
+void give_answer(const Answer& answer, const Find& find) noexcept {
+  try {
+    answer(find());
+  } catch (const std::bad_alloc&) {
+    try {
+      answer(Status(Code::kFull, "out of memory"));
+    } catch (const std::bad_alloc&) {
+    }
+  }
+}
 
 Bytes encode_question(const Question& question);
 // kUnsupported: this build does not know the version or the kind.

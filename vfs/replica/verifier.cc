@@ -67,7 +67,7 @@ Result<Bytes> Verifier::read_all() {
   read_bytes_ = 0;
   std::vector<std::pair<SharedDatabase, uint64_t>> copies;
   uint64_t total_bytes = 0;
-  for (const SharedDatabase& database : databases_.databases()) {
+  for (const SharedDatabase& database : set_.directory().databases()) {
     const DatabaseView view = database->committed();
     const uint64_t size_bytes = uint64_t{view.mark.page_count} * view.page_size;
     copies.emplace_back(database, size_bytes);
@@ -83,10 +83,10 @@ Result<Bytes> Verifier::read_all() {
     if (differs_somewhere(finding)) finding = read_copy(*database, 0);
     if (finding.status.code() == Code::kBusy && worker_.is_stopping())
       finding.status = {Code::kBusy, "the node is shutting down"};
-    if (differs_somewhere(finding)) databases_.quarantine(*database, finding.status);
+    if (differs_somewhere(finding)) set_.quarantine(*database, finding.status);
     if (!database->is_dropped()) findings.push_back(std::move(finding));
   }
-  if (Status complete = databases_.catalog().check_complete(); !complete)
+  if (Status complete = set_.directory().catalog().check_complete(); !complete)
     findings.push_back({.name = "", .status = std::move(complete)});
   return encode_findings(findings);
 }

@@ -11,8 +11,6 @@
 #pragma once
 
 #include <atomic>
-#include <functional>
-#include <new>
 #include <vector>
 
 #include "codec/base/clock.h"
@@ -24,22 +22,6 @@ namespace dqlite::vfs {
 
 class DatabaseSet;
 
-using Answer = std::function<void(Result<Bytes>)>;
-
-// Passes the result of `find` to `answer`. If there is no memory for it, the asker is told so; if there is none for
-// that either, it gets nothing.
-template <typename Find>
-void give_answer(const Answer& answer, const Find& find) noexcept {
-  try {
-    answer(find());
-  } catch (const std::bad_alloc&) {
-    try {
-      answer(Status(Code::kFull, "out of memory"));
-    } catch (const std::bad_alloc&) {
-    }
-  }
-}
-
 class Verifier {
  public:
   // A reading that nobody asked for waits kRescanDelayFactor times as long as the last one took, and kMaxRescanDelay at most:
@@ -47,7 +29,7 @@ class Verifier {
   static constexpr int kRescanDelayFactor = 20;
   static constexpr std::chrono::minutes kMaxRescanDelay{10};
 
-  explicit Verifier(DatabaseSet& databases) : databases_(databases) {}
+  explicit Verifier(DatabaseSet& set) : set_(set) {}
 
   // Begins a reading, and never waits. `answer` is called as by Responder::ask.
   void verify_all(Answer answer);
@@ -68,7 +50,7 @@ class Verifier {
   // Pauses a reading. Returns false if the verifier is stopping.
   bool rest();
 
-  DatabaseSet& databases_;
+  DatabaseSet& set_;
   std::atomic<uint64_t> read_bytes_{0};
   std::atomic<uint64_t> total_bytes_{0};
   Mutex mutex_;

@@ -14,7 +14,7 @@
 #include "vfs/access/lease_client.h"
 #include "vfs/access/node_access.h"
 #include "vfs/access/weak_map.h"
-#include "vfs/replica/database_set.h"
+#include "vfs/replica/database_directory.h"
 
 namespace dqlite::vfs {
 

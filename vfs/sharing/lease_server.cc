@@ -15,6 +15,8 @@
 #include "codec/base/thread.h"
 #include "codec/command.h"
 #include "vfs/access/database_identity.h"
+#include "vfs/replica/checkpointer.h"
+#include "vfs/replica/verifier.h"
 #include "vfs/sharing/lease_session.h"
 #include "vfs/sharing/publisher.h"
 
@@ -48,8 +50,7 @@ bool hold(LeasedLock& held, bool with_grant, Deadline deadline) {
 // memory, and passes write requests to a LeaseSession.
 class LinkHandler {
  public:
-  LinkHandler(LeaseServer& server, Link& link, Origin origin)
-      : server_(server), databases_(server.node().databases()), link_(link), peer_{origin} {}
+  LinkHandler(LeaseServer& server, Link& link, Origin origin) : server_(server), link_(link), peer_{origin} {}
   ~LinkHandler();
   LinkHandler(const LinkHandler&) = delete;
   LinkHandler& operator=(const LinkHandler&) = delete;
@@ -76,7 +77,9 @@ class LinkHandler {
   bool refuse(const Status& reason) { return server_.refuse(link_, reason); }
 
   LeaseServer& server_;
-  DatabaseSet& databases_;
+  NodeStorage& storage_ = server_.node().storage();
+  DatabaseDirectory& databases_ = storage_.databases();
+  Replication& replication_ = storage_.replication();
   Link& link_;
   LinkPeer peer_;
   LeaseSession session_{server_, link_, peer_};
@@ -196,7 +199,7 @@ bool LinkHandler::serve(const sharing::Map& request) {
   if (peer_.origin == Origin::kGuest) server_.refusals().note_success();
   // A host that has caught up sends one byte. It is 1 if the node is joining a cluster, may still join one, or
   // withholds the database.
-  Replicator& replicator = databases_.replicator();
+  Replicator& replicator = replication_.replicator();
   const uint8_t may_lack_state = replicator.node_state() == NodeState::kNew ||
                                          !replicator.check_first_state().is_ok() || (*database)->is_withheld()
                                      ? 1
@@ -220,14 +223,14 @@ bool LinkHandler::serve(const sharing::Read& request) {
         {Code::kBusy,
          "read snapshot lost: this node's copy of the database was replaced by a newer one; retry the read"});
   const Result<sharing::Done> done = mapping->second.publisher->read(request);
-  if (done.status().code() == Code::kCorrupt) databases_.verifier().suspect();
+  if (done.status().code() == Code::kCorrupt) storage_.verifier().suspect();
   return done ? link_.send(*done, Deadline::max()).is_ok() : refuse(done.status());
 }
 
 bool LinkHandler::serve_outcome(const sharing::Wait& request) {
-  const Result<uint64_t> index =
-      find_outcome_after_drop(databases_, request.database_id, request.name, request.sent_after,
-                              Clock::now() + std::chrono::milliseconds(request.timeout_ms));
+  const Result<uint64_t> index = find_outcome_after_drop(
+      databases_, storage_.applier(), request.database_id, request.name, request.sent_after,
+      Clock::now() + std::chrono::milliseconds(request.timeout_ms));
   if (index) return server_.reply<sharing::Done>(link_, sharing::Done{*index});
   // The guest would retry after kUnknown.
   return refuse(Status::unexplained(index.status().code() == Code::kNotCommitted ? Code::kNotCommitted
@@ -239,26 +242,26 @@ bool LinkHandler::serve(const sharing::Wait& request) {
   const std::chrono::milliseconds timeout(request.timeout_ms);
   Status status;
   if (request.what == sharing::Wait::kCaughtUp) {
-    const bool has_timed_out = timeout.count() != 0 && databases_.leadership().wait_timed_out(timeout);
-    if (!databases_.replicator().is_caught_up())
+    const bool has_timed_out = timeout.count() != 0 && replication_.leadership().wait_timed_out(timeout);
+    if (!replication_.replicator().is_caught_up())
       status = Status::unexplained(has_timed_out ? Code::kNoQuorum : Code::kBusy);
   } else if (request.what == sharing::Wait::kReadBarrier) {
     status = server_.node().read_barrier(Clock::now() + timeout);
   } else if (request.what == sharing::Wait::kCheckpoint) {
     status = server_.node().checkpoint(Clock::now() + timeout, {});
   } else if (request.what == sharing::Wait::kFirstContent) {
-    databases_.checkpointer().update_file(request.database, FileUpdate::kFirstContent, timeout);
+    storage_.checkpointer().update_file(request.database, FileUpdate::kFirstContent, timeout);
   } else if (request.what == sharing::Wait::kLastClose) {
-    databases_.checkpointer().update_file(request.database, FileUpdate::kLastClose, timeout);
+    storage_.checkpointer().update_file(request.database, FileUpdate::kLastClose, timeout);
   } else if (const Result<SharedDatabase> database =
                  server_.open_database(request.database, request.database_id, peer_.origin);
              !database) {
     status = database.status();
   } else if (request.what == sharing::Wait::kHasState) {
-    status = databases_.has_state(**database);
-    if (status.is_ok()) status = databases_.replicator().check_unreserved(request.database);
+    status = replication_.has_state(**database);
+    if (status.is_ok()) status = replication_.replicator().check_unreserved(request.database);
   } else {
-    status = databases_.withheld().wait_readable(**database, timeout);
+    status = storage_.database_set().withheld().wait_readable(**database, timeout);
   }
   // Without a reply the guest asks the next host.
   if (!status) return !server_.is_leaving() && refuse(status);
@@ -359,9 +362,9 @@ Result<SharedDatabase> LeaseServer::open_database(const std::string& name, uint6
     // of that name, or would take a new file for the sign that the database is ready.
     if (SharedDatabase known = node_.databases().find_name(name)) return known;
     DQLITE_TRY(node_.databases().check_name(name));
-    return node_.databases().without_foreign_file(name);
+    return node_.storage().database_set().without_foreign_file(name);
   }
-  Result<SharedDatabase> database = node_.databases().open_database(name, true);
+  Result<SharedDatabase> database = node_.storage().database_set().open_database(name, true);
   if (!database || (*database)->id() != 0 || (*database)->versions().file().found().empty) return database;
   return Status(Code::kRefused,
                 (*database)->versions().file().path() +
@@ -398,7 +401,7 @@ void LeaseServer::committed_for(uint64_t member) {
 }
 
 CommitCounts LeaseServer::commit_counts() {
-  const uint64_t total = node_.databases().committer().committed_count();
+  const uint64_t total = node_.storage().replication().committer().committed_count();
   MutexLock lock(mutex_);
   return {total, commits_by_follower_};
 }

@@ -40,9 +40,9 @@ Deadline LeaseSession::silent_since() const {
 
 Result<SharedDatabase> LeaseSession::requested_database(const sharing::Acquire& request) {
   if (is_member() && request.database_id == sharing::kAnyDatabase &&
-      (request.last_drop > databases_.applier().applied_point().index ||
+      (request.last_drop > applier_.applied_point().index ||
        request.applied < databases_.catalog().last_drop().index)) {
-    databases_.replicator().tell_commit();
+    replication_.replicator().tell_commit();
     return Status(Code::kBusy,
                   "cannot write yet: this node or the leader is still applying the drop of a database");
   }
@@ -91,7 +91,7 @@ sharing::Grant LeaseSession::describe_lease(const LeasedLock& leased, bool with_
   } else {
     grant.newest = database.committed().mark.index;
   }
-  grant.applied = std::max(databases_.applier().applied_point().index, grant.newest);
+  grant.applied = std::max(applier_.applied_point().index, grant.newest);
   return grant;
 }
 
@@ -130,17 +130,17 @@ Status LeaseSession::become_writable(LeasedLock& leased, const sharing::Acquire&
   };
   if (may_write()) return Status::ok();
   if (is_member()) {
-    const bool leads = databases_.replicator().node_state() == NodeState::kLeader && !node.leads_here();
-    return leads ? Status(Code::kBusy, databases_.replicator().why_no_leader()) : leader_changed();
+    const bool leads = replication_.replicator().node_state() == NodeState::kLeader && !node.leads_here();
+    return leads ? Status(Code::kBusy, replication_.replicator().why_no_leader()) : leader_changed();
   }
   leased.writer.release(&leased);
   const NodeAccess::BusyHandler busy_handler = [&] {
     node.await_leader(Clock::now() + databases_.timings().queue_report);
-    return report_waiting(databases_.replicator().why_no_leader());
+    return report_waiting(replication_.replicator().why_no_leader());
   };
   const Deadline begin = Clock::now();
   const std::chrono::milliseconds timeout(request.timeout_ms);
-  databases_.leadership().wait_for_leader(begin, timeout, busy_handler);
+  replication_.leadership().wait_for_leader(begin, timeout, busy_handler);
   if (may_write()) return Status::ok();
   return node.become_writable(true, milliseconds_until(begin + timeout), busy_handler);
 }
@@ -159,14 +159,14 @@ Result<WriteGrant> LeaseSession::request_grant(LeasedLock& leased, const sharing
   // The follower asks again until this node has its copy, or another one leads.
   if (Status served = leased.writer.database().availability(); !served)
     return Status(Code::kBusy, "the leader cannot commit: " + served.message());
-  const uint64_t term = databases_.leadership().write_term();
+  const uint64_t term = replication_.leadership().write_term();
   Database& database = leased.writer.database();
-  databases_.committer().hurry();
+  replication_.committer().hurry();
   const bool sends_tip = request.takes_tip != 0 && database.proposals_fit_grant() &&
-                         !databases_.committer().has_overdue(database);
+                         !replication_.committer().has_overdue(database);
   if (!sends_tip && !database.wait_drained(deadline)) return awaits_majority();
-  if (term == 0 || term != databases_.leadership().write_term()) return leader_changed();
-  databases_.replicator().tell_commit();
+  if (term == 0 || term != replication_.leadership().write_term()) return leader_changed();
+  replication_.replicator().tell_commit();
   return WriteGrant{term};
 }
 
@@ -203,7 +203,7 @@ bool LeaseSession::propose(LeasedLock& leased, const sharing::Proposal& request)
                                      std::make_shared<const Bytes>(request.entry)};
   proposal.fence = request.fence;
   if (request.named_after != 0) {
-    proposal.admit = [&outcomes = databases_.applier().outcomes(),
+    proposal.admit = [&outcomes = applier_.outcomes(),
                       named = TransactionName{request.name, request.named_after}] {
       return outcomes.admit(named);
     };
@@ -217,7 +217,7 @@ bool LeaseSession::propose(LeasedLock& leased, const sharing::Proposal& request)
   // The hold time begins anew, so that waiting writers judge each transaction and not the round.
   BlockingWriteLock& write_lock = leased.writer.write_lock();
   if (!write_lock.reserve(&leased, BlockingWriteLock::kUnlimited) || !write_lock.acquire(&leased) ||
-      !databases_.committer().propose_remote(std::move(proposal))) {
+      !replication_.committer().propose_remote(std::move(proposal))) {
     return false;
   }
   server_.committed_for(peer_.member);
@@ -279,7 +279,7 @@ bool LeaseSession::serve(const sharing::Commit& request) {
   for (const sharing::Commit::Part& part : request.parts) locks.push_back(server_.leases().take(part.lease));
   const Result<sharing::Outcome> outcome = commit(request, locks);
   const bool is_write_of_member = outcome && is_member() && !frames_.empty();
-  if (is_write_of_member) databases_.replicator().tell_commit();
+  if (is_write_of_member) replication_.replicator().tell_commit();
   const bool is_answered = server_.reply(link_, outcome);
   locks.clear();
   end_lease();
@@ -355,17 +355,17 @@ Status LeaseSession::commit_as_leader(const sharing::Commit& request, std::span<
     part.change.is_held = request.sent_term != 0;
     has_changes |= !part.change.frames.empty();
   }
-  FailoverGrace& grace = databases_.leadership().failover_grace();
-  const uint64_t term = databases_.leadership().write_term();
-  DQLITE_TRY_VALUE(const uint64_t earlier, admit_commit(request, leased, databases_.applier().outcomes(),
-                                                        term, grace.lasts(Clock::now())));
+  FailoverGrace& grace = replication_.leadership().failover_grace();
+  const uint64_t term = replication_.leadership().write_term();
+  DQLITE_TRY_VALUE(const uint64_t earlier,
+                   admit_commit(request, leased, applier_.outcomes(), term, grace.lasts(Clock::now())));
   grace.prolong(Clock::now());
   if (earlier != 0) {
     for (CommitPart& part : parts) part.after = {.index = earlier};
     return Status::ok();
   }
   const Status outcome = server_.node().commit(parts, terms);
-  return reply_to_commit(outcome, has_changes, term != databases_.leadership().write_term());
+  return reply_to_commit(outcome, has_changes, term != replication_.leadership().write_term());
 }
 
 }  // namespace dqlite::vfs

@@ -17,7 +17,7 @@ namespace dqlite::vfs {
 class LeaseSession {
  public:
   LeaseSession(LeaseServer& server, Link& link, const LinkPeer& peer)
-      : server_(server), databases_(server.node().databases()), link_(link), peer_(peer) {}
+      : server_(server), link_(link), peer_(peer) {}
   ~LeaseSession() { end_lease(); }
   LeaseSession(const LeaseSession&) = delete;
   LeaseSession& operator=(const LeaseSession&) = delete;
@@ -54,7 +54,9 @@ class LeaseSession {
   void end_lease();
 
   LeaseServer& server_;
-  DatabaseSet& databases_;
+  DatabaseDirectory& databases_ = server_.node().databases();
+  Replication& replication_ = server_.node().storage().replication();
+  LogApplier& applier_ = server_.node().storage().applier();
   Link& link_;
   const LinkPeer& peer_;
   uint64_t lease_ = 0;                    // 0: there is none

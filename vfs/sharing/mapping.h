@@ -119,7 +119,7 @@ class Mapping {
 
   std::atomic<bool> is_superseded{false};  // no snapshot begins here any more
   std::atomic<bool> may_lack_state{
-      false};  // the host must be asked before pages are read (DatabaseSet::has_state)
+      false};  // the host must be asked before pages are read (Replication::has_state)
   std::atomic<bool> is_caught_up{false};  // the host has all that the node ever acknowledged [A2]
   std::atomic<bool> may_be_behind{true};  // reads wait for that, since no earlier host generation was mapped
 

@@ -40,7 +40,7 @@ Status maybe_recover(const std::string& path, bool may_call_sqlite) {
 
 }  // namespace
 
-Result<std::unique_ptr<DatabaseFile>> open_checked_file(DatabaseSet& databases, const std::string& name,
+Result<std::unique_ptr<DatabaseFile>> open_checked_file(DatabaseDirectory& databases, const std::string& name,
                                                         bool may_call_sqlite, Status& damage) {
   const NodePaths& paths = databases.paths();
   const std::string path = paths.directory + "/" + name;
@@ -62,13 +62,13 @@ uint64_t bytes_to_adopt(Files& files, const std::string& path) {
   return 0;
 }
 
-void complete_moved_files(DatabaseSet& databases) {
+void complete_moved_files(DatabaseDirectory& databases) {
   for (const SharedDatabase& database : databases.active_databases())
     database->file_watcher().complete_moved_file();
 }
 
 bool Adopter::is_needed(const std::string& name) {
-  DatabaseSet& databases = node_.databases();
+  DatabaseDirectory& databases = node_.databases();
   const SharedDatabase database = databases.find_name(name);
   if (database != nullptr && database->is_quarantined()) return false;
   if (database == nullptr || database->id() == 0)
@@ -95,7 +95,7 @@ Status Adopter::adopt(const OpenRequest& request, int timeout_ms) {
 
   if (!is_needed(name)) return Status::ok();
   DQLITE_TRY(node_.databases().check_name(name));
-  node_.databases().strays().find_in_subdirectory(name);
+  set_.strays().find_in_subdirectory(name);
   if (!request.is_import) complete_moved_files(node_.databases());
   DQLITE_TRY(found_(request));
   if (!is_needed(name)) return Status::ok();
@@ -103,8 +103,8 @@ Status Adopter::adopt(const OpenRequest& request, int timeout_ms) {
   const Deadline deadline = Clock::now() + std::chrono::milliseconds(timeout_ms);
   for (;; std::this_thread::sleep_for(kAdoptionPause)) {
     const Status status = attempt(request, timeout_ms, deadline);
-    node_.databases().strays().await_disposal(name);
-    node_.databases().strays().check();
+    set_.strays().await_disposal(name);
+    set_.strays().check();
     if (status || !is_needed(name)) return Status::ok();
     const bool may_pass = failure_class(status.code()) == FailureClass::kTemporary;
     if (may_pass && Clock::now() + kAdoptionPause < deadline) continue;
@@ -137,20 +137,21 @@ void Adopter::await_first_commit(Database& database, int timeout_ms) {
 }
 
 Status Adopter::attempt(const OpenRequest& request, int timeout_ms, Deadline deadline) {
-  DatabaseSet& databases = node_.databases();
+  DatabaseDirectory& databases = node_.databases();
+  Replicator& replicator = node_.storage().replication().replicator();
   const std::string& name = request.path.name;
   if (!request.is_read_only) DQLITE_TRY(node_.become_writable(true, timeout_ms, {}));
   if (Status current = node_.read_barrier(deadline); !current || !is_needed(name)) return current;
-  if (request.fence.is_set()) DQLITE_TRY(databases.replicator().check_fence(request.fence));
+  if (request.fence.is_set()) DQLITE_TRY(replicator.check_fence(request.fence));
   if (request.is_read_only) {
     return {Code::kRefused,
             "the cluster has no database of that name, and this open is read-only; open the file once for "
             "writing"};
   }
-  const SharedDatabase database = databases.without_foreign_file(name);
+  const SharedDatabase database = set_.without_foreign_file(name);
   if (database->id() == 0) DQLITE_TRY(check_adoptable_name(name));
   // The level is raised before the file is moved, so that a refusal leaves the file in its place.
-  if (codec::is_in_subdirectory(name)) DQLITE_TRY(databases.replicator().allow_subdirectories(deadline));
+  if (codec::is_in_subdirectory(name)) DQLITE_TRY(replicator.allow_subdirectories(deadline));
   const std::shared_ptr<HostWriter> writer = node_.writer(*database);
   HeldWriteLock lock(*writer, kAdoption);
   // The holder of the lock may be adopting the same file on another machine.
@@ -167,7 +168,7 @@ Status Adopter::attempt(const OpenRequest& request, int timeout_ms, Deadline dea
 }
 
 Status Adopter::commit_file(const OpenRequest& request, CommitPart& part, int timeout_ms) {
-  DatabaseSet& databases = node_.databases();
+  DatabaseDirectory& databases = node_.databases();
   Files& files = databases.files();
   const std::string& name = request.path.name;
   const std::string path = path_of(name);
@@ -194,7 +195,7 @@ Status Adopter::commit_file(const OpenRequest& request, CommitPart& part, int ti
     return frames.append(number, std::move(page));
   });
   if (!read) return read;
-  DQLITE_TRY(databases.claim_name(name));
+  DQLITE_TRY(set_.claim_name(name));
   DQLITE_TRY(files.copy_owner(candidate_path(path), path));
   change.frames = frames.take();
   change.page_count = found.page_count;

@@ -30,10 +30,10 @@ namespace dqlite::vfs {
 uint64_t bytes_to_adopt(Files& files, const std::string& path);
 
 // Called before an adoption, and once before an import: the file may be that of a database which a program has just renamed.
-void complete_moved_files(DatabaseSet& databases);
+void complete_moved_files(DatabaseDirectory& databases);
 // Returns the file `name`, recovered, and locked against other programs. The caller keeps the node from using it. Sets
 // `damage` if it fails the integrity check.
-Result<std::unique_ptr<DatabaseFile>> open_checked_file(DatabaseSet& databases, const std::string& name,
+Result<std::unique_ptr<DatabaseFile>> open_checked_file(DatabaseDirectory& databases, const std::string& name,
                                                         bool may_call_sqlite, Status& damage);
 
 class Adopter {
@@ -45,7 +45,10 @@ class Adopter {
   using Reserve = std::function<void(const std::string& name)>;
 
   Adopter(HostAccess& node, Found found, Reserve reserve = {})
-      : node_(node), found_(std::move(found)), reserve_(std::move(reserve)) {}
+      : node_(node),
+        set_(node.storage().database_set()),
+        found_(std::move(found)),
+        reserve_(std::move(reserve)) {}
 
   // True if an open must call `adopt` first, because it would show an empty database in place of a file.
   [[nodiscard]] bool is_needed(const std::string& name);
@@ -64,6 +67,7 @@ class Adopter {
   [[nodiscard]] std::string path_of(const std::string& name) const { return node_.directory() + "/" + name; }
 
   HostAccess& node_;
+  DatabaseSet& set_;
   const Found found_;
   const Reserve reserve_;
   Mutex mutex_;

@@ -20,7 +20,7 @@
 #include "vfs/options/path_values.h"
 #include "vfs/os/launcher.h"
 #include "vfs/os/sqlite_api.h"
-#include "vfs/replica/database_set.h"
+#include "vfs/replica/database_directory.h"
 #include "vfs/sqlite/error_codes.h"
 #include "vfs/sqlite/unreplicated_files.h"
 
@@ -136,7 +136,7 @@ void report_plain_write(const char* path) noexcept {
   }
 }
 
-std::string plain_write_warning(DatabaseSet& databases) {
+std::string plain_write_warning(DatabaseDirectory& databases) {
   std::string message = base::read_note(databases.paths().node_directory + kPlainWriteNote);
   if (message.empty()) return "";
 

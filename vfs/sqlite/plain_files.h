@@ -11,7 +11,7 @@
 
 namespace dqlite::vfs {
 
-class DatabaseSet;
+class DatabaseDirectory;
 
 // Called before a replicated database is opened. If DQLITE_DATABASE names it, the note is removed.
 void note_replicated_open(const char* path);
@@ -29,6 +29,6 @@ void report_plain_write(const char* path) noexcept;
 
 // Returns the warning for the note in a node's directory; empty if there is none, or if one of the node's databases
 // has a table. Reads a file only if none has.
-std::string plain_write_warning(DatabaseSet& databases);
+std::string plain_write_warning(DatabaseDirectory& databases);
 
 }  // namespace dqlite::vfs

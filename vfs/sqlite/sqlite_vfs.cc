@@ -500,9 +500,9 @@ int accept_full_pathname(const char* name, int size, char* resolved) {
   });
 }
 
-Status open_on_node(DatabaseSet& databases, const OpenRequest& request, bool create, int timeout_ms,
+Status open_on_node(DatabaseSet& set, const OpenRequest& request, bool create, int timeout_ms,
                     const std::function<Status(Database&)>& opened) {
-  DQLITE_TRY_VALUE(SharedDatabase database, databases.open_database(request.path.name, create));
+  DQLITE_TRY_VALUE(SharedDatabase database, set.open_database(request.path.name, create));
   const Status placed =
       database->file_watcher().check_name(Clock::now() + std::chrono::milliseconds(timeout_ms));
   return placed ? opened(*database) : placed;

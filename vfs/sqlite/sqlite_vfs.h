@@ -47,7 +47,7 @@ class NodeProvider {
 
 // Opens a database in the process that runs its node. `opened` joins the cluster that the URI names. A file with
 // content must have been adopted before (vfs/sqlite/adopter.h).
-Status open_on_node(DatabaseSet& databases, const OpenRequest& request, bool create, int timeout_ms,
+Status open_on_node(DatabaseSet& set, const OpenRequest& request, bool create, int timeout_ms,
                     const std::function<Status(Database&)>& opened);
 
 // Finds or starts the node of `directory` with the parameters of the environment, and opens no database.

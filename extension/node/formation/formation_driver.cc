@@ -61,7 +61,7 @@ raft::net::Addresses addresses_in(const std::string& list) {
 }
 
 FormationDriver::FormationDriver(Parts parts, const formation::Start& start)
-    : parts_(std::move(parts)), formation_(start, parts_.databases.checks()) {}
+    : parts_(std::move(parts)), formation_(start, parts_.storage.databases().checks()) {}
 
 void FormationDriver::begin(raft::Node& node) {
   {
@@ -120,7 +120,7 @@ void FormationDriver::leadership_lost() {
   const MutexLock lock(mutex_);
   step(formation::LeadershipChanged{0});
   told_term_ = 0;
-  parts_.databases.leadership_lost();
+  parts_.storage.leadership_lost();
 }
 
 void FormationDriver::tick() {
@@ -145,12 +145,12 @@ void FormationDriver::run_background_effects() {
     if (formation_.commit_term() == told_term_) return;
   }
 
-  const MutexLock applying(parts_.databases.applier().applying());
+  const MutexLock applying(parts_.storage.databases().applying());
   const MutexLock lock(mutex_);
   const raft::Term term = formation_.commit_term();
   if (std::exchange(told_term_, term) == term) return;
-  if (term == 0) return parts_.databases.leadership_lost();
-  parts_.databases.leadership_gained(term);
+  if (term == 0) return parts_.storage.leadership_lost();
+  parts_.storage.leadership_gained(term);
 }
 
 // --- requests ---
@@ -291,11 +291,11 @@ Status FormationDriver::block_on(raft::Node& node, const formation::Effect& effe
     case kStoreRestore:
       return parts_.restore.store_duty(effect.restore);
     case kStoreMachines:
-      DQLITE_TRY(parts_.databases.check_directory());
+      DQLITE_TRY(parts_.storage.databases().check_directory());
       return parts_.writer.store(kAwaitedMachines, awaited_machines_text(effect.machines))
           .in(request.kind == Kind::kJoin ? kCannotStoreJoin : "cannot create a cluster");
     case kFound:
-      if (effect.resumes) parts_.databases.applier().applied(1, 1);
+      if (effect.resumes) parts_.storage.applier().applied(1, 1);
       return node.bootstrap(effect.resumes, deadline);
     case kJoin:
       if (request.is_parameter && node.node_state() == raft::NodeState::kNew)

@@ -14,6 +14,7 @@
 #include "extension/node/formation/founding_restore.h"
 #include "extension/node/start/remembered_parameters.h"
 #include "raft/recovery/first_state.h"
+#include "vfs/replica/node_storage.h"
 
 namespace dqlite::extension {
 
@@ -27,7 +28,7 @@ class FormationDriver : public raft::FirstState {
   using Update = std::function<Status(Request&)>;
 
   struct Parts {
-    vfs::DatabaseSet& databases;
+    vfs::NodeStorage& storage;
     FoundingRestore& restore;
     ParameterWriter& writer;
     std::string listen{};
@@ -96,7 +97,7 @@ class FormationDriver : public raft::FirstState {
   const Parts parts_;
   std::atomic<Formation::Summary> summary_{};
   std::atomic<int> founding_requests_{0};
-  Mutex mutex_;  // never held over a disk or network call; taken after LogApplier::applying
+  Mutex mutex_;  // never held over a disk or network call; taken after DatabaseDirectory::applying
   Condition changed_;
   Formation formation_ DQLITE_GUARDED_BY(mutex_);
   raft::Node* node_ DQLITE_GUARDED_BY(mutex_) = nullptr;

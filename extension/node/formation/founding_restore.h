@@ -11,6 +11,7 @@
 #include "extension/node/start/descent_file.h"
 #include "extension/node/start/node_start.h"
 #include "extension/node/start/restored_files.h"
+#include "vfs/replica/node_storage.h"
 
 namespace dqlite::extension {
 
@@ -19,8 +20,11 @@ class FoundingRestore {
   using Report = std::function<void(std::string progress)>;
 
   // `archive` is the node's value of `archive=`, or empty. The references must outlive this object.
-  FoundingRestore(vfs::DatabaseSet& databases, DescentFile& descent, std::string archive)
-      : paths_(databases.paths()), archive_(std::move(archive)), descent_(descent), files_(databases) {}
+  FoundingRestore(vfs::NodeStorage& storage, DescentFile& descent, std::string archive)
+      : paths_(storage.databases().paths()),
+        archive_(std::move(archive)),
+        descent_(descent),
+        files_(storage.database_set(), storage.applier(), storage.repairer()) {}
 
   // Continues what an earlier start has begun, and returns formation::Start::downloaded. Called before the consensus is opened.
   Result<raft::Index> begin(const PreparedStart& start);

@@ -32,8 +32,10 @@ struct ExistingData::Introduction {
   static void fields(auto& m, auto& each) { each(m.guess, m.files, m.has_more_files, m.instance, m.address); }
 };
 
-ExistingData::ExistingData(vfs::DatabaseSet& databases, FormationDriver& formation)
+ExistingData::ExistingData(vfs::DatabaseDirectory& databases, vfs::Replicator& replicator,
+                           FormationDriver& formation)
     : databases_(databases),
+      replicator_(replicator),
       formation_(formation),
       survey_(databases.paths().directory,
               [this](const std::string& name) { return reserved_files_.is_replicated(name); }),
@@ -54,7 +56,7 @@ void ExistingData::begin(const Parts& parts, bool awaits_open) {
 }
 
 void ExistingData::note_open(const vfs::OpenRequest& request, bool may_begin) {
-  if (databases_.replicator().node_state() > vfs::NodeState::kJoining) return note_members_open(request);
+  if (replicator_.node_state() > vfs::NodeState::kJoining) return note_members_open(request);
   if (request.path.name != vfs::kNodeOnly) survey_.select(request.path.name);
 
   Bytes guess = describe_guess(request);

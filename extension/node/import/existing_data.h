@@ -26,7 +26,7 @@ class ExistingData : public raft::LocalData {
   };
 
   // The references must outlive this object.
-  ExistingData(vfs::DatabaseSet& databases, FormationDriver& formation);
+  ExistingData(vfs::DatabaseDirectory& databases, vfs::Replicator& replicator, FormationDriver& formation);
   ~ExistingData() override { stop(); }
 
   // Called before the consensus is opened.
@@ -107,7 +107,8 @@ class ExistingData : public raft::LocalData {
   void announce_own_files(const raft::NodeStatus& status);
   void list_remaining_files(const raft::NodeStatus& status);
 
-  vfs::DatabaseSet& databases_;
+  vfs::DatabaseDirectory& databases_;
+  vfs::Replicator& replicator_;
   FormationDriver& formation_;
   std::function<void()> before_membership_;
   DataSurvey survey_;

@@ -42,16 +42,16 @@ vfs::Selection selection_with_pending(const std::string& directory) {
   return selection;
 }
 
-FileSurvey::FileSurvey(vfs::DatabaseSet& databases, bool is_start)
+FileSurvey::FileSurvey(vfs::DatabaseDirectory& databases, vfs::StrayFiles& strays, bool is_start)
     : databases_(databases),
       directory_(databases.paths().directory),
       mounted_(vfs::mount_points_in(directory_)),
       must_report_(is_start) {
-  databases.strays().report_to(
+  strays.report_to(
       [](const std::string& message) { base::print_error(message, Clock::now() + kAsidePrintTime); });
 
   if (!is_start) return;
-  for (const std::string& warning : databases.strays().warnings()) vfs::report_warning_to_launcher(warning);
+  for (const std::string& warning : strays.warnings()) vfs::report_warning_to_launcher(warning);
   vfs::prune_plain_notes(directory_);
 }
 

@@ -10,7 +10,8 @@
 #include <vector>
 
 #include "extension/node/advice/advice.h"
-#include "vfs/replica/database_set.h"
+#include "vfs/replica/database_directory.h"
+#include "vfs/replica/stray_files.h"
 #include "vfs/sqlite/unreplicated_files.h"
 
 namespace dqlite::extension {
@@ -21,7 +22,7 @@ vfs::Selection selection_with_pending(const std::string& directory);
 class FileSurvey {
  public:
   // `is_start` is false if this process takes the node over from another one, which has reported the files.
-  FileSurvey(vfs::DatabaseSet& databases, bool is_start);
+  FileSurvey(vfs::DatabaseDirectory& databases, vfs::StrayFiles& strays, bool is_start);
 
   // Refuses a mount point that is not replicated yet. The first call also reports the files that are not replicated, except
   // for `name`, which may be vfs::kNodeOnly.
@@ -40,7 +41,7 @@ class FileSurvey {
   std::optional<Advice> search_briefly(const std::string& except);
   bool is_recorded(const std::string& name);
 
-  vfs::DatabaseSet& databases_;
+  vfs::DatabaseDirectory& databases_;
   const std::string directory_;
   const std::vector<std::string> mounted_;  // the names of the mount points in the directory, at the start
   std::atomic<bool> must_report_;

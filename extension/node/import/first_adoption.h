@@ -9,7 +9,7 @@
 #include <atomic>
 
 #include "codec/base/clock.h"
-#include "vfs/replica/database_set.h"
+#include "vfs/replica/database_directory.h"
 
 namespace dqlite::extension {
 
@@ -40,7 +40,7 @@ class FirstAdoption {
   };
 
   // `databases` must outlive this object.
-  explicit FirstAdoption(vfs::DatabaseSet& databases) : databases_(databases) {}
+  explicit FirstAdoption(vfs::DatabaseDirectory& databases) : databases_(databases) {}
 
   // Called at the start of the node if its first step follows, because other processes may ask before that step.
   void expect_step() { expected_until_ = Clock::now() + kLongestGap; }
@@ -64,7 +64,7 @@ class FirstAdoption {
     return has_database_;
   }
 
-  vfs::DatabaseSet& databases_;
+  vfs::DatabaseDirectory& databases_;
   std::atomic<bool> has_database_{false};
   std::atomic<int> running_steps_{0};
   std::atomic<Deadline> expected_until_{Deadline::min()};

@@ -57,11 +57,14 @@ Status with_advice_for_files(const Status& refusal) {
 
 }  // namespace
 
-FirstFiles::FirstFiles(vfs::DatabaseSet& databases, FormationDriver& formation)
-    : databases_(databases),
+FirstFiles::FirstFiles(vfs::DatabaseSet& set, vfs::Replicator& replicator, vfs::LogApplier& applier,
+                       FormationDriver& formation)
+    : set_(set),
+      replicator_(replicator),
+      applier_(applier),
       formation_(formation),
-      progress_(vfs::is_import_ordered(databases.paths().directory)),
-      must_offer_all_(vfs::is_import_ordered(databases.paths().directory)) {}
+      progress_(vfs::is_import_ordered(databases_.paths().directory)),
+      must_offer_all_(vfs::is_import_ordered(databases_.paths().directory)) {}
 
 // Without a valid list the remaining files stay plain, and are adopted through the Raft log.
 Status FirstFiles::begin(const raft::Identity& identity) {
@@ -79,7 +82,7 @@ Status FirstFiles::begin(const raft::Identity& identity) {
 // --- offers ---
 
 bool FirstFiles::has_cluster() {
-  const vfs::NodeState state = databases_.replicator().node_state();
+  const vfs::NodeState state = replicator_.node_state();
   return state != vfs::NodeState::kNew && state != vfs::NodeState::kJoining;
 }
 
@@ -148,7 +151,7 @@ Status FirstFiles::check(const vfs::UnreplicatedFile& file, bool may_call_sqlite
   DQLITE_TRY(vfs::check_not_mounted(file.path));
 
   // Keeps a snapshot from replacing the file meanwhile, if the node joins.
-  const MutexLock applying(databases_.applier().applying());
+  const MutexLock applying(databases_.applying());
   if (const vfs::SharedDatabase known = databases_.find_name(file.name)) {
     if (known->id() != 0) return Status::ok();
     known->close_unrecorded();
@@ -288,7 +291,7 @@ Status FirstFiles::adopt_all(const std::vector<std::string>& names) {
     if (!adopted.is_ok()) base::queue_log(adopted.message());
   }
 
-  databases_.applier().installed({names.size(), 1});
+  applier_.installed({names.size(), 1});
   return raft::remove_node_file(raft::posix_disk(), paths.node_directory, kFirstFiles);
 }
 
@@ -301,8 +304,8 @@ Status FirstFiles::adopt(const std::string& name, uint64_t id) {
   if (!vfs::is_occupied(databases_.files(), databases_.paths().directory + "/" + name))
     return {Code::kNotFound, "the file is missing or empty"};
 
-  const Result<vfs::SharedDatabase> database = databases_.open_database(name, false);
-  Status adopted = database.is_ok() ? databases_.adopt(name, id) : database.status();
+  const Result<vfs::SharedDatabase> database = set_.open_database(name, false);
+  Status adopted = database.is_ok() ? set_.adopt(name, id) : database.status();
   const bool has_failed_write = database.is_ok() && !(*database)->versions().file().failure().is_ok();
   if (database.is_ok()) (*database)->close_unrecorded();
 

@@ -26,6 +26,7 @@
 #include "raft/recovery/first_state.h"
 #include "vfs/options/open_request.h"
 #include "vfs/replica/database_set.h"
+#include "vfs/replica/log_applier.h"
 #include "vfs/sqlite/unreplicated_files.h"
 
 namespace dqlite::extension {
@@ -33,7 +34,8 @@ namespace dqlite::extension {
 class FirstFiles : public raft::FirstState {
  public:
   // The references must outlive this object.
-  FirstFiles(vfs::DatabaseSet& databases, FormationDriver& formation);
+  FirstFiles(vfs::DatabaseSet& set, vfs::Replicator& replicator, vfs::LogApplier& applier,
+             FormationDriver& formation);
 
   // Completes an interrupted installation. Called before the consensus is opened.
   Status begin(const raft::Identity& identity);
@@ -89,13 +91,16 @@ class FirstFiles : public raft::FirstState {
   Status adopt_all(const std::vector<std::string>& names);
   Status adopt(const std::string& name, uint64_t id) DQLITE_REQUIRES(working_);
 
-  vfs::DatabaseSet& databases_;
+  vfs::DatabaseSet& set_;
+  vfs::DatabaseDirectory& databases_ = set_.directory();
+  vfs::Replicator& replicator_;
+  vfs::LogApplier& applier_;
   FormationDriver& formation_;
   std::function<bool(const std::string&)> is_excluded_;
   ImportProgress progress_;
   FirstAdoption adoption_{databases_};
   std::atomic<bool> is_cancelled_{false};
-  Mutex working_;  // held while files are checked or adopted; taken before LogApplier::applying
+  Mutex working_;  // held while files are checked or adopted; taken before DatabaseDirectory::applying
   Mutex mutex_;
   bool must_offer_all_ DQLITE_GUARDED_BY(mutex_);
   std::string warning_ DQLITE_GUARDED_BY(mutex_);

@@ -15,7 +15,7 @@
 
 #include "extension/node/import/file_checksums.h"
 #include "extension/node/import/reservation_sync.h"
-#include "vfs/replica/database_set.h"
+#include "vfs/replica/database_directory.h"
 #include "vfs/sqlite/adopter.h"
 
 namespace dqlite::extension {
@@ -23,7 +23,7 @@ namespace dqlite::extension {
 class ReservedFiles {
  public:
   // `wake` must lead to a call of `serve_requests`. The references must outlive this object.
-  ReservedFiles(vfs::DatabaseSet& databases, Reservations& reservations, ReservationSync& sync,
+  ReservedFiles(vfs::DatabaseDirectory& databases, Reservations& reservations, ReservationSync& sync,
                 std::function<void()> wake)
       : databases_(databases), reservations_(reservations), sync_(sync), wake_(std::move(wake)) {}
 
@@ -90,7 +90,7 @@ class ReservedFiles {
   Result<Progress> ask(raft::Node& node, const Reservations::Machine& holder, const std::string& name,
                        Deadline deadline);
 
-  vfs::DatabaseSet& databases_;
+  vfs::DatabaseDirectory& databases_;
   Reservations& reservations_;
   ReservationSync& sync_;
   const std::function<void()> wake_;

@@ -10,7 +10,7 @@
 #include "extension/node/start/restored_files.h"
 #include "extension/node/start/start_plan.h"
 #include "raft/log/identity.h"
-#include "vfs/replica/database_set.h"
+#include "vfs/replica/database_directory.h"
 
 namespace dqlite::extension {
 

@@ -9,6 +9,7 @@
 #include "vfs/file/changed_file.h"
 #include "vfs/file/directory_tree.h"
 #include "vfs/file/move_aside.h"
+#include "vfs/replica/stray_files.h"
 
 namespace dqlite::extension {
 namespace {
@@ -89,7 +90,7 @@ Status move_taken_files_aside(const vfs::NodePaths& paths) {
 
 }  // namespace
 
-Status mark_provisional(const raft::Identity& identity, vfs::DatabaseSet& databases,
+Status mark_provisional(const raft::Identity& identity, vfs::DatabaseDirectory& databases,
                         const RestoreRequest& request) {
   ProvisionalRecord record{.boot_counter = identity.boot_counter, .request = request};
   for (const vfs::SharedDatabase& database : databases.databases()) {

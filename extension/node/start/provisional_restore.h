@@ -16,7 +16,7 @@
 #include "extension/node/start/restored_files.h"
 #include "extension/node/start/start_plan.h"
 #include "raft/log/identity.h"
-#include "vfs/replica/database_set.h"
+#include "vfs/replica/database_directory.h"
 
 namespace dqlite::extension {
 
@@ -27,7 +27,7 @@ struct VerifiedFile {
 };
 
 // `request.from` is the location that was read.
-Status mark_provisional(const raft::Identity& identity, vfs::DatabaseSet& databases,
+Status mark_provisional(const raft::Identity& identity, vfs::DatabaseDirectory& databases,
                         const RestoreRequest& request);
 Status remove_provisional_mark(const std::string& node_directory);
 

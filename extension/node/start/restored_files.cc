@@ -12,6 +12,7 @@
 #include "raft/log/checked_file.h"
 #include "vfs/replica/copy_installer.h"
 #include "vfs/replica/database_set.h"
+#include "vfs/replica/log_applier.h"
 
 namespace dqlite::extension {
 namespace {
@@ -65,6 +66,9 @@ Result<std::vector<uint64_t>> hash_restored_pages(vfs::DataFile& file, const vfs
   }
   return hashes;
 }
+
+RestoredFiles::RestoredFiles(vfs::DatabaseSet& set, vfs::LogApplier& applier, vfs::Repairer& repairer)
+    : set_(set), databases_(set.directory()), applier_(applier), repairer_(repairer) {}
 
 const std::string& RestoredFiles::node_directory() const {
   return databases_.paths().node_directory;
@@ -176,11 +180,10 @@ Status RestoredFiles::install() {
     }
   }
   for (const vfs::CheckpointRecord& record : header_.missing) {
-    const MutexLock applying(databases_.applier().applying());
-    if (databases_.lacks(record))
-      DQLITE_TRY(databases_.add_missing(record, "it is missing from the archive"));
+    const MutexLock applying(databases_.applying());
+    if (databases_.lacks(record)) DQLITE_TRY(set_.add_missing(record, "it is missing from the archive"));
   }
-  if (!header_.databases.empty()) databases_.applier().installed(header_.last);
+  if (!header_.databases.empty()) applier_.installed(header_.last);
   header_ = {};
   DQLITE_TRY(discard());
   return raft::remove_file(raft::posix_disk(), node_directory(), kRestoringFile);
@@ -195,12 +198,12 @@ Status RestoredFiles::install(const vfs::CheckpointRecord& record) {
     DQLITE_TRY_VALUE(std::shared_ptr<vfs::DataFile> file, databases_.files().open(path, false));
     DQLITE_TRY_VALUE(std::vector<uint64_t> hashes, hash_restored_pages(*file, record));
     file.reset();
-    Status renamed = vfs::CopyInstaller(databases_).install_file(record, path, std::move(hashes));
+    Status renamed = vfs::CopyInstaller(set_, repairer_).install_file(record, path, std::move(hashes));
     if (renamed.code() != Code::kUnsupported) return renamed;
   }
   DQLITE_TRY_VALUE(const std::shared_ptr<vfs::DataFile> file, databases_.files().open(path, false));
   const Result<bool> copied =
-      vfs::CopyInstaller(databases_).install(record, [&](uint32_t number, std::span<uint8_t> out) {
+      vfs::CopyInstaller(set_, repairer_).install(record, [&](uint32_t number, std::span<uint8_t> out) {
         return read_restored_page(*file, number, out);
       });
   return copied ? databases_.files().remove(path) : copied.status();

@@ -20,8 +20,11 @@
 #include "vfs/replica/snapshot_header.h"
 
 namespace dqlite::vfs {
+class DatabaseDirectory;
 class DatabaseSet;
-}
+class LogApplier;
+class Repairer;
+}  // namespace dqlite::vfs
 
 namespace dqlite::extension {
 
@@ -41,7 +44,7 @@ Result<std::vector<uint64_t>> hash_restored_pages(vfs::DataFile& file, const vfs
 
 class RestoredFiles {
  public:
-  explicit RestoredFiles(vfs::DatabaseSet& databases) : databases_(databases) {}
+  RestoredFiles(vfs::DatabaseSet& set, vfs::LogApplier& applier, vfs::Repairer& repairer);
 
   // Installs or discards what an earlier start has left. `cluster` is unset unless the node is a member.
   Status recover(const raft::ClusterId& cluster);
@@ -67,7 +70,10 @@ class RestoredFiles {
   [[nodiscard]] const std::string& node_directory() const;
   [[nodiscard]] std::string path_of(uint64_t id) const;
 
-  vfs::DatabaseSet& databases_;
+  vfs::DatabaseSet& set_;
+  vfs::DatabaseDirectory& databases_;
+  vfs::LogApplier& applier_;
+  vfs::Repairer& repairer_;
   vfs::SnapshotHeader header_;
   archive::Descent descent_;
 };

@@ -16,25 +16,25 @@ std::string bytes_as_text(const Bytes& bytes) {
 }
 
 Result<SqlRows> begin_node_export(LocalNode& node, const CommandCall& call) {
-  vfs::DatabaseSet& databases = node.databases();
+  vfs::Replication& replication = node.storage().replication();
   // As any read after a start, this waits until the node shows what it had acknowledged before.
-  (void)databases.leadership().wait_timed_out(std::chrono::milliseconds(call.timeout_ms));
-  DQLITE_TRY(databases.has_state());
+  (void)replication.leadership().wait_timed_out(std::chrono::milliseconds(call.timeout_ms));
+  DQLITE_TRY(replication.has_state());
   DQLITE_TRY_VALUE(const vfs::ExportListing listing,
-                   databases.exports().begin(call.deadline(), call.is_cancelled));
+                   node.storage().exports().begin(call.deadline(), call.is_cancelled));
   return SqlRows{SqlRow{position_text(node.consensus().status().identity.cluster_id, listing.index),
                         bytes_as_text(write_fields(listing))}};
 }
 
 Result<SqlRows> read_node_export(LocalNode& node, const CommandCall& call) {
   DQLITE_TRY_VALUE(const Bytes pages,
-                   node.databases().exports().read(export_argument(call, 0), export_argument(call, 1),
-                                                   static_cast<uint32_t>(export_argument(call, 2))));
+                   node.storage().exports().read(export_argument(call, 0), export_argument(call, 1),
+                                                 static_cast<uint32_t>(export_argument(call, 2))));
   return one_value(bytes_as_text(pages));
 }
 
 Result<SqlRows> end_node_export(LocalNode& node, const CommandCall& call) {
-  node.databases().exports().end(export_argument(call, 0));
+  node.storage().exports().end(export_argument(call, 0));
   return SqlRows{};
 }
 

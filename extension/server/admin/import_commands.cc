@@ -66,7 +66,7 @@ bool may_await_voters(const raft::NodeStatus& status, int64_t machines) {
 
 // A file that cannot be adopted delays only a first start. In a running cluster, its statements keep their timeouts.
 Status check_first_data(LocalNode& node, const std::string& name, bool was_member) {
-  DQLITE_TRY(node.databases().has_state());
+  DQLITE_TRY(node.storage().replication().has_state());
   if (name.empty()) return Status::ok();
 
   ReservedFiles& files = node.existing_data().reserved_files();

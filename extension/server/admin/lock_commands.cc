@@ -10,6 +10,7 @@
 #include "extension/node/start/backoff.h"
 #include "extension/server/admin/files_commands.h"
 #include "extension/server/admin/node_commands.h"
+#include "vfs/replica/checkpointer.h"
 
 namespace dqlite::extension {
 namespace {
@@ -60,8 +61,8 @@ raft::Index catch_up_with_grant(LocalNode& node, const LockView& lock, const std
   for (const vfs::SharedDatabase& each : node.databases().databases()) {
     const bool is_selected = database.empty() || each->name() == database;
     if (!is_selected || each->committed().file_page_count != 0) continue;
-    node.databases().checkpointer().update_file(each->name(), vfs::FileUpdate::kFirstContent,
-                                                deadline - Clock::now());
+    node.storage().checkpointer().update_file(each->name(), vfs::FileUpdate::kFirstContent,
+                                              deadline - Clock::now());
   }
   return Clock::now() < deadline ? node.consensus().status().applied_index : 0;
 }

@@ -16,6 +16,7 @@
 #include "raft/core/configuration.h"
 #include "raft/net/address.h"
 #include "vfs/file/move_aside.h"
+#include "vfs/replica/checkpointer.h"
 #include "vfs/replica/verification.h"
 
 namespace dqlite::extension {
@@ -64,7 +65,7 @@ Result<SqlRows> checkpoint_cluster(LocalNode& node, const CommandCall& call) {
   const auto begin = std::chrono::steady_clock::now();
   const uint64_t before = node.consensus().status().log_bytes_dropped;
   DQLITE_TRY_VALUE(vfs::CheckpointReport report,
-                   node.databases().checkpoint_cluster(call.deadline(), call.busy_handler));
+                   node.storage().checkpointer().checkpoint_cluster(call.deadline(), call.busy_handler));
   // The checkpoint is done. A part of the log that cannot be dropped in time is dropped later.
   const Result<uint64_t> dropped = node.consensus().drop_log_prefix(call.deadline());
   const uint64_t after = dropped ? *dropped : before;
@@ -98,7 +99,7 @@ Result<SqlRows> drop_named_database(LocalNode& node, const CommandCall& call) {
 // True if the database is lost, or has corrupt pages that no other member can repair. A transaction cannot replace
 // such pages, because it needs their content.
 bool is_beyond_repair(LocalNode& node, vfs::Database& database, const CommandCall& call) {
-  if (is_lost(node.databases(), database, node.consensus().status())) return true;
+  if (is_lost(node.storage().repairer(), database, node.consensus().status())) return true;
   if (database.id() == 0 || node.members() != vfs::Members::kAlone) return false;
 
   const vfs::CopyFinding finding = vfs::verify_copy(database, call.is_cancelled);
@@ -160,7 +161,7 @@ Result<std::string> recover_cluster(LocalNode& node, bool force, Deadline deadli
   // A failed node has what it could read of its damaged log in memory only, and the new log may have to begin
   // after the files.
   if (force && consensus.node_state() == raft::NodeState::kPoisoned) {
-    const Status saved = node.databases().checkpoint_locally(deadline);
+    const Status saved = node.storage().checkpointer().checkpoint_locally(deadline);
     DQLITE_TRY(saved.in("cannot checkpoint the readable part of the Raft log before the forced recovery"));
   }
 

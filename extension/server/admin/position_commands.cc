@@ -115,7 +115,7 @@ void OutcomeSearch::take(const vfs::Outcomes::Finding& found) {
 
 // An abort record in memory counts only if nothing is missing before it.
 Status OutcomeSearch::search() {
-  vfs::Outcomes& memory = node_.databases().applier().outcomes();
+  vfs::Outcomes& memory = node_.storage().applier().outcomes();
   vfs::Outcomes::Finding found = memory.look_up(name_, after_);
   if (!found.is_complete && found.outcome != Outcome::kCommitted) {
     DQLITE_TRY(read_log());

@@ -9,7 +9,9 @@
 #include "extension/node/advice/files_status.h"
 #include "extension/node/health/node_condition.h"
 #include "raft/core/configuration.h"
+#include "vfs/replica/checkpointer.h"
 #include "vfs/replica/verification.h"
+#include "vfs/replica/verifier.h"
 
 namespace dqlite::extension {
 namespace {
@@ -76,7 +78,7 @@ void add_log(Rows& rows, LocalNode& node, const raft::NodeStatus& status) {
   rows.number("log_bytes_dropped", status.log_bytes_dropped);
   rows.number("syncs", status.sync_count);
   rows.number("messages_sent", status.messages_sent);
-  const uint64_t transactions = node.databases().committer().committed_count();
+  const uint64_t transactions = node.storage().replication().committer().committed_count();
   rows.number("transactions", transactions);
   rows.add("transactions_per_sync", status.sync_count == 0 ? 0
                                                            : static_cast<double>(transactions) /
@@ -97,23 +99,23 @@ std::string describe(const vfs::DatabaseStatus& database) {
   return database.name + numbers;
 }
 
-void add_databases(Rows& rows, vfs::DatabaseSet& databases) {
+void add_databases(Rows& rows, vfs::NodeStorage& storage) {
   uint64_t frames = 0;
   uint64_t bytes = 0;
-  std::vector<vfs::DatabaseStatus> all = databases.status();
+  std::vector<vfs::DatabaseStatus> all = storage.databases().status();
   for (const vfs::DatabaseStatus& database : all) {
     frames += database.wal_frames;
     bytes += database.wal_bytes;
   }
-  const vfs::Verifier& verifier = databases.verifier();
+  const vfs::Verifier& verifier = storage.verifier();
   rows.add("verification_read", number_if(verifier.total_bytes() != 0, verifier.read_bytes()));
   rows.add("verification_size", number_if(verifier.total_bytes() != 0, verifier.total_bytes()));
   rows.number("wal_frames", frames);
   rows.number("wal_bytes", bytes);
-  rows.number("checkpoint_index", databases.durable_point().index);
-  rows.number("checkpoints", databases.checkpointer().completed());
-  rows.text("checkpoint_waits_for", databases.checkpointer().last_failure().message());
-  rows.text("apply_waits_for", databases.applier().apply_waits_for());
+  rows.number("checkpoint_index", storage.applier().durable_point().index);
+  rows.number("checkpoints", storage.checkpointer().completed());
+  rows.text("checkpoint_waits_for", storage.checkpointer().last_failure().message());
+  rows.text("apply_waits_for", storage.applier().apply_waits_for());
   for (const vfs::DatabaseStatus& database : all) rows.text("database", describe(database));
 }
 
@@ -267,7 +269,7 @@ SqlRows status_rows(LocalNode& node, const raft::NodeStatus& status, const Healt
   rows.text("warning", joined(health.warnings));
   rows.number("clients", node.health().clients().connected());
   rows.text("clients_problem", node.health().clients().problem());
-  add_databases(rows, node.databases());
+  add_databases(rows, node.storage());
   add_processes(rows, node);
   add_encryption(rows, node.settings().security, status);
   rows.text("advertise", status.address);

@@ -129,7 +129,8 @@ Failure ClientDatabase::open(const ClientRequest& request) {
 
   const bool only_reads = socket_.rights() == raft::tls::Rights::kReader;
   // A client creates a database by writing to it. Its open and its reads leave no file.
-  if (node_ != nullptr && !only_reads) node_->databases().allow_without_file(std::string(request.text));
+  if (node_ != nullptr && !only_reads)
+    node_->storage().database_set().allow_without_file(std::string(request.text));
   const int flags = (only_reads ? SQLITE_OPEN_READONLY : SQLITE_OPEN_READWRITE) |
                     (node_ == nullptr ? SQLITE_OPEN_CREATE : 0) | SQLITE_OPEN_URI | SQLITE_OPEN_FULLMUTEX;
   const int rc = sqlite3_open_v2(uri_of(directory_, request.text).c_str(), &handle_, flags, nullptr);
@@ -266,12 +267,12 @@ Failure ClientDatabase::check_leader() {
   // The databases learn of a lost leadership after the node, which may have confirmed its transfer to a
   // client already.
   if (node_->consensus().node_state() == raft::NodeState::kFollower) return not_leader();
-  if (node_->databases().leadership().write_term() != 0) return {};
+  if (node_->storage().replication().leadership().write_term() != 0) return {};
   const Deadline deadline = Clock::now() + milliseconds(timeout_ms_);
   while (!service_.is_over() && node_->consensus().node_state() == raft::NodeState::kLeader &&
          Clock::now() < deadline) {
     if (!node_->consensus().read_barrier(deadline)) break;
-    if (node_->databases().leadership().write_term() != 0) return {};
+    if (node_->storage().replication().leadership().write_term() != 0) return {};
     std::this_thread::sleep_for(kUntilKnown);
   }
   return not_leader();

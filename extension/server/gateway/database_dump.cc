@@ -59,9 +59,10 @@ void remove_old_dumps(const std::string& node_directory) {
 Failure send_dump(LocalNode& node, ClientSocket& socket, std::string_view name) {
   static std::atomic<uint64_t> count{0};
   // As any read after a start, this waits until the node shows what it had acknowledged before.
-  (void)node.databases().leadership().wait_timed_out(std::chrono::milliseconds(node.settings().timeout_ms));
+  (void)node.storage().replication().leadership().wait_timed_out(
+      std::chrono::milliseconds(node.settings().timeout_ms));
   const vfs::SharedDatabase database = node.databases().find_name(std::string(name));
-  if (Status there = database == nullptr ? Status::ok() : node.databases().has_state(); !there)
+  if (Status there = database == nullptr ? Status::ok() : node.storage().replication().has_state(); !there)
     return failure_of(there);
   if (database == nullptr || (database->committed().mark.page_count == 0 && database->availability())) {
     return codec::ClientFailure{kUnknownDatabase,

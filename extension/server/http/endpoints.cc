@@ -144,7 +144,7 @@ Response Endpoints::answer(const Request& request) {
 
 // A leader that is cut off still believes that it leads, for an election time-out. So it asks the others.
 Response Endpoints::leader() {
-  const raft::Term term = node_.databases().leadership().write_term();
+  const raft::Term term = node_.storage().replication().leadership().write_term();
   if (!health_.is_ready || term == 0 || node_.consensus().node_state() != raft::NodeState::kLeader)
     return unavailable(health_.summary);
   if (term != confirmed_term_ || Clock::now() >= confirmed_until_) {

@@ -10,6 +10,7 @@
 #include "extension/server/admin/table_rows.h"
 #include "extension/server/http/message.h"
 #include "extension/server/http/reports.h"
+#include "vfs/replica/checkpointer.h"
 #include "vfs/sqlite/error_codes.h"
 
 namespace dqlite::extension::http {
@@ -180,7 +181,7 @@ void write_files(Exposition& out, const std::string& directory) {
 void write_commits(Exposition& out, LocalNode& node) {
   const vfs::CommitStatistics& statistics = node.access().statistics();
   out.counter("commits", "Transactions that this node has committed as the leader.",
-              node.databases().committer().committed_count());
+              node.storage().replication().committer().committed_count());
   out.family("commit_duration_seconds", Type::kHistogram,
              "Latency of successful commits through this node. On the leader, this includes commits "
              "forwarded by followers.");
@@ -210,7 +211,7 @@ void write_storage(Exposition& out, LocalNode& node, const raft::NodeStatus& sta
   out.gauge("log_bytes", "Size of the Raft log.", status.log_bytes);
   out.counter("log_syncs", "Number of times the Raft log was synced to disk.", status.sync_count);
   out.counter("messages_sent", "Messages sent to other members.", status.messages_sent);
-  vfs::Checkpointer& checkpointer = node.databases().checkpointer();
+  vfs::Checkpointer& checkpointer = node.storage().checkpointer();
   out.counter("checkpoints", "Checkpoints that this node has completed.", checkpointer.completed());
   out.gauge("checkpoint_waiting",
             "1 while a checkpoint is blocked, for example by a plain SQLite reader or a full disk.",

@@ -7,6 +7,7 @@
 #include "codec/base/memory_retry.h"
 #include "codec/base/thread.h"
 #include "extension/node/leader_dialer.h"
+#include "vfs/replica/checkpointer.h"
 
 namespace dqlite::extension {
 
@@ -57,7 +58,7 @@ Status NodeServer::open_guest_listener() {
   // Reads of guests wait from the raising of the generation until they get an answer, so this is done before.
   if (listener && node_.inherits_guests()) (*listener)->enlarge_descriptor_table();
   status = listener ? raise_generation(where) : listener.status();
-  if (node_.inherits_guests()) node_.databases().checkpointer().wait_for_guests(Clock::now());
+  if (node_.inherits_guests()) node_.storage().checkpointer().wait_for_guests(Clock::now());
   if (status) status = (*listener)->serve(node_.lease_server());
   if (status) guest_listener_ = std::move(*listener);
   return status;

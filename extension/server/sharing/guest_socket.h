@@ -16,7 +16,7 @@
 #include "extension/server/sharing/generation_file.h"
 #include "vfs/link/held_descriptor.h"
 #include "vfs/link/link_pool.h"
-#include "vfs/replica/database_set.h"
+#include "vfs/replica/database_directory.h"
 #include "vfs/sharing/lease_server.h"
 
 namespace dqlite::extension {

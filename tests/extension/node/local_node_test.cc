@@ -75,7 +75,7 @@ TEST(LocalNode, the_directory_is_locked_until_the_node_has_stopped) {
 TEST(LocalNode, only_a_stopped_member_reports_a_shutdown) {
   const std::unique_ptr<LocalNode> node = started();
   CHECK_SUCCEEDS(node->formation().found(test_deadline()));
-  vfs::Replicator& replicator = node->databases().replicator();
+  vfs::Replicator& replicator = node->storage().replication().replicator();
   STRCMP_EQUAL("", replicator.fault().c_str());
 
   node->shutdown().run(test_deadline());

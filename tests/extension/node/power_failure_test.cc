@@ -15,6 +15,7 @@
 #include "tests/extension/fixture.h"
 #include "tests/lib/fault_file_system.h"
 #include "vfs/access/host_access.h"
+#include "vfs/replica/checkpointer.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
 using namespace dqlite;
@@ -32,30 +33,31 @@ class PoweredNode : public vfs::NodeProvider {
   }
   ~PoweredNode() override {
     if (consensus_) consensus_->stop(test_deadline());
-    if (databases_) databases_->stop_reading();
-    if (databases_) databases_->checkpointer().stop();
+    if (storage_) storage_->stop_reading();
+    if (storage_) storage_->checkpointer().stop();
     provide(node_registry());
   }
 
   Status start() {
     DQLITE_TRY_VALUE(auto identity, raft::IdentityFile::open(disk_, paths_.node_directory));
-    DQLITE_TRY_VALUE(databases_, vfs::DatabaseSet::open(files_, paths_));
-    databases_->attach(replicator_);
-    databases_->limits() = {8 << 10, 4 << 10, 2};  // so that some transactions are sent in fragments
-    restore_.emplace(*databases_, descent_, "");
-    parameter_writer_.emplace(databases_->paths().node_directory);
+    DQLITE_TRY_VALUE(storage_, vfs::NodeStorage::open(files_, paths_));
+    storage_->attach(replicator_);
+    storage_->databases().limits() = {8 << 10, 4 << 10,
+                                      2};  // so that some transactions are sent in fragments
+    restore_.emplace(*storage_, descent_, "");
+    parameter_writer_.emplace(storage_->databases().paths().node_directory);
     formation::Start start{.voters = 1};
     if (identity->identity().node_id == 0) start.plan.action = StartPlan::Action::kCreate;
-    formation_.emplace(FormationDriver::Parts{*databases_, *restore_, *parameter_writer_}, start);
-    state_machine_.emplace(*databases_, *formation_);
+    formation_.emplace(FormationDriver::Parts{*storage_, *restore_, *parameter_writer_}, start);
+    state_machine_.emplace(*storage_, *formation_);
     raft::NodeOptions options;
     options.directory = paths_.node_directory;
     options.segment_bytes = 32 << 10;  // so that most compactions remove a segment
     DQLITE_TRY_VALUE(consensus_, raft::Node::open(options, std::move(identity), *state_machine_));
     replicator_.connect(*consensus_, *formation_);
-    databases_->begin_reading();
+    storage_->begin_reading();
     formation_->begin(*consensus_);
-    access_.emplace(*databases_);
+    access_.emplace(*storage_);
     DQLITE_TRY(formation_->found(test_deadline()));
     return consensus_->wait_caught_up(test_deadline());
   }
@@ -66,7 +68,7 @@ class PoweredNode : public vfs::NodeProvider {
     DQLITE_TRY_VALUE(const uint64_t index, replicator_.request_checkpoint(deadline));
     while (waits) {
       Status done =
-          databases_->checkpointer().wait(index, Clock::now() + std::chrono::milliseconds(2)).status();
+          storage_->checkpointer().wait(index, Clock::now() + std::chrono::milliseconds(2)).status();
       if (done || disk_.is_off() || Clock::now() > deadline) return done;
     }
     return Status::ok();
@@ -78,7 +80,7 @@ class PoweredNode : public vfs::NodeProvider {
 
   Result<vfs::OpenedNode> open(const vfs::OpenRequest& request, bool create) override {
     constexpr int kWaitMs = std::chrono::milliseconds(kTestTimeout).count();
-    DQLITE_TRY(vfs::open_on_node(*databases_, request, create, kWaitMs,
+    DQLITE_TRY(vfs::open_on_node(storage_->database_set(), request, create, kWaitMs,
                                  [](vfs::Database&) { return Status::ok(); }));
     return vfs::OpenedNode{&*access_, kWaitMs};
   }
@@ -96,7 +98,7 @@ class PoweredNode : public vfs::NodeProvider {
   FaultFiles files_;
   const vfs::NodePaths paths_;
   NodeReplicator replicator_;
-  std::unique_ptr<vfs::DatabaseSet> databases_;
+  std::unique_ptr<vfs::NodeStorage> storage_;
   DescentFile descent_{""};  // is not used without an archive
   std::optional<FoundingRestore> restore_;
   std::optional<ParameterWriter> parameter_writer_;
@@ -198,7 +200,7 @@ class UnreliableMachine {
     PoweredNode node(disk_, directory_.path());
     activity = kStarting;
     Status status = node.start();
-    for (NumberedCommits& database : databases_) {
+    for (NumberedCommits& database : storage_) {
       if (!status) break;
       status = database.verify();
       if (status.code() == Code::kCorrupt) wrong_content_ = status;
@@ -215,16 +217,16 @@ class UnreliableMachine {
   Status step(PoweredNode& node) {
     const uint64_t choice = random_() % 10;
     activity = choice < 7 ? kCommitting : choice < 9 ? kCheckpointing : kCompacting;
-    if (activity == kCommitting) return databases_[choice % 3].commit();
+    if (activity == kCommitting) return storage_[choice % 3].commit();
     return activity == kCheckpointing ? node.checkpoint(choice == 7) : node.compact();
   }
 
   std::mt19937_64 random_;
   TemporaryDirectory directory_{TemporaryDirectory::Place::kMemory};
   FaultDisk disk_;
-  NumberedCommits databases_[3] = {NumberedCommits(directory_.path() + "/app.db"),
-                                   NumberedCommits(directory_.path() + "/second.db"),
-                                   NumberedCommits(directory_.path() + "/tenants/acme/main.db")};
+  NumberedCommits storage_[3] = {NumberedCommits(directory_.path() + "/app.db"),
+                                 NumberedCommits(directory_.path() + "/second.db"),
+                                 NumberedCommits(directory_.path() + "/tenants/acme/main.db")};
   Status wrong_content_;
 };
 
@@ -232,7 +234,7 @@ class UnreliableMachine {
 
 TEST_GROUP(PowerFailure){};
 
-TEST(PowerFailure, A12_B12_the_raft_log_and_the_databases_together_keep_all_that_was_acknowledged) {
+TEST(PowerFailure, A12_B12_the_raft_log_and_the_storage_together_keep_all_that_was_acknowledged) {
   constexpr int kFailuresPerSeed = 8;
   const uint64_t seeds = std::getenv("DQLITE_LONG") != nullptr ? 600 : 25;
   load_extension();

@@ -15,7 +15,7 @@ TEST_GROUP(LocalSnapshot) {
   void setup() override {
     node = std::make_unique<TestNode>(directory.path());
     Sql(*node).run(kSchema);
-    snapshot = std::make_unique<LocalSnapshot>(node->databases(), node->database(), 0);
+    snapshot = node->snapshot();
   }
   void teardown() override {
     snapshot.reset();

@@ -88,7 +88,7 @@ TEST_GROUP(Committer) {
     DatabaseCommit part;
     part.database = database.shared_from_this();
     part.holder = &connection;
-    part.base = LocalSnapshot(node->databases(), database, 0).begin_write(in(std::chrono::seconds(60)));
+    part.base = node->snapshot(database.name())->begin_write(in(std::chrono::seconds(60)));
     part.page_count = part.base.mark.page_count;
     Result<SharedPage> page = database.tip_page(2);
     if (!page) FAIL("no page 2");

@@ -64,11 +64,10 @@ class PartsFixture : public Utest {
   static Status apply(TestNode& node, const std::vector<LogEntry>& log, size_t from, size_t to) {
     for (size_t i = from; i <= to; i++) {
       if (log[i - 1].payload != nullptr) {
-        Status status =
-            node.databases().applier().apply(i, log[i - 1].term, *log[i - 1].payload, std::nullopt);
+        Status status = node.storage().applier().apply(i, log[i - 1].term, *log[i - 1].payload, std::nullopt);
         if (!status) return status;
       }
-      node.databases().applier().applied(i, log[i - 1].term);
+      node.storage().applier().applied(i, log[i - 1].term);
     }
     return Status::ok();
   }
@@ -96,8 +95,8 @@ class PartsFixture : public Utest {
     CHECK_EQUAL(expected, found);
   }
   static void check_at_boundary(TestNode& node) {
-    CHECK_EQUAL(node.databases().applier().applied_point().index,
-                node.databases().applier().transaction_boundary().index);
+    CHECK_EQUAL(node.storage().applier().applied_point().index,
+                node.storage().applier().transaction_boundary().index);
   }
   // Checks that a follower which applies the leader's log has the same database file.
   void check_follower(TestNode& leader) {

@@ -201,7 +201,7 @@ TEST_GROUP_BASE(LargeCheckpoint, TEST_GROUP_CppUTestGroupLargeTransaction) {
 TEST(LargeCheckpoint, waits_for_a_reader_that_would_need_too_many_old_pages) {
   // The node's own request for a checkpoint of the setup may still be pending. If it is served as the INSERT
   // ends, an old page is kept for that statement, and then pinned by the reader.
-  node->databases().checkpointer().stop();
+  node->storage().checkpointer().stop();
   Sql sql(*node);
   sql.run("INSERT INTO t VALUES(1000, 'a frame')");
   Sql reader(*node);
@@ -230,7 +230,7 @@ TEST(LargeCheckpoint, keeps_the_old_pages_on_the_disk_for_a_reader_that_does_not
 }
 
 TEST(LargeCheckpoint, B3_does_not_wait_for_readers_that_began_after_it_was_refused) {
-  node->databases().checkpointer().stop();
+  node->storage().checkpointer().stop();
   Sql sql(*node);
   Sql first(*node);
   first.run("BEGIN; SELECT count(*) FROM t");
@@ -273,7 +273,7 @@ TEST(LargeCheckpoint, is_carried_out_in_steps_by_the_checkpoint_thread) {
 
 TEST(LargeCheckpoint, B2_does_not_wait_for_a_snapshot_that_is_being_sent) {
   Sql sql(*node);
-  Result<std::unique_ptr<SnapshotReader>> reader = SnapshotReader::open(node->databases());
+  Result<std::unique_ptr<SnapshotReader>> reader = SnapshotReader::open(node->storage());
   CHECK_TRUE(reader.is_ok());
   Result<Bytes> before = (*reader)->read(0, (*reader)->size_bytes());
   CHECK_TRUE(before.is_ok());

@@ -46,7 +46,9 @@ TEST_GROUP(Overdue) {
   std::future<int> propose(Session & sql) {
     host->replicator().pause();
     std::future<int> code = sql.propose(*host, insert);
-    eventually([&] { return host->node().databases().committer().has_overdue(host->node().database()); });
+    eventually([&] {
+      return host->node().storage().replication().committer().has_overdue(host->node().database());
+    });
     eventually([&] { return !host->write_lock().holder().exists; });
     return code;
   }

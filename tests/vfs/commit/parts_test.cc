@@ -32,7 +32,7 @@ TEST(Parts, readers_see_the_old_state_until_the_closing_entry) {
   for (size_t i = 5; i < log.size(); i++) {
     CHECK_TRUE(apply(*follower, log, i, i).is_ok());
     STRCMP_EQUAL("1000|old\n", reader.rows("SELECT * FROM t").c_str());
-    CHECK_EQUAL(4U, follower->databases().applier().transaction_boundary().index);
+    CHECK_EQUAL(4U, follower->storage().applier().transaction_boundary().index);
   }
   CHECK(faults.writes > 0);
   CHECK_TRUE(apply(*follower, log, log.size(), log.size()).is_ok());
@@ -149,7 +149,7 @@ TEST(Parts, A11_a_node_that_fails_between_parts_has_certainly_not_committed) {
   sql.run(kSchema);
   std::future<int> code = commit_while_paused(*node, sql);
   node->cluster().commit_one();
-  node->databases().failed({Code::kPoisoned, "a test"});
+  node->storage().failed({Code::kPoisoned, "a test"});
   check_code(kNotCommitted, code);
   STRCMP_CONTAINS("a test", sql.message().c_str());
 }
@@ -187,8 +187,8 @@ TEST(Parts, A3_an_abort_that_is_refused_is_tried_again_with_the_next_entry) {
   const int code = sql.attempt(kLarge);
   CHECK_EQUAL(kNotCommitted, code);
   node->cluster().wait_idle();
-  CHECK(node->databases().applier().transaction_boundary().index <
-        node->databases().applier().applied_point().index);
+  CHECK(node->storage().applier().transaction_boundary().index <
+        node->storage().applier().applied_point().index);
   unrelated.run("INSERT INTO t VALUES(1, 1)");
   node->cluster().wait_idle();
   check_at_boundary(*node);
@@ -241,7 +241,7 @@ TEST(Parts, B14_several_databases_take_effect_together_or_not_at_all) {
     auto follower = node_in(elsewhere);
     CHECK_TRUE(apply(*follower, log, 1, kinds.find('c') + 1).is_ok());
     checkpoint(*follower, "two.db", log.size());
-    CHECK(follower->databases().durable_point().index < kinds.find('p') + 1);
+    CHECK(follower->storage().applier().durable_point().index < kinds.find('p') + 1);
   }
   auto follower = node_in(elsewhere, log);
   STRCMP_EQUAL(rows(*node).c_str(), rows(*follower).c_str());
@@ -267,26 +267,26 @@ TEST(Parts, B5_space_is_left_for_the_checkpoint_of_what_is_on_its_way) {
   Sql sql(*node);
   sql.run(kSchema);
   node->checkpoint();
-  const uint64_t before = node->databases().checkpoint_space();
+  const uint64_t before = node->storage().checkpointer().checkpoint_space();
   std::future<int> code = commit_while_paused(*node, sql);
-  CHECK(node->databases().checkpoint_space() >= before + 2 * kPages);
+  CHECK(node->storage().checkpointer().checkpoint_space() >= before + 2 * kPages);
   node->cluster().lose_leadership(false);
   node->cluster().resume();
   check_code(kNotCommitted, code);
-  CHECK_EQUAL(before, node->databases().checkpoint_space());
+  CHECK_EQUAL(before, node->storage().checkpointer().checkpoint_space());
   node->cluster().gain_leadership();
   sql.run(kLarge);
-  CHECK(node->databases().checkpoint_space() >= before + 2 * kPages);
+  CHECK(node->storage().checkpointer().checkpoint_space() >= before + 2 * kPages);
   const std::vector<LogEntry> log = node->cluster().log();
 
   auto follower = node_in(elsewhere);
   CHECK_TRUE(apply(*follower, log, 1, log.size() - 1).is_ok());
   checkpoint(*follower, "app.db", log.size() - 1);
-  CHECK(follower->databases().checkpoint_space() >= before + 2 * kPages);
+  CHECK(follower->storage().checkpointer().checkpoint_space() >= before + 2 * kPages);
   CHECK_TRUE(apply(*follower, log, log.size(), log.size()).is_ok());
-  CHECK(follower->databases().checkpoint_space() >= before + 2 * kPages);
+  CHECK(follower->storage().checkpointer().checkpoint_space() >= before + 2 * kPages);
   checkpoint(*follower, "app.db", log.size());
-  CHECK_EQUAL(before, follower->databases().checkpoint_space());
+  CHECK_EQUAL(before, follower->storage().checkpointer().checkpoint_space());
 }
 
 TEST(Parts, A1_none_goes_out_before_what_it_depends_on_is_committed) {
@@ -327,17 +327,17 @@ TEST(Parts, B5_space_is_left_for_the_old_pages_that_somebody_still_reads) {
   Sql sql(*node);
   sql.run(kSchema);
   node->checkpoint();
-  const uint64_t before = node->databases().checkpoint_space();
+  const uint64_t before = node->storage().checkpointer().checkpoint_space();
   // No checkpoint must come before the test has checked.
   node->cluster().hold_durable(node->cluster().log().size());
   sql.run("INSERT INTO t VALUES(1000, zeroblob(" + std::to_string(kBytes) + "))");
   node->cluster().wait_idle();  // the applier must have released its pages
-  const uint64_t unread = node->databases().checkpoint_space();
+  const uint64_t unread = node->storage().checkpointer().checkpoint_space();
   CHECK(unread >= before + checkpoint_space_for(kBytes));
   Sql reader(*node);
   reader.run("BEGIN");
   reader.run("SELECT count(*) FROM t");
-  CHECK(node->databases().checkpoint_space() >= unread + (8 << 20));
+  CHECK(node->storage().checkpointer().checkpoint_space() >= unread + (8 << 20));
   reader.run("COMMIT");
-  CHECK_EQUAL(unread, node->databases().checkpoint_space());
+  CHECK_EQUAL(unread, node->storage().checkpointer().checkpoint_space());
 }

@@ -26,10 +26,10 @@ TEST(TransactionStage, A3_a_change_of_the_same_database_ends_a_set_that_nobody_a
   }
   auto follower = node_in(elsewhere);
   CHECK_TRUE(apply(*follower, log, 1, 6).is_ok());
-  CHECK_EQUAL(4U, follower->databases().applier().transaction_boundary().index);
+  CHECK_EQUAL(4U, follower->storage().applier().transaction_boundary().index);
   CHECK_TRUE(
-      follower->databases().applier().apply(7, log[5].term, *other.back().payload, std::nullopt).is_ok());
-  follower->databases().applier().applied(7, log[5].term);
+      follower->storage().applier().apply(7, log[5].term, *other.back().payload, std::nullopt).is_ok());
+  follower->storage().applier().applied(7, log[5].term);
   check_at_boundary(*follower);
   STRCMP_EQUAL("1|3\n", rows(*follower).c_str());
 }
@@ -42,7 +42,7 @@ TEST(TransactionStage, A3_a_crash_after_any_entry_leaves_the_old_state_and_the_r
       auto follower = node_in(where);
       CHECK_TRUE(apply(*follower, log, 1, entries).is_ok());
       checkpoint(*follower, "app.db", entries);
-      CHECK_EQUAL(4U, follower->databases().durable_point().index);
+      CHECK_EQUAL(4U, follower->storage().applier().durable_point().index);
     }
     // After a restart the log begins behind the entries that the node no longer needed.
     auto follower = node_in(where);
@@ -83,7 +83,7 @@ TEST(TransactionStage, A3_a_checkpoint_of_another_database_between_parts_keeps_t
     CHECK_TRUE(apply(*follower, log, 1, between).is_ok());
     checkpoint(*follower, "other.db", between);
     checkpoint(*follower, "app.db", between);
-    CHECK_EQUAL(before_parts, follower->databases().durable_point().index);
+    CHECK_EQUAL(before_parts, follower->storage().applier().durable_point().index);
   }
   auto follower = node_in(elsewhere);
   CHECK_TRUE(apply(*follower, log, before_parts + 1, log.size()).is_ok());
@@ -99,10 +99,10 @@ TEST(TransactionStage, A3_a_snapshot_between_parts_lets_its_receiver_get_all_of_
   auto receiver = node_in(third);
   CHECK_TRUE(apply(*receiver, log, 1, 6).is_ok());  // a snapshot replaces these fragments
   {
-    auto reader = SnapshotReader::open(sender->databases());
+    auto reader = SnapshotReader::open(sender->storage());
     CHECK_TRUE(reader.is_ok());
     CHECK_EQUAL(4U, (*reader)->last().index);
-    auto writer = SnapshotWriter::open(receiver->databases());
+    auto writer = SnapshotWriter::open(receiver->storage());
     CHECK_TRUE(writer.is_ok());
     auto bytes = (*reader)->read(0, (*reader)->size_bytes());
     CHECK_TRUE(bytes.is_ok() && (*writer)->write(0, *bytes).is_ok());
@@ -122,8 +122,8 @@ TEST(TransactionStage, A3_a_snapshot_that_cannot_be_installed_for_now_leaves_the
   CHECK_TRUE(apply(*receiver, log, 1, 6).is_ok());
   checkpoint(*receiver, "app.db", 3);  // with content in its file, the installation needs a journal
   {
-    auto reader = SnapshotReader::open(sender->databases());
-    auto writer = SnapshotWriter::open(receiver->databases());
+    auto reader = SnapshotReader::open(sender->storage());
+    auto writer = SnapshotWriter::open(receiver->storage());
     CHECK_TRUE(reader.is_ok() && writer.is_ok());
     auto bytes = (*reader)->read(0, (*reader)->size_bytes());
     CHECK_TRUE(bytes.is_ok() && (*writer)->write(0, *bytes).is_ok());
@@ -132,7 +132,7 @@ TEST(TransactionStage, A3_a_snapshot_that_cannot_be_installed_for_now_leaves_the
     faults.journals_full = false;
   }
   // The node continues with its own log.
-  CHECK_EQUAL(4U, receiver->databases().applier().transaction_boundary().index);
+  CHECK_EQUAL(4U, receiver->storage().applier().transaction_boundary().index);
   CHECK_TRUE(apply(*receiver, log, 7, log.size()).is_ok());
   STRCMP_EQUAL("18|66303\n", rows(*receiver).c_str());
 }
@@ -143,7 +143,7 @@ TEST(TransactionStage, A5_parts_of_what_is_in_the_file_are_skipped) {
     auto follower = node_in(elsewhere);
     CHECK_TRUE(apply(*follower, log, 1, log.size()).is_ok());
     checkpoint(*follower, "app.db", log.size());
-    CHECK_EQUAL(log.size(), follower->databases().durable_point().index);
+    CHECK_EQUAL(log.size(), follower->storage().applier().durable_point().index);
   }
   // The rest of the log may begin with any of these entries.
   for (size_t begin = 5; begin <= log.size(); begin++) {
@@ -182,7 +182,7 @@ TEST(TransactionStage, a_part_that_does_not_fit_this_copy_is_found_out_before_it
     alter(std::get<codec::TransactionFragment>(*command));
     const Bytes payload = codec::encode(*command);
     const Status applied =
-        follower->databases().applier().apply(entry, log[entry - 1].term, payload, std::nullopt);
+        follower->storage().applier().apply(entry, log[entry - 1].term, payload, std::nullopt);
     CHECK_TRUE(applied.is_ok());
     const Status listed = follower->databases().catalog().check_complete();
     const Status status = listed ? follower->database().availability() : listed;
@@ -207,10 +207,10 @@ TEST(TransactionStage, a_node_whose_disk_is_full_waits_for_space) {
   auto applied = std::async(std::launch::async, [&] { return apply(*follower, log, 5, log.size()); });
   const auto is_done = [&] { return applied.wait_for(std::chrono::seconds(0)) == std::future_status::ready; };
   while (faults.writes < writes + 500 && !is_done()) std::this_thread::yield();
-  STRCMP_CONTAINS("No space left", follower->databases().applier().apply_waits_for().c_str());
+  STRCMP_CONTAINS("No space left", follower->storage().applier().apply_waits_for().c_str());
   faults.full = false;
   CHECK_TRUE(applied.get().is_ok());
-  STRCMP_EQUAL("", follower->databases().applier().apply_waits_for().c_str());
+  STRCMP_EQUAL("", follower->storage().applier().apply_waits_for().c_str());
   STRCMP_EQUAL("18|66303\n", rows(*follower).c_str());
 }
 
@@ -220,13 +220,13 @@ TEST(TransactionStage, a_node_that_ends_waits_for_no_space) {
   CHECK_TRUE(apply(*follower, log, 1, 4).is_ok());
   faults.full = true;
   auto applied = std::async(std::launch::async, [&] { return apply(*follower, log, 5, log.size()); });
-  while (follower->databases().applier().apply_waits_for().empty()) std::this_thread::yield();
+  while (follower->storage().applier().apply_waits_for().empty()) std::this_thread::yield();
   follower->cluster().set_node_state(NodeState::kFailed);
   const bool has_ended = applied.wait_for(std::chrono::seconds(20)) == std::future_status::ready;
   faults.full = false;
   CHECK_TRUE(has_ended);
   CHECK_TRUE(applied.get().code() == Code::kFull);
-  STRCMP_EQUAL("", follower->databases().applier().apply_waits_for().c_str());
+  STRCMP_EQUAL("", follower->storage().applier().apply_waits_for().c_str());
 }
 
 TEST(TransactionStage, what_is_short_in_the_log_and_large_here_is_spilled_too) {

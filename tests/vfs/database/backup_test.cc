@@ -159,7 +159,7 @@ TEST(Backup, under_writes_on_a_nearly_full_disk_fails_and_lets_the_checkpoint_su
   SpillFaults faults;
   FaultySpills files(faults);
   TestNode node(directory.path(), {}, {}, files);
-  node.databases().checkpointer().stop();
+  node.storage().checkpointer().stop();
   const auto checkpoint = [&] {
     return node.database()
         .checkpoint(node.cluster().durable_index(), Clock::now() + std::chrono::seconds(60))
@@ -186,7 +186,7 @@ TEST(Backup, that_takes_no_space_of_the_node_survives_its_full_disk) {
   Sql sql(node);
   sql.run("CREATE TABLE t(x); INSERT INTO t VALUES(randomblob(100000))");
   node.checkpoint();
-  node.databases().checkpointer().stop();
+  node.storage().checkpointer().stop();
   const std::string before = dump(sql);
   const Status ended = back_up_during(node, [&] {
     sql.run("UPDATE t SET x = randomblob(100000)");
@@ -239,7 +239,8 @@ TEST(Backup, taken_while_others_write_and_checkpoint_is_always_one_state) {
   });
   std::thread checkpoints([&] {
     while (!stop) {
-      if (!node.databases().checkpoint_cluster(std::chrono::steady_clock::now() + std::chrono::seconds(20)))
+      if (!node.storage().checkpointer().checkpoint_cluster(std::chrono::steady_clock::now() +
+                                                            std::chrono::seconds(20)))
         failed = true;
     }
   });

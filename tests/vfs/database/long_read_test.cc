@@ -100,7 +100,7 @@ TEST(LongRead, V_A2_costs_the_pages_that_differ_and_not_all_that_is_written) {
 }
 
 TEST(LongRead, V_A2_readers_of_different_ages_see_their_own_states) {
-  node->databases().checkpointer().stop();
+  node->storage().checkpointer().stop();
   std::vector<std::unique_ptr<Sql>> readers;
   Sql sql(*node);
   for (int i = 0; i < 4; i++) {
@@ -133,7 +133,7 @@ TEST(LongRead, V_A2_who_begins_while_a_checkpoint_ends_sees_no_page_of_the_next_
   TemporaryDirectory elsewhere;
   WatchedFiles files;
   TestNode watched(elsewhere.path(), {}, {}, files);
-  watched.databases().checkpointer().stop();
+  watched.storage().checkpointer().stop();
   Sql sql(watched), oldest(watched), reader(watched);
   sql.run("CREATE TABLE a(x); CREATE TABLE b(x); INSERT INTO a VALUES('one'); INSERT INTO b VALUES('one')");
   checkpoint_now(watched);
@@ -163,7 +163,7 @@ TEST(LongRead, V_A2_who_begins_while_a_checkpoint_ends_sees_no_page_of_the_next_
 }
 
 TEST(LongRead, a_select_continues_after_a_commit_of_its_own_connection) {
-  node->databases().checkpointer().stop();
+  node->storage().checkpointer().stop();
   Sql sql(*node), writer(*node);
   sql.run("PRAGMA cache_size = 2");
   sqlite3_stmt* select = nullptr;
@@ -182,7 +182,7 @@ TEST(LongRead, a_select_continues_after_a_commit_of_its_own_connection) {
 }
 
 TEST(LongRead, without_checkpoints_the_same_pages_take_their_room_once) {
-  node->databases().checkpointer().stop();
+  node->storage().checkpointer().stop();
   Sql sql(*node);
   update(sql, kUpdates);
   CHECK(node->database().wal_size().pending_bytes < 40 * kMb);
@@ -193,7 +193,7 @@ TEST(LongRead, without_checkpoints_the_same_pages_take_their_room_once) {
 }
 
 TEST(LongRead, frames_that_no_checkpoint_can_take_go_to_a_file_beyond_some_mb) {
-  node->databases().checkpointer().stop();
+  node->storage().checkpointer().stop();
   Sql stock(stock_uri(*node));
   stock.run("BEGIN");
   stock.value(kSum);

@@ -8,6 +8,7 @@
 #include "tests/lib/fault_file_system.h"
 #include "tests/vfs/replica/tenants.h"
 #include "tests/vfs/sharing/machines.h"
+#include "vfs/replica/repairer.h"
 
 using namespace dqlite;
 using namespace dqlite::vfs;
@@ -15,7 +16,13 @@ using namespace dqlite::vfs::test;
 
 namespace {
 
-DatabaseSet::Recover recovery_with(Members members) {
+Result<CatalogFindings> compare_catalogs_of(TestNode& node) {
+  NodeStorage& storage = node.storage();
+  return compare_catalogs(storage.database_set(), node.cluster(), storage.applier(), storage.repairer(),
+                          storage.repairer().horizon());
+}
+
+NodeStorage::Recover recovery_with(Members members) {
   return [members](DatabaseSet& databases, const std::vector<SharedDatabase>& unusable) {
     for (const SharedDatabase& database : unusable) (void)databases.reopen(*database, members);
     return Status::ok();
@@ -62,7 +69,7 @@ TEST_GROUP(Catalog) {
     const std::vector<LogEntry> log = leader->cluster().log();
     node.cluster().follow(log);
     node.cluster().wait_idle();
-    node.databases().checkpointer().try_all(log.size(), Deadline::max());
+    node.storage().checkpointer().try_all(log.size(), Deadline::max());
   }
   std::string path(const std::string& name) const {
     return directory.path() + "/" + name;
@@ -83,7 +90,7 @@ TEST_GROUP(Catalog) {
     for (LogEntry& entry : log) entry.payload = nullptr;
     node->cluster().follow(log);
     node->cluster().wait_idle();
-    node->databases().repairer().begin_checking(Members::kAlone);  // moves the horizon to the end of that log
+    node->storage().repairer().begin_checking(Members::kAlone);  // moves the horizon to the end of that log
     return node;
   }
   void restart(Members members = Members::kSeveral) {
@@ -95,8 +102,8 @@ TEST_GROUP(Catalog) {
     return database != nullptr && database->id() != 0 && database->availability();
   }
   void check_heals(TestNode & node) {
-    node.cluster().set_other(&leader->databases());
-    node.databases().repairer().begin_checking(Members::kSeveral);
+    node.cluster().set_other(&leader->storage());
+    node.storage().repairer().begin_checking(Members::kSeveral);
     const CommitMark right = leader->database("tenant.db").committed().mark;
     eventually([&] {
       return serves_tenant(node) && node.database("tenant.db").committed().mark.index == right.index;
@@ -109,7 +116,7 @@ TEST_GROUP(Catalog) {
   std::string warning_of_replacement() {
     restart(Members::kAlone);
     const SharedDatabase unusable = member->databases().find_name("tenant.db");
-    const Result<std::string> warning = member->databases().reopen(*unusable, Members::kSeveral);
+    const Result<std::string> warning = member->storage().database_set().reopen(*unusable, Members::kSeveral);
     CHECK_TRUE(warning.is_ok());
     return *warning;
   }
@@ -155,8 +162,8 @@ TEST(Catalog, a_missing_file_with_a_side_file_is_not_reported_as_changed) {
 TEST(Catalog, a_record_that_was_lost_with_the_catalog_holds_back_snapshots_until_it_is_named) {
   stop_and_delete({stem + ".a", stem + ".b", "dqlite-node/catalog"});
   restart();
-  STRCMP_CONTAINS("has lost the name", SnapshotReader::open(member->databases()).status().message().c_str());
-  LONGS_EQUAL(0, member->databases().durable_point().index);
+  STRCMP_CONTAINS("has lost the name", SnapshotReader::open(member->storage()).status().message().c_str());
+  LONGS_EQUAL(0, member->storage().applier().durable_point().index);
   check_heals(*member);
 }
 
@@ -164,7 +171,7 @@ TEST(Catalog, an_unnamed_database_is_not_forgotten_because_another_member_cannot
   stop_and_delete({stem + ".a", stem + ".b", "dqlite-node/catalog"});
   leader->database("tenant.db").quarantine("a test");
   restart();
-  member->cluster().set_other(&leader->databases());
+  member->cluster().set_other(&leader->storage());
   eventually([&] { return member->databases().catalog().check_complete().is_ok(); });
   CHECK_TRUE(member->database("tenant.db").is_quarantined());
 }
@@ -175,11 +182,11 @@ TEST(Catalog, one_member_cannot_replace_a_database_by_its_dropped_predecessor) {
   drop_and_wait(*leader, "tenant.db");
   create_with(*leader, "tenant.db", "next");
   catch_up(*member);
-  stale.databases().applier().applied(leader->cluster().log().size(), 1);
+  stale.storage().applier().applied(leader->cluster().log().size(), 1);
   stop_and_delete({"dqlite-node/catalog"});
   restart();
-  member->cluster().set_other(&stale.databases());
-  CHECK_TRUE(compare_catalogs(member->databases(), member->databases().repairer().horizon())->has_answer);
+  member->cluster().set_other(&stale.storage());
+  CHECK_TRUE(compare_catalogs_of(*member)->has_answer);
   STRCMP_EQUAL("next", Sql(*member, "tenant.db").value("SELECT x FROM t").c_str());
 }
 
@@ -194,7 +201,7 @@ TEST(Catalog, a_database_of_which_nothing_is_left_is_learned_from_another_member
 TEST(Catalog, an_entry_of_an_unknown_database_has_it_fetched) {
   stop_and_delete({stem + ".a", stem + ".b", stem + ".sums", "dqlite-node/catalog"});
   restart();
-  member->cluster().set_other(&leader->databases());
+  member->cluster().set_other(&leader->storage());
   write_tenant();
   leader->cluster().wait_idle();
   catch_up(*member);
@@ -216,8 +223,8 @@ TEST(Catalog, a_lost_record_is_not_replaced_from_a_member_that_lags) {
   catch_up(*member);
   lose_record();
   restart();
-  member->cluster().set_other(&lagging.databases());
-  CHECK_FALSE(compare_catalogs(member->databases(), member->databases().repairer().horizon())->has_answer);
+  member->cluster().set_other(&lagging.storage());
+  CHECK_FALSE(compare_catalogs_of(*member)->has_answer);
   CHECK_FALSE(serves_tenant(*member));
   check_heals(*member);
   member.reset();
@@ -308,7 +315,7 @@ TEST(Catalog, a_snapshot_erases_nothing_without_the_drop_of_that_database) {
 }
 
 TEST(Catalog, a_second_database_of_one_name_does_not_fail_a_healthy_member) {
-  LogApplier& applier = member->databases().applier();
+  LogApplier& applier = member->storage().applier();
   const LogPoint last = applier.applied_point();
   const codec::Transaction change{{{.database = last.index + 1, .page_count = 1, .pages = {}}}};
   CHECK_TRUE(
@@ -343,7 +350,7 @@ TEST(Catalog, a_start_without_a_record_may_be_stopped_at_any_call) {
       CHECK_TRUE(files.remove(at + "/" + stem + ".b").is_ok());
       disk.sync_all();
       disk.crash_at(call);
-      (void)DatabaseSet::open(files, {at, at + "/dqlite-node"}, recovery_with(Members::kSeveral));
+      (void)NodeStorage::open(files, {at, at + "/dqlite-node"}, recovery_with(Members::kSeveral));
     });
     is_stopped = disk.is_off();
     call % 4 == 0 ? disk.kill() : disk.power_loss();

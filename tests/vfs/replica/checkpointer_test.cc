@@ -28,7 +28,7 @@ TEST_GROUP(Checkpointer) {
     return std::chrono::steady_clock::now() + time;
   }
   Checkpointer& checkpointer() {
-    return node->databases().checkpointer();
+    return node->storage().checkpointer();
   }
   // Writes at least 1000 frames in one transaction.
   void write_many(Sql & sql) {
@@ -121,7 +121,8 @@ TEST(Checkpointer, A2_what_is_not_durable_here_is_not_in_the_file_and_the_reques
   node->cluster().hold_durable(durable);
   sql.run("INSERT INTO t VALUES(2)");
   uint64_t newest = node->database().committed().mark.index;
-  Result<CheckpointReport> report = node->databases().checkpoint_cluster(in(std::chrono::milliseconds(100)));
+  Result<CheckpointReport> report =
+      node->storage().checkpointer().checkpoint_cluster(in(std::chrono::milliseconds(100)));
   CHECK_TRUE(report.status().code() == Code::kTimeout);
   CHECK(in_file() <= durable);
   node->cluster().hold_durable(0);
@@ -138,7 +139,7 @@ TEST(Checkpointer,
   second.run("CREATE TABLE t(x); INSERT INTO t VALUES('late')");
   std::filesystem::remove(directory.path() + "/a.db");
   std::ofstream(directory.path() + "/a.db") << "another";
-  const Status path_error = node->databases().checkpoint_locally(in(std::chrono::seconds(60)));
+  const Status path_error = node->storage().checkpointer().checkpoint_locally(in(std::chrono::seconds(60)));
   STRCMP_CONTAINS("another file has replaced", path_error.message().c_str());
   STRCMP_EQUAL("late", Sql(directory.path() + "/b.db").value("SELECT x FROM t").c_str());
 }
@@ -152,7 +153,7 @@ TEST(Checkpointer, nobody_waits_for_a_checkpoint_of_a_node_that_is_being_ended) 
   int asked = 0;
   const auto host = [&asked] { return ++asked < 1000; };
   const Result<CheckpointReport> report =
-      node->databases().checkpoint_cluster(in(std::chrono::seconds(2)), host);
+      node->storage().checkpointer().checkpoint_cluster(in(std::chrono::seconds(2)), host);
   CHECK_TRUE(report.status().code() == Code::kBusy);
   STRCMP_CONTAINS("shutting down", report.status().message().c_str());
   LONGS_EQUAL(0, asked);
@@ -169,7 +170,8 @@ TEST(Checkpointer, V_C7_a_stock_reader_is_waited_for_and_named_and_then_it_conti
   sql.run("INSERT INTO t VALUES(2)");
   uint64_t before = in_file();
   uint64_t index = node->database().committed().mark.index;
-  Result<CheckpointReport> report = node->databases().checkpoint_cluster(in(std::chrono::milliseconds(10)));
+  Result<CheckpointReport> report =
+      node->storage().checkpointer().checkpoint_cluster(in(std::chrono::milliseconds(10)));
   CHECK_TRUE(report.status().code() == Code::kTimeout);
   while (checkpointer().last_failure().is_ok()) std::this_thread::yield();
   CHECK_EQUAL(before, in_file());

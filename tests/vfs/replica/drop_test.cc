@@ -179,7 +179,7 @@ TEST(Drop, a_leftover_that_cannot_be_moved_fails_no_drop) {
   std::ofstream(candidate_path(directory.path() + "/tenant.db")) << "leftover";
   drop_and_wait(node, "tenant.db");
   STRCMP_EQUAL("", inventory(node).c_str());
-  STRCMP_CONTAINS("immutable", node.databases().strays().warnings().at(0).c_str());
+  STRCMP_CONTAINS("immutable", node.storage().database_set().strays().warnings().at(0).c_str());
 }
 
 TEST(Drop, a_leftover_whose_wal_cannot_follow_it_fails_no_start) {
@@ -204,7 +204,7 @@ TEST(Drop, an_inferred_drop_leaves_a_complete_copy_for_a_day) {
     log = node.cluster().log();
   }
   TestNode node(directory.path(), log);
-  DroppedCopies& kept = node.databases().dropped_copies();
+  DroppedCopies& kept = node.storage().database_set().dropped_copies();
   kept.expire(Clock::now() + std::chrono::hours(23));
   STRCMP_CONTAINS("2 such copies", kept.warning().c_str());
   for (const std::string& copy : copies) STRCMP_EQUAL("row", Sql(copy).value("SELECT x FROM t").c_str());
@@ -221,11 +221,11 @@ TEST(Drop, the_oldest_copy_is_deleted_when_space_is_short) {
   for (const char* name : {"older.db", "newer.db"}) create_with(node, name, "row");
   const std::string older = directory.path() + infer_drop(node, "older.db");
   const std::string newer = directory.path() + infer_drop(node, "newer.db");
-  node.databases().dropped_copies().expire(Clock::now());
+  node.storage().database_set().dropped_copies().expire(Clock::now());
   CHECK_FALSE(std::filesystem::exists(older));
   CHECK_TRUE(std::filesystem::remove(newer));
-  node.databases().dropped_copies().expire(Clock::now());
-  STRCMP_EQUAL("", node.databases().dropped_copies().warning().c_str());
+  node.storage().database_set().dropped_copies().expire(Clock::now());
+  STRCMP_EQUAL("", node.storage().database_set().dropped_copies().warning().c_str());
 }
 
 TEST(Drop, the_file_is_moved_aside_if_an_inferred_drop_cannot_keep_its_copy) {
@@ -249,7 +249,7 @@ TEST(Drop, a_snapshot_leaves_a_copy_only_if_the_drop_was_inferred) {
   TestNode leader(other_directory.path());
   for (const char* name : {"app.db", "inferred.db", "ordered.db"}) create_with(leader, name, "row");
   TestNode node(directory.path(), leader.cluster().log());
-  node.cluster().set_other(&leader.databases());
+  node.cluster().set_other(&leader.storage());
   const std::string copy = directory.path() + infer_drop(leader, "inferred.db") + ".incomplete";
   drop_and_wait(leader, "ordered.db");
   leader.checkpoint();
@@ -329,9 +329,9 @@ TEST(Drop, a_node_that_is_stopped_at_any_call_ends_with_the_same_databases) {
         known.push_back(log[i]);
         run.node.cluster().follow(known);
         run.node.cluster().wait_idle();
-        if (log[i].is_checkpoint()) run.node.databases().checkpointer().try_all(i + 1, Deadline::max());
+        if (log[i].is_checkpoint()) run.node.storage().checkpointer().try_all(i + 1, Deadline::max());
         // A real node applies nothing after a failure, and so drops no more of its log.
-        if (!disk.is_off()) droppable = run.node.databases().durable_point().index;
+        if (!disk.is_off()) droppable = run.node.storage().applier().durable_point().index;
       }
       is_stopped = disk.is_off();
     }
@@ -385,7 +385,7 @@ TEST(Drop, a_snapshot_that_is_being_sent_stays_whole) {
   create_with(node, "tenant.db", "old");
   node.checkpoint();
   const Bytes before = stream_of(node);
-  const Result<std::unique_ptr<SnapshotReader>> reader = SnapshotReader::open(node.databases());
+  const Result<std::unique_ptr<SnapshotReader>> reader = SnapshotReader::open(node.storage());
   drop_and_wait(node, "tenant.db");
   create_with(node, "tenant.db", "new");
   node.checkpoint();

@@ -14,6 +14,8 @@
 #include "tests/lib/sanitizers.h"
 #include "tests/vfs/forwarding_files.h"
 #include "tests/vfs/replica/tenants.h"
+#include "vfs/replica/repairer.h"
+#include "vfs/replica/responder.h"
 #include "vfs/replica/resync.h"
 
 namespace dqlite::vfs::test {
@@ -258,7 +260,7 @@ TEST(PageTransfer, unneeded_staged_pages_are_discarded) {
   // The request outlasts a repair that is running.
   StagingArea::Lock repair;
   while (repair == nullptr) repair = receiver->databases().staging().try_lock();
-  check_succeeded(discard_kept_stream(receiver->databases()));
+  check_succeeded(discard_kept_stream(receiver->storage()));
   repair.reset();
   wait_for_transfer([this] { return staged_file_count(files, *receiver) == 0; });
 }
@@ -334,7 +336,7 @@ TEST(PageTransfer, pages_that_compress_are_installed_after_a_late_interruption) 
 
 TEST(PageTransfer, pages_that_compress_are_installed_by_a_repair_that_needs_a_second_state) {
   transfer();
-  receiver->databases().repairer().stop();
+  receiver->storage().repairer().stop();
   receiver->database().quarantine("it differs");
   Sql(sender).run("UPDATE t SET x = randomblob(900)");
   receiver->database().skip_entry(sender.database().committed().mark.index);
@@ -350,8 +352,9 @@ TEST(PageTransfer, pages_that_compress_are_installed_by_a_repair_that_needs_a_se
   });
 
   const auto never_cancels = [](std::optional<uint64_t>) { return false; };
-  check_succeeded(
-      Resync(receiver->databases(), receiver->database(), {.was_served = false}, never_cancels).run());
+  check_succeeded(Resync(receiver->storage().database_set(), receiver->storage().replication(),
+                         receiver->database(), {.was_served = false}, never_cancels)
+                      .run());
   check_same_databases(sender, *receiver);
 }
 
@@ -406,7 +409,7 @@ TEST(PageTransfer, a_lost_file_is_fetched_and_written_once) {
     if (has_changed) add_page_rows(sender, "app.db", 1);
     restart();
     forget_counts();
-    receiver->cluster().set_other(&sender.databases());
+    receiver->cluster().set_other(&sender.storage());
 
     wait_until_available(*receiver);
     check_same_databases(sender, *receiver);
@@ -419,17 +422,18 @@ TEST(PageTransfer, a_lost_file_is_fetched_and_written_once) {
 
 TEST(PageTransfer, a_repair_survives_a_scan_that_outlasts_its_export) {
   transfer();
-  receiver->databases().repairer().stop();
+  receiver->storage().repairer().stop();
   receiver->database().quarantine("it differs");
   bool has_expired = false;
   receiver->cluster().at_answer([&](const Question&, Result<Bytes>&) {
     if (!std::exchange(has_expired, true))
-      sender.databases().responder().exports().expire(Clock::now() + StateExports::kIdleTime);
+      sender.storage().responder().exports().expire(Clock::now() + StateExports::kIdleTime);
   });
 
   const auto never_cancels = [](std::optional<uint64_t>) { return false; };
-  check_succeeded(
-      Resync(receiver->databases(), receiver->database(), {.was_served = false}, never_cancels).run());
+  check_succeeded(Resync(receiver->storage().database_set(), receiver->storage().replication(),
+                         receiver->database(), {.was_served = false}, never_cancels)
+                      .run());
   check_same_databases(sender, *receiver);
 }
 
@@ -542,7 +546,7 @@ TEST(PageTransfer, a_plain_file_that_changes_during_the_fetch_is_kept) {
   }));
 
   wait_until_available(*receiver);
-  receiver->databases().strays().await_disposal("app.db");
+  receiver->storage().database_set().strays().await_disposal("app.db");
   check_same_databases(sender, *receiver);
   CHECK(sent() < kBytes / 50);
   CHECK(content == file_content(path + ".aside-1"));
@@ -573,7 +577,7 @@ TEST_GROUP(PageTransferFaults) {
   void check_restart(FaultDisk & disk, bool was_full = false) {
     FaultFiles files(disk);
     const std::unique_ptr<TestNode> receiver = start_receiver(receiver_directory.path(), files);
-    if (was_full) receiver->cluster().set_other(&sender.databases());
+    if (was_full) receiver->cluster().set_other(&sender.storage());
     for (const SharedDatabase& database : receiver->databases().databases()) {
       if (was_full) wait_for_transfer([&database] { return !database->is_quarantined(); });
       check_succeeded(verify_copy(*database, {}).status);
@@ -686,14 +690,16 @@ TEST(PageTransferFaults, a_crash_at_any_call_of_a_repair_is_survived) {
         {
           FaultFiles files(*disk);
           const std::unique_ptr<TestNode> receiver = start_receiver(receiver_directory.path(), files);
-          receiver->databases().repairer().stop();
+          receiver->storage().repairer().stop();
           if (is_first_start) disk->crash_at(call);
-          receiver->cluster().set_other(&sender.databases());
+          receiver->cluster().set_other(&sender.storage());
 
           Database& database = receiver->database();
           const auto never_cancels = [](std::optional<uint64_t>) { return false; };
           if (database.is_quarantined())
-            (void)Resync(receiver->databases(), database, {.was_served = false}, never_cancels).run();
+            (void)Resync(receiver->storage().database_set(), receiver->storage().replication(), database,
+                         {.was_served = false}, never_cancels)
+                .run();
           if (is_first_start) has_crashed = disk->is_off();
           if (!disk->is_off()) {
             disk->forgive();

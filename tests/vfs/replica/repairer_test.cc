@@ -15,7 +15,9 @@
 #include "tests/vfs/fixture.h"
 #include "vfs/access/local_snapshot.h"
 #include "vfs/database/backup.h"
+#include "vfs/replica/responder.h"
 #include "vfs/replica/snapshot.h"
+#include "vfs/replica/verifier.h"
 
 using namespace dqlite;
 using namespace dqlite::vfs;
@@ -43,7 +45,7 @@ TEST_GROUP(Repairer) {
     }
     node = std::make_unique<TestNode>(directory.path(), log, TransactionLimits(), files);
     other = std::make_unique<TestNode>(other_directory.path(), log);
-    node->cluster().set_other(&other->databases());
+    node->cluster().set_other(&other->storage());
   }
   void teardown() override {
     node.reset();
@@ -81,10 +83,10 @@ TEST(Repairer, B9_corrupt_pages_are_fetched_and_the_report_is_cleared) {
   spoil(*node, 11);
   spoil(*node, 40);
   node->cluster().set_other(nullptr);
-  node->databases().verifier().suspect();
+  node->storage().verifier().suspect();
   CHECK(comes_true([this] { return corruption_names("other pages affected: 2)"); }));
   STRCMP_CONTAINS("page 1 of ", node->cluster().corruption().c_str());
-  node->cluster().set_other(&other->databases());
+  node->cluster().set_other(&other->storage());
   CHECK(comes_true([this] { return is_well(); }));
   CHECK(is_healed());
   CHECK(verify_copy(node->database(), {}).status.is_ok());
@@ -108,7 +110,7 @@ TEST(Repairer, B9_a_second_damage_lets_the_file_be_read_again) {
   for (const uint32_t first : {11U, 30U}) {
     spoil(*node, first);
     spoil(*node, first + 20);
-    node->databases().verifier().suspect();
+    node->storage().verifier().suspect();
     CHECK(comes_true([this] { return is_healed() && is_well(); }));
   }
 }
@@ -117,7 +119,7 @@ TEST(Repairer, a_page_that_only_newer_states_of_the_other_have_is_taken_from_bel
   Sql writer(*other);
   writer.run("UPDATE t SET x = randomblob(3000)");
   spoil(*node, 11);
-  node->databases().verifier().suspect();
+  node->storage().verifier().suspect();
   CHECK(comes_true([this] { return is_well(); }));
   CHECK(verify_copy(node->database(), {}).status.is_ok());
 }
@@ -125,13 +127,13 @@ TEST(Repairer, a_page_that_only_newer_states_of_the_other_have_is_taken_from_bel
 TEST(Repairer, B9_reports_corruption_while_nobody_has_the_page_and_continues_when_somebody_does) {
   spoil(*node, 11);
   node->cluster().set_other(nullptr);
-  node->databases().verifier().suspect();
+  node->storage().verifier().suspect();
   CHECK(comes_true([this] { return !node->cluster().corruption_reports().empty(); }));
   Result<Bytes> nothing = node->cluster().ask_others(encode_question(PageName{1, 11, 5}), Deadline::max());
   CHECK(nothing.status().code() == Code::kRefused);
   STRCMP_CONTAINS("page 11 of ", node->cluster().corruption().c_str());
   CHECK_FALSE(is_healed());
-  node->cluster().set_other(&other->databases());
+  node->cluster().set_other(&other->storage());
   CHECK(comes_true([this] { return is_well(); }));
   CHECK(is_healed());
 }
@@ -163,11 +165,9 @@ TEST(Repairer, A6_a_copy_that_is_wrong_in_memory_stops_a_node_that_is_alone) {
   node->cluster().set_other(nullptr);
   Sql sql(*node);
   sql.run("UPDATE t SET x = 1 WHERE id = 1");
-  SharedPage newest = LocalSnapshot(node->databases(), node->database(), 0)
-                          .frame(node->database().committed().mark.sequence)
-                          .bytes();
+  SharedPage newest = node->snapshot()->frame(node->database().committed().mark.sequence).bytes();
   const_cast<Bytes&>(*newest)[100] ^= 1;
-  node->databases().verifier().suspect();
+  node->storage().verifier().suspect();
   CHECK(comes_true([this] { return !node->cluster().difference().empty(); }));
   STRCMP_CONTAINS("the corruption is in memory", node->cluster().difference().c_str());
   const_cast<Bytes&>(*newest)[100] ^= 1;
@@ -176,7 +176,7 @@ TEST(Repairer, A6_a_copy_that_is_wrong_in_memory_stops_a_node_that_is_alone) {
 TEST(Repairer, A12_a_repair_whose_sync_failed_stops_the_node_and_clears_no_report) {
   spoil(*node, 11);
   files.fail_syncs();
-  node->databases().verifier().suspect();
+  node->storage().verifier().suspect();
   CHECK(comes_true([this] { return !node->cluster().difference().empty(); }));
   STRCMP_CONTAINS("fsync failed on request", node->cluster().difference().c_str());
   STRCMP_CONTAINS("page 11 of ", node->cluster().corruption().c_str());
@@ -191,7 +191,7 @@ TEST(Repairer, B9_a_corrupt_first_page_is_met_by_who_opens_the_database) {
     Sql sql("file:" + node->directory() + "/app.db?vfs=dqlite");
     CHECK(sql.open_result() != SQLITE_OK || sql.attempt("SELECT count(*) FROM t") != SQLITE_OK);
   }
-  node->cluster().set_other(&other->databases());
+  node->cluster().set_other(&other->storage());
   CHECK(comes_true([this] { return is_well(); }));
   Sql sql(*node);
   STRCMP_EQUAL("60", sql.value("SELECT count(*) FROM t").c_str());
@@ -209,7 +209,7 @@ TEST(Repairer, B9_a_sector_that_cannot_be_read_is_corrupt) {
 TEST(Repairer, B9_a_snapshot_for_another_member_meets_corruption) {
   spoil(*node, 11);
   const auto whole = [this]() -> Status {
-    Result<std::unique_ptr<SnapshotReader>> reader = SnapshotReader::open(node->databases());
+    Result<std::unique_ptr<SnapshotReader>> reader = SnapshotReader::open(node->storage());
     if (!reader) return reader.status();
     return (*reader)->read(0, (*reader)->size_bytes()).status();
   };
@@ -270,8 +270,8 @@ TEST(Repairer, a_copy_that_arrives_heals_pages_that_cannot_be_read) {
 TEST(Repairer, B9_corruption_is_reported_with_the_first_read_whatever_the_verifier_is_at) {
   std::mutex busy;
   std::unique_lock is_busy(busy);
-  node->databases().responder().ask(encode_question(PageName{1, 1, 5}),
-                                    [&](const Result<Bytes>&) { std::lock_guard until_released(busy); });
+  node->storage().responder().ask(encode_question(PageName{1, 1, 5}),
+                                  [&](const Result<Bytes>&) { std::lock_guard until_released(busy); });
   spoil(*node, 11);
   Sql sql(*node);
   CHECK_EQUAL(SQLITE_IOERR_READ, sql.attempt("SELECT sum(length(x)) FROM t"));
@@ -279,7 +279,7 @@ TEST(Repairer, B9_corruption_is_reported_with_the_first_read_whatever_the_verifi
   CHECK(comes_true([this] { return is_well(); }));
   CHECK(is_healed());
   is_busy.unlock();
-  node->databases().stop_reading();
+  node->storage().stop_reading();
 }
 
 TEST(Repairer, who_polls_a_page_that_nobody_has_lets_the_file_be_read_once) {
@@ -299,7 +299,7 @@ TEST(Repairer, who_polls_a_page_that_nobody_has_lets_the_file_be_read_once) {
 TEST(Repairer, corruption_is_reported_again_while_it_lasts) {
   node->cluster().set_other(nullptr);
   spoil(*node, 11);
-  node->databases().verifier().suspect();
+  node->storage().verifier().suspect();
   CHECK(comes_true([this] { return node->cluster().corruption_reports().size() >= 3; }));
   for (const std::string& each : node->cluster().corruption_reports())
     STRCMP_CONTAINS("page 11 of ", each.c_str());

@@ -18,8 +18,11 @@
 #include "tests/vfs/bad_files.h"
 #include "tests/vfs/fixture.h"
 #include "vfs/access/local_snapshot.h"
+#include "vfs/replica/repairer.h"
+#include "vfs/replica/responder.h"
 #include "vfs/replica/snapshot.h"
 #include "vfs/replica/state_export.h"
+#include "vfs/replica/verifier.h"
 #include "vfs/sqlite/error_codes.h"
 
 using namespace dqlite;
@@ -61,7 +64,7 @@ TEST_GROUP(Resync) {
     });
     node = std::make_unique<TestNode>(directory.path(), log, TransactionLimits(), node_files);
     leader = std::make_unique<TestNode>(leader_directory.path(), log, limits);
-    node->cluster().set_other(&leader->databases());
+    node->cluster().set_other(&leader->storage());
   }
   void teardown() override {
     // The node's threads run on for a while after `node` has become null.
@@ -255,10 +258,10 @@ TEST(Resync, B9_a_copy_that_is_quarantined_again_as_soon_as_it_is_served_comes_a
   // The replacement ends with a check of the file.
   interleave([this, &database, reason](std::string_view) {
     if (!database.availability()) return false;
-    node->databases().quarantine(database, reason);
+    node->storage().database_set().quarantine(database, reason);
     return true;
   });
-  node->databases().quarantine(database, reason);
+  node->storage().database_set().quarantine(database, reason);
   check_heals();
 }
 
@@ -266,7 +269,7 @@ TEST(Resync, A9_a_file_that_is_overwritten_right_after_a_check_is_not_repaired_p
   catch_up();
   CHECK(node->database().file_watcher().check().is_ok());
   std::filesystem::resize_file(file_path(), 4096L * 60);
-  node->databases().verifier().suspect();
+  node->storage().verifier().suspect();
   check_heals();
   CHECK(was_told("another program overwrote"));
 }
@@ -278,7 +281,7 @@ TEST(Resync, A9_an_older_copy_of_the_same_database_is_written_over_the_file) {
   catch_up();
   check_heals();
   std::fstream(file_path(), std::ios::binary | std::ios::in | std::ios::out) << older;
-  node->databases().verifier().suspect();
+  node->storage().verifier().suspect();
   check_heals();
 }
 
@@ -286,7 +289,7 @@ TEST(Resync, A9_a_file_that_is_truncated_and_deleted) {
   catch_up();
   std::filesystem::resize_file(file_path(), 4096L * 10);
   std::filesystem::remove(file_path());
-  node->databases().quarantine(node->database(), {Code::kCorrupt, "it differs"});
+  node->storage().database_set().quarantine(node->database(), {Code::kCorrupt, "it differs"});
   check_heals();
 }
 
@@ -295,7 +298,7 @@ TEST(Resync, A9_a_file_that_is_truncated_while_its_new_copy_is_written) {
   Sql(*leader).run("UPDATE t SET x = randomblob(3000) WHERE id = 3");
   leader->checkpoint();
   truncate_before([](std::string_view call) { return call == "write"; }, 1, 20);
-  node->databases().quarantine(node->database(), {Code::kCorrupt, "it differs"});
+  node->storage().database_set().quarantine(node->database(), {Code::kCorrupt, "it differs"});
   check_heals();
 }
 
@@ -312,7 +315,7 @@ TEST(Resync, B9_until_then_the_others_continue_and_this_one_says_why_it_does_not
   std::unique_ptr<TestNode> late;
   TemporaryDirectory late_directory;
   late = std::make_unique<TestNode>(late_directory.path());
-  node->cluster().set_other(&late->databases());  // this node has no copy to export
+  node->cluster().set_other(&late->storage());  // this node has no copy to export
   Sql reader(*node);
   reader.run("BEGIN");
   reader.run("SELECT count(*) FROM t");
@@ -328,11 +331,11 @@ TEST(Resync, B9_until_then_the_others_continue_and_this_one_says_why_it_does_not
   STRCMP_CONTAINS("is unavailable on this node until it has been fetched again", sql.message().c_str());
   Sql second(*node, "second.db");
   STRCMP_EQUAL("goes on", second.value("SELECT x FROM t").c_str());
-  CHECK(comes_true([this] { return node->databases().repairer().cannot_fetch(node->database()); }));
-  CHECK_TRUE((*SnapshotReader::open(node->databases()))->is_partial());
+  CHECK(comes_true([this] { return node->storage().repairer().cannot_fetch(node->database()); }));
+  CHECK_TRUE((*SnapshotReader::open(node->storage()))->is_partial());
   // Older log entries are still needed until the copy is replaced.
-  CHECK(node->databases().durable_point().index < node->database().skipped_entry());
-  node->cluster().set_other(&leader->databases());
+  CHECK(node->storage().applier().durable_point().index < node->database().skipped_entry());
+  node->cluster().set_other(&leader->storage());
   CHECK(comes_true([this] { return is_equal() && is_served(); }));
   check_whole();
   reader.attempt("COMMIT");
@@ -348,7 +351,7 @@ TEST(Resync, B9_a_restarted_node_that_meets_it_in_its_log) {
   BadFiles files;
   files.make_unreadable(4096 * 10);
   node = std::make_unique<TestNode>(directory.path(), leader->cluster().log(), TransactionLimits(), files);
-  node->cluster().set_other(&leader->databases());
+  node->cluster().set_other(&leader->storage());
   node->cluster().lose_leadership(false);
   CHECK(comes_true([this] { return is_equal() && is_served(); }));
   check_whole();
@@ -407,11 +410,9 @@ TEST(Resync, A6_a_copy_that_is_wrong_in_memory) {
   writer.run("UPDATE t SET x = randomblob(3000) WHERE id = 1");
   catch_up();
   CHECK(comes_true([this] { return is_equal(); }));
-  SharedPage newest = LocalSnapshot(node->databases(), node->database(), 0)
-                          .frame(node->database().committed().mark.sequence)
-                          .bytes();
+  SharedPage newest = node->snapshot()->frame(node->database().committed().mark.sequence).bytes();
   const_cast<Bytes&>(*newest)[100] ^= 1;
-  node->databases().verifier().suspect();
+  node->storage().verifier().suspect();
   CHECK(comes_true([this] { return node->cluster().corruption_reports().size() >= 2 && is_served(); }));
   STRCMP_CONTAINS("the corruption is in memory", node->cluster().corruption_reports().front().c_str());
   check_whole();
@@ -422,11 +423,9 @@ TEST(Resync, A6_a_leader_hands_over_first) {
   sql.run("UPDATE t SET x = 1 WHERE id = 1");
   Sql same(*leader);
   same.run("UPDATE t SET x = 1 WHERE id = 1");
-  SharedPage newest = LocalSnapshot(node->databases(), node->database(), 0)
-                          .frame(node->database().committed().mark.sequence)
-                          .bytes();
+  SharedPage newest = node->snapshot()->frame(node->database().committed().mark.sequence).bytes();
   const_cast<Bytes&>(*newest)[100] ^= 1;
-  node->databases().verifier().suspect();
+  node->storage().verifier().suspect();
   CHECK(comes_true([this] { return node->cluster().corruption_reports().size() >= 2; }));
   CHECK_FALSE(is_served());
   CHECK_EQUAL(kSnapshotLost, sql.attempt("UPDATE t SET x = 2 WHERE id = 1"));
@@ -438,16 +437,16 @@ TEST(Resync, A6_a_leader_hands_over_first) {
 TEST(Resync, an_arrived_snapshot_ends_it_as_well) {
   TemporaryDirectory late_directory;
   TestNode late(late_directory.path());
-  node->cluster().set_other(&late.databases());
+  node->cluster().set_other(&late.storage());
   spoil(11);
   Sql writer(*leader);
   writer.run("UPDATE t SET x = randomblob(3000)");
   leader->checkpoint();
   catch_up();
   CHECK(comes_true([this] { return !node->database().availability().is_ok(); }));
-  Result<std::unique_ptr<SnapshotReader>> reader = SnapshotReader::open(leader->databases());
+  Result<std::unique_ptr<SnapshotReader>> reader = SnapshotReader::open(leader->storage());
   CHECK(reader.is_ok());
-  Result<std::unique_ptr<SnapshotWriter>> arriving = SnapshotWriter::open(node->databases());
+  Result<std::unique_ptr<SnapshotWriter>> arriving = SnapshotWriter::open(node->storage());
   if (!arriving) FAIL(arriving.status().message().c_str());
   CHECK((*arriving)->write(0, *(*reader)->read(0, (*reader)->size_bytes())).is_ok());
   CHECK((*arriving)->install().is_ok());
@@ -459,7 +458,7 @@ TEST(Resync, an_arrived_snapshot_ends_it_as_well) {
 TEST(Resync, an_exported_state_stays_as_it_was) {
   Sql writer(*leader);
   writer.run("UPDATE t SET x = randomblob(3000) WHERE id > 30");
-  StateExports& exports = leader->databases().responder().exports();
+  StateExports& exports = leader->storage().responder().exports();
   const ExportedState exported = *exports.begin_repair(leader->database(), 1);
   writer.run("UPDATE t SET x = randomblob(3000)");
   leader->checkpoint();
@@ -477,14 +476,14 @@ TEST(Resync, an_exported_state_stays_as_it_was) {
 }
 
 TEST(Resync, a_state_that_is_not_there_yet_is_not_exported) {
-  StateExports& exports = leader->databases().responder().exports();
+  StateExports& exports = leader->storage().responder().exports();
   const uint64_t newest = leader->database().committed().mark.index;
   CHECK(exports.begin_repair(leader->database(), newest).is_ok());
   CHECK(exports.begin_repair(leader->database(), newest + 1).status().code() == Code::kNotFound);
 }
 
 TEST(Resync, an_export_refuses_unknown_pages_and_expires) {
-  StateExports& exports = leader->databases().responder().exports();
+  StateExports& exports = leader->storage().responder().exports();
   const auto [id, state] = *exports.begin_repair(leader->database(), 1);
   for (const uint32_t number : {0U, state.page_count + 1})
     CHECK(exports.answer(ExportedPages{id, {number}}).status().code() == Code::kInvalid);
@@ -497,7 +496,7 @@ TEST(Resync, an_export_refuses_unknown_pages_and_expires) {
 }
 
 TEST(Resync, what_an_older_member_has_exported_is_checked) {
-  StateExports& exports = leader->databases().responder().exports();
+  StateExports& exports = leader->storage().responder().exports();
   const auto [id, state] = *exports.begin_repair(leader->database(), 1);
   StateSums sums{state, *exports.all_hashes(id)};
   uint64_t export_id = 0;
@@ -532,7 +531,7 @@ TEST(Resync, a_copy_follows_a_database_that_shrinks_and_grows_between_attempts) 
     node->database().skip_entry(leader->database().committed().mark.index);
   });
   catch_up();
-  node->databases().quarantine(node->database(), {Code::kCorrupt, "it differs"});
+  node->storage().database_set().quarantine(node->database(), {Code::kCorrupt, "it differs"});
 
   CHECK(comes_true([&] { return exports == changes.size() && is_equal() && is_served(); }));
   check_whole();

@@ -60,8 +60,8 @@ TEST_GROUP(Snapshot) {
   TemporaryDirectory receiver_directory;
 
   void checkpoint(TestNode & node) {
-    Result<CheckpointReport> report =
-        node.databases().checkpoint_cluster(std::chrono::steady_clock::now() + std::chrono::seconds(20));
+    Result<CheckpointReport> report = node.storage().checkpointer().checkpoint_cluster(
+        std::chrono::steady_clock::now() + std::chrono::seconds(20));
     if (!report) FAIL(report.status().message().c_str());
   }
 
@@ -76,13 +76,13 @@ TEST_GROUP(Snapshot) {
   }
 
   Bytes snapshot_of(TestNode & node, size_t chunk = 10000) {
-    Result<std::unique_ptr<SnapshotReader>> reader = SnapshotReader::open(node.databases());
+    Result<std::unique_ptr<SnapshotReader>> reader = SnapshotReader::open(node.storage());
     if (!reader) FAIL(reader.status().message().c_str());
     return read_all(**reader, chunk);
   }
 
   Status arrive(TestNode & node, const Bytes& stream) {
-    Result<std::unique_ptr<SnapshotWriter>> writer = SnapshotWriter::open(node.databases());
+    Result<std::unique_ptr<SnapshotWriter>> writer = SnapshotWriter::open(node.storage());
     if (!writer) FAIL(writer.status().message().c_str());
     if (Status status = (*writer)->write(0, stream); !status) return status;
     return (*writer)->install();
@@ -146,7 +146,7 @@ TEST(Snapshot, pages_that_come_in_pieces_are_not_read_again) {
   const Bytes stream = snapshot_of(sender);
   PagesReads reads;
   TestNode receiver(receiver_directory.path(), {}, {}, reads);
-  Result<std::unique_ptr<SnapshotWriter>> writer = SnapshotWriter::open(receiver.databases());
+  Result<std::unique_ptr<SnapshotWriter>> writer = SnapshotWriter::open(receiver.storage());
   constexpr size_t kPiece = 10000;
   for (size_t at = 0; at < stream.size(); at += kPiece) {
     CHECK((*writer)->write(at, ByteView(stream).subspan(at, std::min(kPiece, stream.size() - at))).is_ok());
@@ -187,10 +187,10 @@ TEST(Snapshot, A5_each_database_has_its_own_index_and_skips_what_its_copy_holds)
   std::vector<LogEntry> log = sender.cluster().log();
   for (size_t i = 0; i < log.size(); i++) {
     if (log[i].payload == nullptr) continue;
-    Status status = receiver.databases().applier().apply(i + 1, log[i].term, *log[i].payload, std::nullopt);
+    Status status = receiver.storage().applier().apply(i + 1, log[i].term, *log[i].payload, std::nullopt);
     if (!status) FAIL(status.message().c_str());
   }
-  receiver.databases().applier().applied(log.size(), log.back().term);
+  receiver.storage().applier().applied(log.size(), log.back().term);
   Sql copy_of_first(receiver, "first.db");
   Sql copy_of_second(receiver, "second.db");
   STRCMP_EQUAL(first.rows("SELECT id, hex(x) FROM t").c_str(),
@@ -204,7 +204,7 @@ TEST(Snapshot, B2_checkpoints_continue_while_a_copy_is_read_and_the_copy_stays_w
   Sql sql(sender);
   make_table(sender, sql, 40);
   std::string before = sql.rows("SELECT id, hex(x) FROM t");
-  Result<std::unique_ptr<SnapshotReader>> reader = SnapshotReader::open(sender.databases());
+  Result<std::unique_ptr<SnapshotReader>> reader = SnapshotReader::open(sender.storage());
   CHECK(reader.is_ok());
   for (int round = 0; round < 3; round++) {
     sql.run("UPDATE t SET x=randomblob(2000); DELETE FROM t WHERE id % 7 = 3");
@@ -249,7 +249,7 @@ TEST(Snapshot, A5_a_state_that_is_only_in_memory_is_moved_to_the_file_by_the_cop
   std::vector<LogEntry> log = sender.cluster().log();
   for (size_t i = 0; i < log.size(); i++) {
     if (log[i].payload == nullptr) continue;
-    CHECK(receiver.databases().applier().apply(i + 1, log[i].term, *log[i].payload, std::nullopt).is_ok());
+    CHECK(receiver.storage().applier().apply(i + 1, log[i].term, *log[i].payload, std::nullopt).is_ok());
   }
   checkpoint(sender);
   CHECK(arrive(receiver, snapshot_of(sender)).is_ok());
@@ -275,14 +275,14 @@ TEST(Snapshot, A5_a_commit_without_a_changed_page_does_not_make_the_copy_newer_t
       moved = follower.database().checkpoint(i, std::chrono::steady_clock::now() + std::chrono::seconds(5));
     }
     if (log[i].payload != nullptr) {
-      CHECK(follower.databases().applier().apply(i + 1, log[i].term, *log[i].payload, std::nullopt).is_ok());
+      CHECK(follower.storage().applier().apply(i + 1, log[i].term, *log[i].payload, std::nullopt).is_ok());
     }
-    follower.databases().applier().applied(i + 1, log[i].term);
+    follower.storage().applier().applied(i + 1, log[i].term);
   }
   CHECK(moved.is_ok());
   CHECK_EQUAL(0U, follower.database().wal_size().frames);
   CHECK(follower.database().committed().mark.index > follower.database().committed().file->record().index);
-  Result<std::unique_ptr<SnapshotReader>> reader = SnapshotReader::open(follower.databases());
+  Result<std::unique_ptr<SnapshotReader>> reader = SnapshotReader::open(follower.storage());
   CHECK(reader.is_ok());
   CHECK_EQUAL(follower.database().committed().file->record().index, (*reader)->last().index);
 }
@@ -348,9 +348,9 @@ TEST(Snapshot, B8_an_adopted_file_arrives_though_no_entry_ever_changed_it) {
     stock.run("CREATE TABLE t(x); INSERT INTO t VALUES('from before')");
   }
   TestNode sender(sender_directory.path());
-  CHECK(sender.databases().open_database("app.db", true).is_ok());
-  CHECK(sender.databases().adopt("app.db").is_ok());
-  sender.databases().applier().applied(1, 1);
+  CHECK(sender.storage().database_set().open_database("app.db", true).is_ok());
+  CHECK(sender.storage().database_set().adopt("app.db").is_ok());
+  sender.storage().applier().applied(1, 1);
   TestNode receiver(receiver_directory.path());
   Status arrived = arrive(receiver, snapshot_of(sender));
   if (!arrived) FAIL(arrived.message().c_str());
@@ -361,7 +361,7 @@ TEST(Snapshot, B8_an_adopted_file_arrives_though_no_entry_ever_changed_it) {
 
 TEST(Snapshot, an_empty_database_arrives_too) {
   TestNode sender(sender_directory.path());
-  CHECK(sender.databases().open_database("app.db", true).is_ok());
+  CHECK(sender.storage().database_set().open_database("app.db", true).is_ok());
   CHECK(sender.database().create(3, 4096, 3, 1).is_ok());
   TestNode receiver(receiver_directory.path());
   Status arrived = arrive(receiver, snapshot_of(sender));
@@ -396,13 +396,13 @@ TEST(Snapshot, S3_what_came_of_a_stream_that_was_cut_off_is_held_by_the_next) {
   TestNode receiver(receiver_directory.path());
   constexpr size_t kPiece = 10000;
   {
-    Result<std::unique_ptr<SnapshotWriter>> cut_off = SnapshotWriter::open(receiver.databases());
+    Result<std::unique_ptr<SnapshotWriter>> cut_off = SnapshotWriter::open(receiver.storage());
     CHECK(cut_off.is_ok());
     LONGS_EQUAL(0, (*cut_off)->held(kPiece)->size());  // an empty node has no piece of the stream yet
     CHECK((*cut_off)->write(0, ByteView(stream).first(3 * kPiece)).is_ok());
     (*cut_off)->keep();
   }
-  Result<std::unique_ptr<SnapshotWriter>> next = SnapshotWriter::open(receiver.databases());
+  Result<std::unique_ptr<SnapshotWriter>> next = SnapshotWriter::open(receiver.storage());
   CHECK(next.is_ok());
   const std::vector<uint64_t> held = *(*next)->held(kPiece);
   LONGS_EQUAL(3, held.size());
@@ -419,14 +419,14 @@ TEST(Snapshot, a_stream_that_nobody_continues_with_can_be_discarded) {
   TestNode receiver(receiver_directory.path());
   const std::string part = receiver_directory.path() + "/dqlite-node/incoming.part";
   {
-    Result<std::unique_ptr<SnapshotWriter>> cut_off = SnapshotWriter::open(receiver.databases());
+    Result<std::unique_ptr<SnapshotWriter>> cut_off = SnapshotWriter::open(receiver.storage());
     CHECK((*cut_off)->write(0, Bytes(100, 1)).is_ok());
     (*cut_off)->keep();
   }
   CHECK(std::filesystem::exists(part));
-  CHECK(finish_installation(receiver.databases()).is_ok());  // the node does this when it starts
+  CHECK(finish_installation(receiver.storage()).is_ok());  // the node does this when it starts
   CHECK(std::filesystem::exists(part));
-  CHECK(discard_kept_stream(receiver.databases()).is_ok());
+  CHECK(discard_kept_stream(receiver.storage()).is_ok());
   CHECK(!std::filesystem::exists(part));
 }
 
@@ -464,17 +464,17 @@ TEST(Snapshot, A5_no_export_begins_while_a_database_is_ahead_of_the_applied_entr
             .is_ok());
   TestNode receiver(receiver_directory.path());
   CHECK(arrive(receiver, snapshot_of(sender)).is_ok());
-  CHECK(receiver.databases().exports().begin(Clock::now(), {}).status().code() == Code::kTimeout);
+  CHECK(receiver.storage().exports().begin(Clock::now(), {}).status().code() == Code::kTimeout);
   checkpoint(sender);
   CHECK(arrive(receiver, snapshot_of(sender)).is_ok());
-  CHECK(receiver.databases().exports().begin(Clock::now(), {}).status().is_ok());
+  CHECK(receiver.storage().exports().begin(Clock::now(), {}).status().is_ok());
 }
 
 TEST(Snapshot, an_export_refuses_pages_that_it_lacks_and_expires) {
   TestNode node(sender_directory.path());
   Sql sql(node);
   make_table(node, sql, 1);
-  NodeExports& exports = node.databases().exports();
+  NodeExports& exports = node.storage().exports();
   const Deadline before = Clock::now();
   const Result<ExportListing> listing = exports.begin(before, {});
   CHECK(listing.status().is_ok());

@@ -73,7 +73,7 @@ TEST_GROUP(LargeCandidate) {
   }
   void finish_comparison() {
     files.resume();
-    node->databases().strays().await_disposal("app.db");
+    node->storage().database_set().strays().await_disposal("app.db");
     CHECK_FALSE(std::filesystem::exists(candidate_path(path)));
   }
 };
@@ -93,7 +93,7 @@ TEST(LargeCandidate, a_restart_during_the_comparison_finds_the_first_state_again
   stopped.get();
 
   TestNode restarted(directory.path(), log);
-  restarted.databases().strays().await_disposal("app.db");
+  restarted.storage().database_set().strays().await_disposal("app.db");
   CHECK_FALSE(std::filesystem::exists(candidate_path(path)) || std::filesystem::exists(path + ".aside-1"));
   restarted.checkpoint();
 }
@@ -109,6 +109,6 @@ TEST(LargeCandidate, a_drop_during_the_comparison_keeps_the_file) {
   node->cluster().drop(node->database().id());
   node->cluster().wait_idle();
   finish_comparison();
-  node->databases().strays().stop();
+  node->storage().database_set().strays().stop();
   STRCMP_EQUAL("5", Sql(path + ".aside-1").value("SELECT k FROM t").c_str());
 }

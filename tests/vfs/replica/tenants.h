@@ -5,6 +5,7 @@
 
 #include "tests/vfs/fixture.h"
 #include "vfs/replica/snapshot.h"
+#include "vfs/replica/snapshot_fetcher.h"
 
 namespace dqlite::vfs::test {
 
@@ -18,13 +19,13 @@ inline void drop_and_wait(TestNode& node, const std::string& name) {
 }
 
 inline Bytes stream_of(TestNode& node) {
-  const Result<std::unique_ptr<SnapshotReader>> reader = SnapshotReader::open(node.databases());
+  const Result<std::unique_ptr<SnapshotReader>> reader = SnapshotReader::open(node.storage());
   CHECK_TRUE(reader.is_ok());
   return *(*reader)->read(0, (*reader)->size_bytes());
 }
 
 inline Status receive(TestNode& node, const Bytes& stream) {
-  const Result<std::unique_ptr<SnapshotWriter>> writer = SnapshotWriter::open(node.databases());
+  const Result<std::unique_ptr<SnapshotWriter>> writer = SnapshotWriter::open(node.storage());
   if (!writer) return writer.status();
   const Status written = (*writer)->write(0, stream);
   return written ? (*writer)->install() : written;
@@ -34,9 +35,9 @@ inline Status receive(TestNode& node, const Bytes& stream) {
 inline Status fetch_snapshot(
     TestNode& receiver, TestNode& sender, const std::function<void()>& before_install = [] {}) {
   DQLITE_TRY_VALUE(const auto reader,
-                   SnapshotReader::open(sender.databases(), {}, SnapshotReader::Pages::kExported));
-  DQLITE_TRY_VALUE(const auto writer, SnapshotWriter::open(receiver.databases()));
-  receiver.cluster().set_other(&sender.databases());
+                   SnapshotReader::open(sender.storage(), {}, SnapshotReader::Pages::kExported));
+  DQLITE_TRY_VALUE(const auto writer, SnapshotWriter::open(receiver.storage()));
+  receiver.cluster().set_other(&sender.storage());
   DQLITE_TRY(writer->write(0, *reader->read(0, reader->size_bytes())));
   DQLITE_TRY(writer->begin_fetch(2));
 

@@ -13,6 +13,7 @@
 #include "tests/vfs/failing_new.h"
 #include "tests/vfs/fixture.h"
 #include "vfs/access/local_snapshot.h"
+#include "vfs/replica/responder.h"
 #include "vfs/replica/verifier.h"
 
 using namespace dqlite;
@@ -125,7 +126,7 @@ TEST(Verification, a_wrong_page_in_memory_is_found) {
   Sql sql(node);
   fill(sql, 3);
   const DatabaseView view = node.database().committed();
-  SharedPage newest = LocalSnapshot(node.databases(), node.database(), 0).frame(view.mark.sequence).bytes();
+  SharedPage newest = node.snapshot()->frame(view.mark.sequence).bytes();
   const_cast<Bytes&>(*newest)[100] ^= 1;
   const CopyFinding finding = verify_copy(node.database(), {});
   CHECK(finding.status.code() == Code::kCorrupt);
@@ -200,8 +201,8 @@ TEST(Verification, the_thread_answers_all_who_asked_before_it_began) {
     answers.push_back(std::move(answer));
     changed.notify_all();
   };
-  for (int i = 0; i < 3; i++) node.databases().responder().ask(encode_question(VerifyAll{}), take);
-  node.databases().responder().ask(Bytes{9, 9, 9}, take);
+  for (int i = 0; i < 3; i++) node.storage().responder().ask(encode_question(VerifyAll{}), take);
+  node.storage().responder().ask(Bytes{9, 9, 9}, take);
   std::unique_lock lock(mutex);
   CHECK(changed.wait_for(lock, std::chrono::seconds(60), [&] { return answers.size() == 4; }));
   int refused = 0;
@@ -221,16 +222,16 @@ TEST(Verification, the_thread_answers_all_who_asked_before_it_began) {
 TEST(Verification, a_question_is_refused_until_the_log_is_replayed) {
   const std::string node_directory = directory.path() + "/dqlite-node";
   std::filesystem::create_directories(node_directory);
-  auto databases = DatabaseSet::open(posix_files(), {directory.path(), node_directory});
-  CHECK(databases.is_ok());
-  FakeReplicator cluster(**databases);
+  auto storage = NodeStorage::open(posix_files(), {directory.path(), node_directory});
+  CHECK(storage.is_ok());
+  FakeReplicator cluster(**storage);
   Status answered;
   bool is_answered = false;
-  (*databases)->responder().ask(encode_question(VerifyAll{}), [&](const Result<Bytes>& answer) {
+  (*storage)->responder().ask(encode_question(VerifyAll{}), [&](const Result<Bytes>& answer) {
     answered = answer.status();
     is_answered = true;
   });
-  (*databases)->stop_reading();
+  (*storage)->stop_reading();
   CHECK(is_answered);
   CHECK(answered.code() == Code::kNoQuorum);
   STRCMP_CONTAINS("still reading its Raft log", answered.message().c_str());
@@ -252,8 +253,8 @@ TEST(Verification, who_has_no_memory_for_an_answer_keeps_no_other_from_it) {
   const uint64_t hash = codec::page_hash(1, **node.database().newest_page(1));
   const Bytes page = encode_question(PageName{node.database().id(), 1, hash});
   for (const Bytes& question : {page, encode_question(VerifyAll{})}) {
-    node.databases().responder().ask(question, forget);
-    node.databases().responder().ask(question, take);
+    node.storage().responder().ask(question, forget);
+    node.storage().responder().ask(question, take);
   }
   std::unique_lock lock(mutex);
   CHECK(changed.wait_for(lock, std::chrono::seconds(60), [&] { return answers >= 2; }));

@@ -5,6 +5,7 @@
 
 #include "tests/vfs/replica/tenants.h"
 #include "tests/vfs/sharing/machines.h"
+#include "vfs/replica/repairer.h"
 
 namespace dqlite::vfs::test {
 
@@ -27,8 +28,8 @@ TEST_GROUP_BASE(Withheld, HostAndGuest) {
   // Returns true if the copy is withheld afterwards.
   bool fetch_second_again() {
     Database& second = follower.node().database("second.db");
-    follower.replicator().set_other(&host.node().databases());
-    follower.node().databases().quarantine(second, {Code::kCorrupt, "it differs"});
+    follower.replicator().set_other(&host.node().storage());
+    follower.node().storage().database_set().quarantine(second, {Code::kCorrupt, "it differs"});
     eventually([&] { return !second.is_quarantined(); });
     return second.is_withheld();
   }
@@ -66,12 +67,15 @@ TEST(Withheld, C5_a_file_that_returns_after_the_start_waits_for_a_shared_entry) 
   std::filesystem::rename(path, path + ".away");
   const auto leave_unusable = [](DatabaseSet&, const std::vector<SharedDatabase>&) { return Status::ok(); };
   TestNode node(follower.directory(), {}, {}, posix_files(), 0, test_timings(), leave_unusable);
-  node.databases().repairer().stop();
+  node.storage().repairer().stop();
   std::filesystem::rename(path + ".away", path);
-  CHECK(node.databases().reopen(*node.databases().find_name("second.db"), Members::kAlone).is_ok());
+  CHECK(node.storage()
+            .database_set()
+            .reopen(*node.databases().find_name("second.db"), Members::kAlone)
+            .is_ok());
 
   CHECK(node.database("second.db").readability().code() == Code::kBusy);
-  node.databases().withheld().applied(shared);
+  node.storage().database_set().withheld().applied(shared);
   CHECK(node.database("second.db").readability().is_ok());
 }
 
@@ -146,7 +150,7 @@ TEST(Withheld, a_failed_installation_leaves_the_database_readable) {
   };
   CheckpointRecord copy;
   copy.index = UINT32_MAX;
-  CHECK(follower.node().databases().install_copy(second, copy, fail).code() == Code::kFull);
+  CHECK(follower.node().storage().database_set().install_copy(second, copy, fail).code() == Code::kFull);
   CHECK(second.readability().is_ok());
 }
 

@@ -93,8 +93,8 @@ void check_adoption(const std::vector<std::string>& texts, long counter) {
 void install_snapshot() {
   host.checkpoint();
   follower.replicator().wait_idle();
-  const std::unique_ptr<SnapshotReader> from = std::move(*SnapshotReader::open(host.node().databases()));
-  const std::unique_ptr<SnapshotWriter> to = std::move(*SnapshotWriter::open(follower.node().databases()));
+  const std::unique_ptr<SnapshotReader> from = std::move(*SnapshotReader::open(host.node().storage()));
+  const std::unique_ptr<SnapshotWriter> to = std::move(*SnapshotWriter::open(follower.node().storage()));
   STRCMP_EQUAL("", to->write(0, *from->read(0, from->size_bytes())).message().c_str());
   STRCMP_EQUAL("", to->install().message().c_str());
 }
@@ -378,10 +378,10 @@ TEST(FollowerTip, commits_whose_proposals_a_snapshot_discards_learn_their_outcom
 
 TEST(FollowerTip, commits_whose_proposals_a_quarantine_discards_learn_their_outcomes_W13) {
   propose_three();
-  follower.replicator().set_other(&host.node().databases());
+  follower.replicator().set_other(&host.node().storage());
   {
-    const MutexLock applying(follower.node().databases().applier().applying());  // delays the new copy
-    follower.node().databases().quarantine(copy(), {Code::kCorrupt, "a test"});
+    const MutexLock applying(follower.node().databases().applying());  // delays the new copy
+    follower.node().storage().database_set().quarantine(copy(), {Code::kCorrupt, "a test"});
     CHECK_FALSE(copy().has_proposed());
     host.replicator().resume();
     host.replicator().wait_idle();

@@ -316,7 +316,7 @@ TEST(FollowerWrite, the_transaction_of_a_guest_outlives_its_host_while_others_wa
   eventually([&] { return neighbour.route.count(Kind::kAcquire) > asked; });
   const int code = sql.attempt("COMMIT");
   cluster.timings->grace_period = std::chrono::milliseconds(0);
-  follower.node().databases().leadership().failover_grace().end();
+  follower.node().storage().replication().leadership().failover_grace().end();
   LONGS_EQUAL(SQLITE_OK, code | on_leader.get() | on_follower.get());
   LONGS_EQUAL(102, own.number(kCounter));
 }
@@ -329,7 +329,7 @@ TEST(FollowerWrite, a_write_waits_for_an_election_that_begins_in_the_grace_perio
     for (int calls = 0; calls < 10; calls++) {
       // A new statement is not predicted to write, and so does not take the lock before it reads.
       sql.run("BEGIN; SELECT v AS " + std::string(static_cast<size_t>(calls) + 1, 'v') + " FROM counter");
-      follower.node().databases().leadership().failover_grace().begin(Clock::now());
+      follower.node().storage().replication().leadership().failover_grace().begin(Clock::now());
       follower.replicator().begin_election_after(calls);
       LONGS_EQUAL(SQLITE_OK, sql.attempt(kRaise));
       sql.run("COMMIT");

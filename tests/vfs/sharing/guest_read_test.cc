@@ -286,8 +286,8 @@ TEST(GuestRead, G39_a_quarantined_copy_is_refused_and_the_one_that_replaces_it_i
 
   own.run(kRaiseAll);
   host.checkpoint();
-  const auto sent = SnapshotReader::open(host.node().databases());
-  const auto received = SnapshotWriter::open(follower.node().databases());
+  const auto sent = SnapshotReader::open(host.node().storage());
+  const auto received = SnapshotWriter::open(follower.node().storage());
   CHECK_TRUE((*received)->write(0, *(*sent)->read(0, (*sent)->size_bytes())).is_ok());
   CHECK_TRUE((*received)->install().is_ok());
   LONGS_EQUAL(40, reader.number(kSumOfAll));

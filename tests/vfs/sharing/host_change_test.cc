@@ -155,7 +155,7 @@ TEST(HostChange, lost_proposals_come_before_new_writers_in_whatever_order_they_r
   guest.route.reopen();
   const int codes = first_code.get() | second_code.get();
   cluster.timings->grace_period = std::chrono::milliseconds(0);
-  host.node().databases().leadership().failover_grace().end();
+  host.node().storage().replication().leadership().failover_grace().end();
   LONGS_EQUAL(SQLITE_OK, codes | new_code.get());
   LONGS_EQUAL(5, sql.number(kCounter));
 }
@@ -171,7 +171,7 @@ TEST(HostChange, a_guest_does_not_depend_on_a_transaction_that_is_lost_with_the_
   guest.route.close();
   host.node().database().observe(nullptr);
   host.replicator().lose_leadership(false);
-  host.node().databases().failed({Code::kPoisoned, "killed"});
+  host.node().storage().failed({Code::kPoisoned, "killed"});
   lost.wait();
   own.reset();
   host.restart();

@@ -10,7 +10,7 @@ TEST_GROUP(LeaseTable) {
   TemporaryDirectory directory{TemporaryDirectory::Place::kMemory};
   TestNode node{directory.path()};
   const std::shared_ptr<HostWriter> owned =
-      node.access().writer(**node.databases().open_database("app.db", true));
+      node.access().writer(**node.storage().database_set().open_database("app.db", true));
   HostWriter& writer = *owned;
   LeaseTable table;
 

@@ -106,10 +106,10 @@ Machine::~Machine() {
 
 void Machine::checkpoint() {
   replicator().wait_idle();
-  DatabaseSet& databases = node_->databases();
-  for (const SharedDatabase& database : databases.databases())
+  Checkpointer& checkpointer = node_->storage().checkpointer();
+  for (const SharedDatabase& database : node_->databases().databases())
     STRCMP_EQUAL(
-        "", database->checkpoint(databases.checkpoint_bound(), far_deadline()).status().message().c_str());
+        "", database->checkpoint(checkpointer.checkpoint_bound(), far_deadline()).status().message().c_str());
 }
 
 void Machine::make_node(std::vector<LogEntry> log, uint64_t dropped) {
@@ -161,7 +161,7 @@ void Machine::kill(Uncommitted entries) {
     replicator().set_caught_up(true);
     for (const SharedDatabase& database : node_->databases().databases()) database->observe(nullptr);
     do {
-      node_->databases().failed({Code::kPoisoned, "killed"});
+      node_->storage().failed({Code::kPoisoned, "killed"});
     } while (!lease_server->close(Clock::now() + kGlance));
     if (entries == Uncommitted::kKept) cluster_.commit(replicator().whole_log());
   }

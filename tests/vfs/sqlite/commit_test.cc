@@ -53,7 +53,7 @@ TEST(Commit, a_deleted_file_that_takes_long_to_write_anew_keeps_no_commit_beyond
     SlowFiles files;
     TemporaryDirectory elsewhere;
     TestNode slow(elsewhere.path(), {}, {}, files);
-    if (is_found_by_checkpoint) slow.databases().checkpointer().set_quiet(std::chrono::milliseconds(1));
+    if (is_found_by_checkpoint) slow.storage().checkpointer().set_quiet(std::chrono::milliseconds(1));
     Sql long_timeout(slow);
     long_timeout.run("CREATE TABLE t(x); INSERT INTO t VALUES('old')");
     slow.checkpoint();
@@ -240,7 +240,7 @@ TEST(Commit, B4_when_commit_returns_every_connection_sees_the_row_also_during_ch
   std::thread checkpoints([&] {
     while (!stop) {
       auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(5);
-      (void)node.databases().checkpoint_cluster(deadline);
+      (void)node.storage().checkpointer().checkpoint_cluster(deadline);
     }
   });
   bool seen = true;

@@ -40,7 +40,7 @@ TEST(Connection, a_checkpoint_moves_the_rows_to_the_file_and_readers_continue) {
   sql.run("CREATE TABLE t(id INTEGER PRIMARY KEY, x)");
   for (int i = 0; i < 50; i++) sql.run("INSERT INTO t(x) VALUES(randomblob(3000))");
   auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(20);
-  dqlite::Result<CheckpointReport> report = node.databases().checkpoint_cluster(deadline);
+  dqlite::Result<CheckpointReport> report = node.storage().checkpointer().checkpoint_cluster(deadline);
   if (!report) FAIL(report.status().message().c_str());
   CHECK(report->pages > 50);
   STRCMP_EQUAL("50", sql.value("SELECT count(*) FROM t").c_str());

@@ -9,7 +9,7 @@ using namespace dqlite::vfs::test;
 TEST_GROUP_BASE(JoiningSchema, PausedNode){void setup() override{PausedNode::setup();
 node->cluster().set_node_state(NodeState::kJoining);
 node->cluster().await_first_state(true);
-CHECK_TRUE(node->databases().open_database("app.db", true).is_ok());
+CHECK_TRUE(node->storage().database_set().open_database("app.db", true).is_ok());
 }
 }
 ;

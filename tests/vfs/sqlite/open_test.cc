@@ -297,7 +297,7 @@ TEST(Open, V_C6_threads_that_open_one_new_name_at_once_share_one_file_and_its_gu
       threads.emplace_back([&] {
         ready++;
         while (ready < 4) std::this_thread::yield();
-        if (!node->databases().open_database(name, true)) failed++;
+        if (!node->storage().database_set().open_database(name, true)) failed++;
       });
     }
     for (std::thread& thread : threads) thread.join();

@@ -129,7 +129,7 @@ TEST_GROUP(Waiting) {
     Sql holder(*node), writer(*node), reader(*node);
     holder.run("BEGIN IMMEDIATE");
     auto write = std::async(std::launch::async, [&] { return writer.attempt("INSERT INTO t(x) VALUES(1)"); });
-    while (!node->databases().app_threads().are_concurrent()) reader.value("SELECT count(*) FROM t");
+    while (!node->access().app_threads().are_concurrent()) reader.value("SELECT count(*) FROM t");
     holder.run("COMMIT");
     LONGS_EQUAL(SQLITE_OK, write.get());
   }
@@ -632,8 +632,8 @@ TEST(Waiting, a_second_election_does_not_extend_the_timeout_of_a_write) {
   node->cluster().wait_idle();
   node->cluster().begin_election_after(0);  // would end as soon as somebody waits for it
   const std::chrono::seconds timeout(10);
-  CHECK_FALSE(
-      node->databases().leadership().wait_for_leader(Clock::now() - timeout, timeout, [] { return true; }));
+  CHECK_FALSE(node->storage().replication().leadership().wait_for_leader(Clock::now() - timeout, timeout,
+                                                                         [] { return true; }));
 }
 
 TEST(Waiting, the_log_has_one_line_for_each_write_that_waits) {

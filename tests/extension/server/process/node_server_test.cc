@@ -152,7 +152,7 @@ TEST(NodeServer, node_with_join_is_joining_before_its_first_open) {
   request.parameters.timeout_ms = 1;
   CHECK_TRUE(node.consensus().node_state() == raft::NodeState::kJoining);
   CHECK_SUCCEEDS(node.opener().open(request, true));
-  CHECK_HAS("has not received its data yet", node.databases().has_state().message());
+  CHECK_HAS("has not received its data yet", node.storage().replication().has_state().message());
   CHECK_HAS("have not answered yet", node.formation().found(test_deadline()).message());
   CHECK_HAS("is configured to join", message_of(run_locally(kFoundCommand, node, {.timeout_ms = 60000})));
 }
