@@ -1,6 +1,7 @@
 """The processes of a benchmark, and the directory in which they work."""
 
 import contextlib
+import functools
 import os
 import pathlib
 import select
@@ -10,11 +11,14 @@ import sys
 import tempfile
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-from cluster import EXTENSION, REPOSITORY, free_port, wait_until  # noqa: E402
+import cluster  # noqa: E402
+from cluster import EXTENSION, REPOSITORY, free_port  # noqa: E402
 from sqlite_shell import exit_on_signals  # noqa: E402
 
 MEASURE = REPOSITORY / "build" / "tests" / "measure"
 TABLE = "CREATE TABLE t(id INTEGER PRIMARY KEY, body TEXT)"
+
+wait_until = functools.partial(cluster.wait_until, longest_pause_s=0.02)  # some benchmarks measure the time of a wait
 
 
 class Process:

@@ -9,6 +9,7 @@ import functools
 import os
 import pathlib
 import random
+import resource
 import socket
 import time
 
@@ -52,16 +53,27 @@ def free_port():
             return port
 
 
-def wait_until(condition, what, timeout=60.0):
-    """Waits until `condition()` is true, and returns its value. A TimeoutError says what was waited for."""
-    deadline = time.monotonic() + timeout
+def _processor_time() -> float:
+    """Returns the seconds that this thread and the finished child processes have used."""
+    children = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return time.thread_time() + children.ru_utime + children.ru_stime
+
+
+def wait_until(condition, what, timeout=60.0, longest_pause_s=0.2):
+    """Waits until `condition()` is true, and returns its value. A TimeoutError says what was waited for.
+    The pause is 20 ms. It grows in a long wait, and for an expensive condition, such as one that starts a process."""
+    begin = time.monotonic()
     while True:
+        used_before = _processor_time()
         value = condition()
         if value:
             return value
-        if time.monotonic() > deadline:
+
+        waited_s = time.monotonic() - begin
+        if waited_s > timeout:
             raise TimeoutError(f"waited {timeout:.0f} s for {what}")
-        time.sleep(0.02)
+        cost_s = _processor_time() - used_before
+        time.sleep(min(max(0.02, waited_s / 20, 10 * cost_s), longest_pause_s))
 
 
 class Cluster:
