@@ -67,6 +67,7 @@ class End(asyncio.Protocol):
     def __init__(self, proxy, other=None):
         self.proxy, self.other = proxy, other
         self._delayed = collections.deque()  # None stands for the end of the stream
+        self._due = 0  # how many of these have had their delay
 
     def connection_made(self, transport):
         self.transport = transport
@@ -78,11 +79,16 @@ class End(asyncio.Protocol):
 
     def data_received(self, data):
         self._delayed.append(data)
-        self.proxy.loop.call_later(self.proxy.delay_s, self._deliver)
+        self.proxy.loop.call_later(self.proxy.delay_s, self._end_delay)
 
     def connection_lost(self, _):
         self.proxy.ends.remove(self)
         End.data_received(self, None)
+
+    def _end_delay(self):
+        self._due += 1
+        if self._due == 1:  # otherwise a call of `_deliver` is scheduled already
+            self._deliver()
 
     def _deliver(self):
         if self.other is None:  # still connecting
@@ -92,7 +98,11 @@ class End(asyncio.Protocol):
         if self.proxy.holds(self.client_port):
             self.proxy.loop.call_later(HELD_POLL_S, self._deliver)
             return
-        data = self._delayed.popleft()
+        due, self._due = self._due, 0
+        for _ in range(due):
+            self._pass_on(self._delayed.popleft())
+
+    def _pass_on(self, data):
         if self.other.transport.is_closing():
             return
         if data is None:
