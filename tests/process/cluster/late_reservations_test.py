@@ -38,7 +38,7 @@ class LateReservationsTest(ExistingDataTest):
         for tenant in tenants:
             os.link(self.directory / "tenant.db", tenant)
         for name in NODES:
-            self.launch(name, database="")
+            self.launch(name, database="", timeout="60s")  # the creation of app.db waits until n1 has read its files
         self.expect_rows([])
 
         for tenant in tenants:

@@ -65,10 +65,10 @@ class ExistingDataTest(ScratchTest):
             subprocess.run(["cc", "-shared", "-fPIC", "-o", library, C_SOURCES / "killing.c"], check=True)
         return ["env", f"LD_PRELOAD={library}", "SIGNAL=9", f"SIGNAL_AT_SYNC={sync}"]
 
-    def launch(self, name, *options, database="app.db", opens="app.db", prefix=(), runs=application):
+    def launch(self, name, *options, database="app.db", opens="app.db", prefix=(), runs=application, timeout="2s"):
         """Starts the function `runs`, whose rows are the next answer. The short timeout makes every delay a long one."""
         command = ["sh", "-c", f'exec "$@" 2>>{name}.err', "sh", *prefix, RUN, "--database", f"{name}/{database}",
-                   "--listen", self.addresses[name], "--join", self.join(), "--timeout", "2s", *options, "--"]
+                   "--listen", self.addresses[name], "--join", self.join(), "--timeout", timeout, *options, "--"]
         program = self.programs[name] = self.idle(command)
         program.send(runs, f"{name}/{opens}")
         return program
