@@ -9,6 +9,7 @@ import pytest
 import transcript
 from cluster import REPOSITORY, Cluster
 from pages import page_transcript
+from scratch import memory_directory
 from settings import other_settings
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -19,7 +20,7 @@ REPEATS = [pytest.param(name, setting, id=f"{name}-{label}")
 
 
 def run_script(name, setting, options):
-    directory = pathlib.Path(tempfile.mkdtemp(prefix="sql-test-"))
+    directory = pathlib.Path(tempfile.mkdtemp(prefix="sql-test-", dir=memory_directory()))
     interpreter = transcript.Interpreter(directory, options.dqlite, setting)
     problem = ""
     try:

@@ -186,9 +186,9 @@ example() {
   examples/cluster.sh && examples/cluster.sh
 }
 
-# The tests of a class stay in one job, because some classes start a server.
+# The tests mostly wait, so there are more workers than processors. Tests that share a server or a program form a group.
 process_tests() {
-  tests/pytest "$1" --rounds "$rounds" -n 4 --dist loadscope
+  tests/pytest "$1" --rounds "$rounds" -n 8 --dist loadgroup
 }
 
 # Rounds of the tests that kill processes; seeds of the simulation, which a sanitizer makes twenty times slower.

@@ -9,6 +9,8 @@ from states import COUNT_ROWS, DATABASES, HERE, MEMBERS, OPEN_PARAMETERS, ROW, T
 
 
 class ReleasedTest(ScratchTest):
+    IN_MEMORY = True
+
     def lock_out_other_runs(self):
         """The nodes have fixed addresses: one run of these tests at a time on a machine."""
         lock = socket.socket()

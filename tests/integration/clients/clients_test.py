@@ -7,12 +7,13 @@ import unittest
 
 from cluster import REPOSITORY, Cluster, free_port, wait_until
 from encrypted import make_key, make_folder
-from processes import ScratchTest
+from processes import ScratchTest, on_disk
 
 NAMES = ("n1", "n2", "n3")
 
 
 class ClientsTest(ScratchTest):
+    IN_MEMORY = True
     PARAMETERS = ""
     shell_options, environment = (), {}
 
@@ -170,6 +171,7 @@ class GoDriverTest(GoClient):
         self.assertEqual("ok failover\n", client.communicate("\n", timeout=60)[0])
 
 
+@on_disk("a fault must be able to come during a sync")
 class LedgerTest(GoClient):
     """Many writers while nodes fail and come back: each row is there as often as its writer was told."""
 

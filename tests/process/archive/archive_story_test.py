@@ -6,7 +6,7 @@ import subprocess
 
 from archiving import NODES
 from controlling import CTL
-from processes import WritersTest, wait_until
+from processes import TIMER_PAUSE_S, WritersTest, wait_until
 from s3_servers import PROGRAMS, RealServer
 from worker import Worker
 
@@ -15,6 +15,8 @@ ALL_ORDERS = "SELECT group_concat(id || ' ' || item) FROM (SELECT * FROM orders 
 
 
 class ArchiveStoryTest(WritersTest):
+    PAUSE_S = TIMER_PAUSE_S
+
     def create_store(self):
         """Returns the settings for a bucket of MinIO, or for a directory if that is not installed."""
         store = self.directory / "store"
@@ -30,7 +32,7 @@ class ArchiveStoryTest(WritersTest):
         """All nodes always have the same parameters."""
         parameters = f"&join={','.join(map(self.address, NODES))}&archive={self.directory}/archive.conf&restore=latest&timeout=60s"
         for name in names:
-            self.workers[name] = Worker(self.directory, name, self.ports[name], parameters)
+            self.workers[name] = Worker(self.directory, name, self.ports[name], parameters, pause_s=self.PAUSE_S)
             self.all_workers.append(self.workers[name])
         for name in names:
             self.workers[name].answer()

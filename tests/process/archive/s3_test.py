@@ -9,6 +9,8 @@ import tempfile
 import threading
 import time
 
+import pytest
+
 import child
 from archiving import end_unarchived
 from encrypted import put
@@ -120,11 +122,13 @@ class RealServerTests:
 
 
 @needs_real_servers
+@pytest.mark.xdist_group("minio")
 class MinioTest(RealServerTests, BucketTest):
     NAME = "minio"
 
 
 @needs_real_servers
+@pytest.mark.xdist_group("rclone")
 class RcloneTest(RealServerTests, BucketTest):
     NAME = "rclone"
 

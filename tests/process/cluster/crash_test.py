@@ -4,11 +4,12 @@ import os
 import random
 import time
 
-from processes import WritersTest
+from processes import WritersTest, on_disk
 
 NAMES = ("n1", "n2", "n3")
 
 
+@on_disk("a kill must be able to come during a sync")
 class CrashTest(WritersTest):
     LONGEST_S = 3600  # with 200 rounds
 

@@ -2,7 +2,7 @@
 or leaves no trace."""
 
 from cluster import Cluster
-from processes import ScratchTest, wait_until
+from processes import ScratchTest, on_disk, wait_until
 
 NAMES = ("n1", "n2", "n3")
 SUMS = "SELECT count(*), sum(length(x)) FROM t;"
@@ -11,6 +11,7 @@ FILL = ("WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i 
         "REPLACE INTO t SELECT i, randomblob(1000000) FROM n;")
 
 
+@on_disk("the kill must come before the last fragment")
 class LargeTest(ScratchTest):
     def setUp(self):
         super().setUp()

@@ -6,7 +6,7 @@ import time
 
 import child
 from child import connect
-from processes import WritersTest, create_tables, wait_until
+from processes import TIMER_PAUSE_S, WritersTest, create_tables, on_disk, wait_until
 
 NAMES = ("n1", "n2", "n3")
 
@@ -49,6 +49,7 @@ class Members(WritersTest):
         self.assertEqual([self.address(name)], self.control.insist("SELECT dqlite_transfer(?)", self.address(name)))
 
 
+@on_disk("the syncs limit the rate of the writers")
 class MembersTest(Members):
     def test_leadership_goes_round_while_all_write(self):
         self.begin_all()
@@ -116,6 +117,7 @@ class MembersTest(Members):
 
 
 class RolesTest(Members):
+    PAUSE_S = TIMER_PAUSE_S
     roles = "grace=1000"
 
     def test_a_standby_replaces_a_dead_voter_that_comes_back_as_a_standby(self):

@@ -8,7 +8,7 @@ import child
 from clusters import NAMES
 from controlling import CTL, ControllingTest
 from manual import blocks
-from processes import IS_LONG, wait_until
+from processes import IS_LONG, TIMER_PAUSE_S, wait_until
 from sharing import TIMEOUT_S, begin_writing, end_writing
 
 
@@ -40,7 +40,7 @@ class ReplicaTest(ControllingTest):
         # The short form has one voter, because an overloaded machine can cause elections, in which writes may fail.
         voters = list(self.form()) if IS_LONG else [self.founder()]
         for name, node in zip(NAMES, voters):
-            node.run(begin_writing, self.uri(name))
+            node.run(begin_writing, self.uri(name), TIMER_PAUSE_S)
         running = []
         for number in range(20 if IS_LONG else 4):
             replica, role = self.add_expiring(f"r{number}")

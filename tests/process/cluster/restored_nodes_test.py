@@ -8,7 +8,7 @@ import itertools
 import shutil
 import unittest
 
-from processes import IS_LONG, WritersTest
+from processes import IS_LONG, TIMER_PAUSE_S, WritersTest
 
 from cluster import Cluster, wait_until
 
@@ -16,6 +16,8 @@ OLDEST, MIDDLE, NEWEST = NAMES = ("n2", "n1", "n3")
 
 
 class RestoredNodesTest(WritersTest):
+    PAUSE_S = TIMER_PAUSE_S
+
     def setUp(self):
         super().setUp()
         self.cluster = Cluster(self.directory)

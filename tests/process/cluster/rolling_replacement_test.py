@@ -12,6 +12,7 @@ from web import fetch
 
 REPLACEMENTS = 20 if os.environ.get("DQLITE_RELEASE") else 4
 DEPLOYMENTS = 20 if os.environ.get("DQLITE_RELEASE") else 2
+PAUSE_S = 0.005 if os.environ.get("DQLITE_RELEASE") else 0.02  # between two writes of a machine
 
 
 class Machine:
@@ -36,7 +37,7 @@ class Machine:
         self.writer.start()
 
     def write(self):
-        while not self.is_leaving.wait(0.005):
+        while not self.is_leaving.wait(PAUSE_S):
             value = f"{self.address}/{len(self.acknowledged)}"
             code, message = self.application.attempt("INSERT INTO t VALUES(?)", value)
             if code == 0:

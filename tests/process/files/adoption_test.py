@@ -8,7 +8,7 @@ import child
 from archiving import C_SOURCES, compiled
 from child import connect, last_error
 from nodes import Node
-from processes import ScratchTest, free_port, wait_until
+from processes import ScratchTest, free_port, on_disk, wait_until
 
 LARGE_ROWS = 6000  # more than a transaction keeps in memory
 
@@ -170,6 +170,7 @@ class AdoptionTest(ScratchTest):
         self.assertEqual("kept", program.value("app.db", "SELECT x FROM sound", "&timeout=60s"))
         self.assertRegex(program.warning(), "app.db is corrupt.*integrity check")
 
+    @on_disk("the kill must come during the adoption")
     def test_an_adoption_that_is_killed_is_completed_by_the_next_open(self):
         leader, follower, other = self.form()
         make(follower.directory / "large.db", "large", LARGE_ROWS).close()
@@ -185,6 +186,7 @@ class AdoptionTest(ScratchTest):
             self.assertEqual(LARGE_ROWS, program.value("large.db", whole))
         self.assertEqual(["large.db"], follower.files("large.db"))
 
+    @on_disk("the kill must come during the adoption")
     def test_the_database_of_a_leader_that_dies_during_its_adoption_is_not_used_as_an_empty_one(self):
         leader, *others = self.form()
         make(leader.directory / "large.db", "large", LARGE_ROWS).close()

@@ -6,7 +6,7 @@ import sys
 import threading
 
 from child import connect
-from processes import IS_LONG, ScratchTest, free_port, wait_until
+from processes import IS_LONG, ScratchTest, free_port, on_disk, wait_until
 
 
 def transfer_amounts(uri):
@@ -140,6 +140,7 @@ class BackupTest(ScratchTest):
         said = self.program(program)
         self.assertEqual(["SQLITE_INTERRUPT interrupted []", "15", "['app.db']"], said.splitlines())
 
+    @on_disk("the kill must come during a backup")
     def test_a_process_killed_in_the_middle_leaves_no_file_of_that_name(self):
         (self.directory / "n1").mkdir()
         (self.directory / "backup").mkdir()

@@ -7,7 +7,7 @@ import tempfile
 
 import child
 from child import connect
-from processes import free_port, remove_while_running, wait_until
+from processes import free_port, on_disk, remove_while_running, wait_until
 from sharing import URI, SharingTest
 
 TABLES = "SELECT name FROM sqlite_schema"
@@ -21,6 +21,7 @@ def threads_of(program):
     return [name for name in names if name.startswith("dqlite-")]
 
 
+@on_disk("tmpfs reuses no inode numbers")
 class DeletedDirectoryTest(SharingTest):
     def make_again(self):
         remove_while_running(self.directory / "n1")

@@ -14,13 +14,14 @@ from clusters import ClusterTest
 from controlling import CTL
 from launching import RUN, LaunchingTest
 from nodes import TIMEOUT_S
-from processes import PYTHON, SUPPORT, wait_until
+from processes import PYTHON, SUPPORT, on_disk, wait_until
 from tenants import run_in
 
 TABLES = "SELECT name FROM sqlite_schema"
 DATABASES = "SELECT name FROM dqlite_databases"
 
 
+@on_disk("tmpfs reuses no inode numbers")
 class DeletedFileTest(ClusterTest):
     execute = LaunchingTest.execute
 

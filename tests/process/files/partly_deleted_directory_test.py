@@ -1,10 +1,11 @@
 """With on_delete=drop, a database that is deleted together with its node's files stays in the cluster."""
 
-from processes import ScratchTest, wait_until
+from processes import ScratchTest, on_disk, wait_until
 
 DATABASES = "SELECT name FROM dqlite_databases"
 
 
+@on_disk("tmpfs reuses no inode numbers")
 class PartlyDeletedDirectoryTest(ScratchTest):
     def test_a_database_that_is_deleted_after_the_identity_is_not_dropped(self):
         """This is what a slow `rm -rf` leaves for a while."""

@@ -3,6 +3,8 @@
 import signal
 import subprocess
 
+import pytest
+
 from build_settings import require_static
 from cluster import REPOSITORY
 from launching import RUN
@@ -16,6 +18,7 @@ WRITE = "CREATE TABLE IF NOT EXISTS t(x); INSERT INTO t VALUES(1); SELECT count(
 REFUSAL = "would not be replicated: dqlite_register() has not been called"
 
 
+@pytest.mark.xdist_group("linked")  # one worker links the program once
 class LinkedProgramTest(SingleTest):
     def setUp(self):
         require_static()

@@ -6,6 +6,8 @@ import re
 import shutil
 import sqlite3
 
+import pytest
+
 from launching import RUN, STATE, LaunchingTest
 from processes import EXTENSION, PYTHON
 
@@ -63,6 +65,7 @@ int __wrap_main(int count, char** steps) {
 }"""
 
 
+@pytest.mark.xdist_group("own_sqlite")  # one worker links each program once
 class OwnSqliteTest(LaunchingTest):
     def program(self, *flags, name="program"):
         return self.compile(name, *flags, *LINKED_IN, source="own_sqlite.c")

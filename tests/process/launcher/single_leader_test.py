@@ -1,5 +1,6 @@
 """Leadership follows the program of dqlite-run --single, and none of its transactions fails for that."""
 
+from processes import TIMER_PAUSE_S
 from sharing import acknowledged_count, begin_writing, end_writing
 from single import SingleTest, open_plainly
 from supervising import until
@@ -17,7 +18,7 @@ class FollowingLeaderTest(SingleTest):
     def expect_leadership_to_follow(self, name):
         program = self.program_on(name)
         self.assertEqual([0], program.sql(LEADS))
-        program.run(begin_writing, f"{name}/app.db")
+        program.run(begin_writing, f"{name}/app.db", TIMER_PAUSE_S)
         until(lambda: program.sql(LEADS) == [1], "leadership to follow the program")
         before = program.run(acknowledged_count)
         until(lambda: program.run(acknowledged_count) > before + 10, "commits on the new leader")

@@ -10,7 +10,7 @@ import subprocess
 from child import connect
 from clusters import ClusterTest
 from nodes import TIMEOUT_S
-from processes import IS_LONG, wait_until
+from processes import IS_LONG, on_disk, wait_until
 from sharing import thread_names
 
 LINE = re.compile(r'\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z (info|warning|error) "([^"\\]|\\.)*"( \w+=("([^"\\]|\\.)*"|[^ "]+))*')
@@ -118,6 +118,7 @@ class EventLogTest(ClusterTest):
             node.end()
         self.assertEqual(8192, (self.directory / "plain.db").stat().st_size)
 
+    @on_disk("it hides /dev")
     def test_syslog_gets_the_level_and_the_line(self):
         own_devices = ["unshare", "-U", "-r", "-m", "sh", "-c", 'mount -t tmpfs none /dev && exec "$@"', "sh"]
         if subprocess.run([*own_devices, "true"], capture_output=True).returncode != 0:

@@ -6,8 +6,10 @@ import subprocess
 
 from controlling import CTL
 from launching import RUN, LaunchingTest
+from processes import on_disk
 
 
+@on_disk("the tests make /dev/shm read-only")
 class ReadOnlyRootTest(LaunchingTest):
     def start_container(self, *also_read_only):
         store = self.directory / "store"

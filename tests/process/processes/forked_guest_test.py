@@ -73,7 +73,7 @@ class ChildOfHostTest(ScratchTest):
 
     def test_G18_a_child_that_closes_a_cursor_of_dqlite_query_leaves_it_to_the_parent(self):
         def program(uri):
-            many = "WITH n(i) AS (VALUES(1) UNION ALL SELECT i + 1 FROM n LIMIT 2000) SELECT zeroblob(10000) FROM n"
+            many = "WITH n(i) AS (VALUES(1) UNION ALL SELECT i + 1 FROM n LIMIT 2000) SELECT hex(zeroblob(5000)) FROM n"
             cursor = connect(":memory:").execute("SELECT * FROM dqlite_query(?, ?)", (value("SELECT dqlite_leader()") + "/app.db", many))
             join(fork(cursor.close))
             print(len(cursor.fetchall()))

@@ -10,7 +10,7 @@ import unittest
 
 from encrypted import make_key
 from manual import blocks
-from processes import AS_NOBODY, NOBODY, PYTHON, REPOSITORY, SUPPORT, free_port, wait_until
+from processes import AS_NOBODY, NOBODY, PYTHON, REPOSITORY, SUPPORT, free_port, on_disk, wait_until
 from sharing import SharingTest
 
 UNITS = (REPOSITORY / "examples/deploy/notes.service", REPOSITORY / "packaging/debian/app.service")
@@ -94,10 +94,12 @@ class ConfinedTest(SharingTest):
         self.give_to_nobody()
         self.run_main_job([*AS_NOBODY, *prefix], owner=NOBODY)
 
+    @on_disk("it hides /dev")
     def test_a_cluster_runs_without_proc_dev_and_memfd(self):
         self.mount_all(["mount -t tmpfs none /dev", "mount -t tmpfs none /proc"], "no folder can be hidden")
         self.run_main_job([*self.inside, *confined(refused=["memfd_create"])])
 
+    @on_disk("it hides /dev")
     def test_the_launcher_serves_under_that_filter_without_proc_and_dev(self):
         self.mount_all(["mount -t tmpfs none /dev", "mount -t tmpfs none /proc"], "no folder can be hidden")
         database = self.directory / "n1/app.db"

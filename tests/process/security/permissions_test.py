@@ -6,7 +6,7 @@ import socket
 import unittest
 
 import child
-from processes import free_port, wait_until
+from processes import free_port, on_disk, wait_until
 from sharing import TIMEOUT_S, URI, SharingTest
 
 SERVER, DEPLOY, OTHER_USER, GROUP = 61001, 61002, 61003, 61000
@@ -23,6 +23,7 @@ def create(path, mode, owner=-1, group=-1):
 
 
 @unittest.skipUnless(os.geteuid() == 0, "only root can be several users")
+@on_disk("tmpfs may lack ACLs")
 class SharedByGroup(SharingTest):
     def setUp(self):
         super().setUp()

@@ -6,7 +6,7 @@ import time
 
 from clusters import NAMES, TLS, ClusterTest
 from encrypted import fingerprint, new_key, put
-from processes import IS_LONG, wait_until
+from processes import IS_LONG, TIMER_PAUSE_S, wait_until
 from protocol_client import Client
 from sharing import LEADERSHIP_LOST, NOT_COMMITTED, acknowledged_count, begin_writing, end_writing
 
@@ -20,7 +20,7 @@ class ChangeTest(ClusterTest):
         self.acknowledged, self.errors = [], []
 
     def begin_writing(self, name):
-        self.nodes[name].run(begin_writing, f"file:{name}/app.db?vfs=dqlite")
+        self.nodes[name].run(begin_writing, f"file:{name}/app.db?vfs=dqlite", TIMER_PAUSE_S)
 
     def end_writing(self, name):
         acknowledged, errors = self.nodes[name].run(end_writing)

@@ -1,6 +1,5 @@
 """Helpers for the tests of the archive: nodes whose wall clock and store a test controls, and backups to compare with."""
 
-import atexit
 import collections
 import ctypes
 import datetime
@@ -10,13 +9,11 @@ import json
 import mmap
 import os
 import shutil
-import subprocess
-import tempfile
 import time
 
 import child
 from nodes import Node
-from processes import C_SOURCES, EXTENSION, free_port, wait_until
+from processes import C_SOURCES, EXTENSION, compiled_once, free_port, wait_until
 from sharing import TIMEOUT_S, SharingTest
 
 NODES = ("n1", "n2", "n3")
@@ -30,13 +27,9 @@ State = collections.namedtuple("State", "position index time database content")
 State.__repr__ = lambda state: f"{state.database} at {state.position}"
 
 
-@functools.cache
 def compiled(source):
     """Returns the path of a library that lasts as long as this process."""
-    directory = tempfile.mkdtemp(prefix="process-test-")
-    atexit.register(shutil.rmtree, directory)
-    subprocess.run(["cc", "-shared", "-fPIC", "-o", f"{directory}/library.so", source], check=True)
-    return f"{directory}/library.so"
+    return compiled_once(source, "-shared", "-fPIC")
 
 
 def time_text(seconds):

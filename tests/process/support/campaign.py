@@ -7,7 +7,7 @@ import subprocess
 import time
 
 from history import NOT_COMMITTED, READ_ONLY, SNAPSHOT_LOST, End, Histories, Judge, witnesses
-from processes import EXTENSION, ScratchTest, free_port, wait_until
+from processes import EXTENSION, ScratchTest, free_port, on_disk, wait_until
 from proxy import Proxy
 
 NAMES = ("n1", "n2", "n3")
@@ -90,6 +90,7 @@ class Node:
         raise AssertionError(f"{self.name} ended with {self._process.returncode}: {self._errors.read()}")
 
 
+@on_disk("a fault must be able to come during a sync")
 class CampaignTest(ScratchTest):
     """One process on each machine. `nodes` has it by the name of the machine."""
 

@@ -1,5 +1,6 @@
 """The base class of tests that open up to three nodes, with or without TLS, and ask them by SQL and HTTP."""
 
+import functools
 import json
 import subprocess
 
@@ -15,6 +16,8 @@ NAMES = ("n1", "n2", "n3")
 OWN_NETWORK = ["unshare", "-U", "-r", "-n", "sh", "-c", 'ip link set lo up && ip address add 192.0.2.1/32 dev lo && exec "$@"', "sh"]
 TLS = "tls={}.key"
 
+cluster_key = functools.cache(new_key)
+
 
 class ClusterTest(SharingTest):
     """Each node has its own copy of one key, in NAME.key. A class uses it with `PARAMETERS = TLS`."""
@@ -23,7 +26,7 @@ class ClusterTest(SharingTest):
 
     def setUp(self):
         super().setUp()
-        self.key = new_key()
+        self.key = cluster_key()
         self.addresses = {name: self.cluster.addresses[name] for name in NAMES}
         self.nodes = self.cluster.nodes
         for name in NAMES:

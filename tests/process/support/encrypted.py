@@ -50,12 +50,15 @@ class KeyRotation:
         self.paths, self.keys = paths, [new_key()]
         self._write()
 
-    def advance(self, fingerprints_in_use):
-        """Adds a new key, or removes the old one when all nodes use the new one. Nodes reload their files up to two seconds later."""
+    def advance(self, fingerprints_in_use, waits=True):
+        """Adds a new key, or removes the old one when all nodes use the new one. Nodes reload their files up to two seconds later.
+        Without `waits`, it does nothing if a node still uses the old key."""
         if len(self.keys) == 1:
             self.keys.insert(0, new_key())
         else:
             newest = fingerprint(self.keys[0])
+            if not waits and fingerprints_in_use() != {newest}:
+                return
             wait_until(lambda: fingerprints_in_use() == {newest}, "all nodes to use the new key")
             self.keys.pop()
         self._write()

@@ -1,9 +1,10 @@
 """What the tests of dqlite-run and of the environment share."""
 
 import os
+import shutil
 import subprocess
 
-from processes import C_SOURCES, EXTENSION, ScratchTest
+from processes import C_SOURCES, EXTENSION, ScratchTest, compiled_once
 
 RUN = EXTENSION.with_name("dqlite-run")
 STATE = "SELECT value FROM dqlite_status WHERE name = 'state'"
@@ -32,7 +33,12 @@ class LaunchingTest(ScratchTest):
         return self.output(RUN, "--database", database, *options, "--", *program, **variables)
 
     def compile(self, name, *flags, source="unchanged.c"):
-        subprocess.run(["cc", "-o", name, C_SOURCES / source, *flags], cwd=self.directory, check=True, capture_output=True)
+        has_own_input = any(str(flag).startswith("-L") or not (str(flag).startswith("-") or os.path.isabs(flag)) for flag in flags)
+        if has_own_input:
+            subprocess.run(["cc", "-o", name, C_SOURCES / source, *flags], cwd=self.directory, check=True, capture_output=True)
+        else:
+            (self.directory / name).unlink(missing_ok=True)  # a program of that name may be running
+            shutil.copy(compiled_once(C_SOURCES / source, *flags), self.directory / name)
         return f"./{name}"
 
     def checkpoint(self, database):

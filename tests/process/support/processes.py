@@ -1,5 +1,6 @@
 """Helpers for the tests of real processes: worker processes, scratch directories, and Python programs like a user's."""
 
+import atexit
 import collections
 import functools
 import os
@@ -18,9 +19,11 @@ import child  # noqa: E402
 from calls import PYTHON, python_command  # noqa: E402, F401
 from cluster import EXTENSION, REPOSITORY, free_port, wait_until  # noqa: E402, F401
 from nodes import Node, NodeCluster  # noqa: E402
+from scratch import memory_directory  # noqa: E402
 from worker import Worker  # noqa: E402
 
 IS_LONG = bool(os.environ.get("DQLITE_LONG"))
+TIMER_PAUSE_S = 0.002 if IS_LONG else 0.02  # between the writes of a test that waits for a timer of the product
 NOBODY = 65534
 AS_NOBODY = ["setpriv", "--reuid", str(NOBODY), "--regid", str(NOBODY), "--clear-groups"]  # command prefix
 
@@ -28,6 +31,15 @@ AS_NOBODY = ["setpriv", "--reuid", str(NOBODY), "--regid", str(NOBODY), "--clear
 def remove_while_running(directory):
     """Removes the directory of a running node, which may create a file in it meanwhile."""
     wait_until(lambda: shutil.rmtree(directory, ignore_errors=True) or not directory.exists(), "the directory to be removed")
+
+
+@functools.cache
+def compiled_once(*arguments) -> str:
+    """Runs the C compiler, and returns the path of its output, which lasts as long as this process."""
+    directory = tempfile.mkdtemp(prefix="process-test-")
+    atexit.register(shutil.rmtree, directory)
+    subprocess.run(["cc", "-o", "output", *arguments], cwd=directory, check=True, capture_output=True)
+    return f"{directory}/output"
 
 
 def create_tables(uri):
@@ -38,10 +50,19 @@ def create_tables(uri):
     child.sql("CREATE TABLE second.t(row TEXT)")
 
 
+def on_disk(reason: str):
+    """Decorates a test or a class whose directory must be on a disk."""
+    def mark(test):
+        test.reason_for_disk = reason
+        return test
+    return mark
+
+
 class ScratchTest(unittest.TestCase):
     """A test with a directory of its own, `self.directory`. The test fails after LONGEST_S seconds."""
 
     LONGEST_S = 300
+    IN_MEMORY = False  # True if the directory is in memory where possible; tests/process/conftest.py sets it
     extension = EXTENSION  # the library that its programs load
     inside = ()  # command prefix that runs a program where the test's file systems are mounted
 
@@ -51,7 +72,10 @@ class ScratchTest(unittest.TestCase):
         signal.signal(signal.SIGALRM, give_up)
         signal.alarm(self.LONGEST_S)
         self.addCleanup(signal.alarm, 0)
-        self.directory = pathlib.Path(tempfile.mkdtemp(prefix="process-test-"))
+
+        needs_disk = any(hasattr(each, "reason_for_disk") for each in (self, getattr(self, self._testMethodName, None)))
+        parent = memory_directory() if self.IN_MEMORY and not needs_disk else None
+        self.directory = pathlib.Path(tempfile.mkdtemp(prefix="process-test-", dir=parent))
         self.addCleanup(shutil.rmtree, self.directory, ignore_errors=True)
 
     def give_to_nobody(self):
@@ -129,8 +153,10 @@ class ScratchTest(unittest.TestCase):
 
 
 class WritersTest(ScratchTest):
-    """Nodes that write without a pause, and are killed and restarted. `check` compares their content with what
+    """Nodes that write continuously, and are killed and restarted. `check` compares their content with what
     each writer was told."""
+
+    PAUSE_S = 0  # of a writer, between two rows
 
     def setUp(self):
         super().setUp()
@@ -151,7 +177,7 @@ class WritersTest(ScratchTest):
         """Starts a worker. Without `parameters`, n1 opens its node and all others join n1."""
         if parameters is None:
             parameters = "" if name == "n1" else f"&join={self.address('n1')}"
-        worker = Worker(self.directory, name, self.ports[name], parameters, self.extension)
+        worker = Worker(self.directory, name, self.ports[name], parameters, self.extension, self.PAUSE_S)
         self.workers[name] = worker
         self.all_workers.append(worker)
         worker.answer()

@@ -16,7 +16,7 @@ LEADERSHIP_LOST, NOT_COMMITTED, SNAPSHOT_LOST = 10 | 41 << 8, 10 | 42 << 8, 10 |
 acknowledged, errors, is_writing = [], [], True
 
 
-def write_rows(uri):
+def write_rows(uri, pause_s):
     own = child.connect(uri, timeout=60)
     while is_writing:
         row = f"{os.getpid()}-{len(acknowledged) + len(errors)}"
@@ -27,11 +27,11 @@ def write_rows(uri):
                 errors.append((0, row + " is not seen"))
         except sqlite3.Error as error:
             errors.append((error.sqlite_errorcode, child.last_error(own)))
-        time.sleep(0.002)
+        time.sleep(pause_s)
 
 
-def begin_writing(uri):
-    child.kept.writer = threading.Thread(target=write_rows, args=(uri,))
+def begin_writing(uri, pause_s=0.002):
+    child.kept.writer = threading.Thread(target=write_rows, args=(uri, pause_s))
     child.kept.writer.start()
 
 

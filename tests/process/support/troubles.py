@@ -6,7 +6,7 @@ import time
 
 from campaign import NAMES, CampaignTest, GuestCampaignTest
 from encrypted import KeyRotation
-from processes import wait_until
+from processes import IS_LONG, wait_until
 
 
 class Troubles(CampaignTest):
@@ -63,7 +63,7 @@ class Troubles(CampaignTest):
         """Causes each trouble, and waits until the cluster has recovered from the last one."""
         for trouble in troubles:
             self.settle()
-            self.advance_rotation()
+            self.advance_rotation(waits=IS_LONG)
             time.sleep(self.dice.uniform(0.0, 0.5))  # the fault comes at a random moment
             if self.dice.random() < 0.3:
                 self.nodes[self.dice.choice(NAMES)].ask("SELECT dqlite_checkpoint()")
@@ -85,9 +85,9 @@ class Troubles(CampaignTest):
         self.parameters = f"&tls={self.directory}/{{name}}.key"
         self.rotation = KeyRotation([self.directory / f"{name}.key" for name in NAMES])
 
-    def advance_rotation(self):
+    def advance_rotation(self, waits=True):
         if self.rotation:
-            self.rotation.advance(lambda: {node.ask("SELECT key FROM dqlite_cluster WHERE is_self")[0] for node in self.nodes.values()})
+            self.rotation.advance(lambda: {node.ask("SELECT key FROM dqlite_cluster WHERE is_self")[0] for node in self.nodes.values()}, waits)
 
 
 class GuestTroubles(Troubles, GuestCampaignTest):

@@ -1,4 +1,4 @@
-"""A node that writes without a pause. The tests of real processes start several, and kill them.
+"""A node that writes continuously. The tests of real processes start several, and kill them.
 
 Two threads write rows with unique ids. Each row is a transaction over two databases. The process reports each event
 as a line on a pipe:
@@ -71,7 +71,7 @@ def write(connection, row, is_unknown):
     return None
 
 
-def write_rows(uri, prefix, idle):
+def write_rows(uri, prefix, idle, pause_s):
     connection = open_both(uri)
     numbers, unknown = itertools.count(), None
     while True:
@@ -81,14 +81,16 @@ def write_rows(uri, prefix, idle):
         idle.clear()
         row = unknown or f"{prefix}-{next(numbers)}"
         unknown = write(connection, row, is_unknown=row == unknown)
+        if pause_s:
+            time.sleep(pause_s)
 
 
-def start_writers(uri, prefix, events):
+def start_writers(uri, prefix, events, pause_s):
     child.db = open_both(uri)
     child.kept.faults = set()
     child.kept.events, child.kept.running, child.kept.idle = events, threading.Event(), [threading.Event(), threading.Event()]
     for number, idle in enumerate(child.kept.idle):
-        threading.Thread(target=write_rows, args=(uri, f"{prefix}-{number}", idle), daemon=True).start()
+        threading.Thread(target=write_rows, args=(uri, f"{prefix}-{number}", idle, pause_s), daemon=True).start()
 
 
 def pause_and_report():
@@ -119,7 +121,7 @@ class Worker(Node):
 
     _generations = itertools.count(1)  # process ids come again in a long test
 
-    def __init__(self, directory, name, port, parameters="", extension=EXTENSION):
+    def __init__(self, directory, name, port, parameters="", extension=EXTENSION, pause_s=0):
         (directory / name).mkdir(exist_ok=True)
         self.name = name
         self.tried, self.acknowledged, self.refused = set(), set(), set()
@@ -133,7 +135,7 @@ class Worker(Node):
         self._reader.start()
 
         uri = f"file:{directory}/{name}/app.db?vfs=dqlite&listen=127.0.0.1:{port}{parameters}"
-        self.send(start_writers, uri, f"{name}-{next(self._generations)}", write_end)
+        self.send(start_writers, uri, f"{name}-{next(self._generations)}", write_end, pause_s)
 
     def go(self):
         self.run(lambda: child.kept.running.set())
