@@ -51,19 +51,14 @@ struct CoreOptions {
   size_t max_inflight_messages = 64;         // per follower
   size_t max_inflight_bytes = 16 << 20;      // per follower
   size_t max_uncommitted_bytes = 512 << 20;  // proposals beyond this are refused
-  // Joiners are promoted to voters automatically while there are fewer voters than this.
+  // Joiners are promoted to voters automatically while there are fewer voters than this. If it is above 2, the
+  // second voter is promoted only when a third is ready, too: with two voters, the loss of either one stops the
+  // cluster [C1].
   size_t max_voters = std::numeric_limits<size_t>::max();
-  // The second voter is promoted only when a third is ready, too: with two voters, the loss of either one
-  // stops the cluster [C1].
-  bool avoids_two_voters = false;
-  // True: a follower learns the commit index with the next entries, a heartbeat or `tell_commit`. False: it
-  // is sent in a message of its own at once, which costs each commit a second round of messages.
-  bool waits_to_tell_commit = false;
   // While a follower has several entries to acknowledge, new ones wait for that, and then share one message
   // and one sync there; but not if they have `gathered_bytes` or more. While it has only one to acknowledge,
   // new ones are sent at once: where a single writer commits again and again, each entry then goes to every
   // follower immediately, and the fastest ones decide. An entry, its preface and its mark count as one.
-  bool gathers_entries = false;
   size_t gathered_bytes = 64 << 10;
   // The number of this process's first ReadRequest. It must not lie in a range that an earlier process of
   // this member has used; a random number will do.
@@ -72,11 +67,8 @@ struct CoreOptions {
   // restored to different moments, and start one after another, could otherwise use a term a second time with
   // other entries, and nobody could tell the two apart [A13].
   Term skipped_terms = 0;
-  // A member that was just started neither votes nor campaigns until all others had the chance to tell it
-  // what it may have forgotten (`hello_received`), but for one election time-out at most.
-  bool hears_others_first = false;
   // A member that may have led until it was restarted campaigns without waiting for a time-out (resume.cc).
-  bool resumes_leadership = false;
+  bool resumes_leadership = true;
   // Entries in memory that were handed out to be applied, for followers that lag a little.
   size_t cache_bytes = 16 << 20;
 };
@@ -241,8 +233,8 @@ class Core {
   // holds on disk already, which is committed even if the log does not say so.
   void applied(Index index);
   void propose(Proposal proposal);
-  // Leader: makes the next `take` send the commit index to every follower; see
-  // CoreOptions::waits_to_tell_commit.
+  // Leader: makes the next `take` send the commit index to every follower. Otherwise a follower learns it with
+  // the next entries or heartbeat, which saves each commit a second round of messages.
   void tell_commit();
   // Like `tell_commit`, but also for followers that have not acknowledged the committed entries yet.
   void hurry_commit();
@@ -323,7 +315,8 @@ class Core {
   // The record that this member sends in its hello to `peer`; 0: any node.
   [[nodiscard]] PeerRecord peer_record_for(NodeId peer) const;
   // Tells that a connection with `peer` was made, before any message that arrives over it. `is_new_process`:
-  // the peer was restarted since the last one.
+  // the peer was restarted since the last one. A member that was just started neither votes nor campaigns until
+  // all others have told it what it may have forgotten, but waits for one election time-out at most.
   void hello_received(NodeId peer, const std::optional<PeerRecord>& peer_record, bool is_new_process);
   // Tells that the driver found this member's directory to be older than what the member had confirmed.
   void found_restored(const std::string& reason);
@@ -352,7 +345,7 @@ class Core {
   [[nodiscard]] NodeId leader() const;  // 0: unknown
   [[nodiscard]] Index commit_index() const;
   [[nodiscard]] bool has_commit_to_tell() const;  // some follower may not know the commit index yet
-  // True if a leader would send a small new entry to nobody before an answer comes (`gathers_entries`), and
+  // True if a leader would send a small new entry to nobody before an answer comes (`gathered_bytes`), and
   // could not commit it alone.
   [[nodiscard]] bool is_gathering() const;
   [[nodiscard]] Index applied_index() const;

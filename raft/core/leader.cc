@@ -102,7 +102,7 @@ void Core::State::advance_commit() {
   if (changes_members) sync_peers();
   leave_if_removed();
   // While there are two voters, either one stops the cluster: the third does not wait for a tick.
-  if (changes_members && options.avoids_two_voters) maybe_promote();
+  if (changes_members) maybe_promote();
 }
 
 // A leader that is no longer a voter leads until that change is committed, and then steps down (dissertation

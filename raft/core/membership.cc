@@ -244,7 +244,7 @@ bool Core::State::wants_voter() const {
 }
 
 bool Core::State::would_be_second() const {
-  return options.avoids_two_voters && options.max_voters > 2 && configuration().voter_count() == 1;
+  return options.max_voters > 2 && configuration().voter_count() == 1;
 }
 
 bool Core::State::is_ready_to_vote(const Member& member) const {

@@ -171,7 +171,7 @@ void Core::State::restore_recorded(Term below) {
 
 // True if all members that may know better were heard, or had the time to speak.
 bool Core::State::has_waited_for_others() const {
-  if (!options.hears_others_first || now >= static_cast<uint64_t>(options.election_ticks)) return true;
+  if (now >= static_cast<uint64_t>(options.election_ticks)) return true;
   return unheard().empty();
 }
 

@@ -57,7 +57,7 @@ Index Core::State::commit_for(const Progress& peer) const {
 
 bool Core::State::gathers_for(const Progress& peer) const {
   const Index unacknowledged = peer.next - 1 - peer.match;
-  if (!options.gathers_entries || unacknowledged <= 1 || peer.inflights.empty()) return false;
+  if (unacknowledged <= 1 || peer.inflights.empty()) return false;
   const auto is_preface = [this](Index index) {
     return std::binary_search(prefaces.begin(), prefaces.end(), index);
   };
@@ -88,8 +88,7 @@ void Core::State::replicate_to(NodeId id, Progress& peer) {
       std::min(commit_for(peer), peer.next - 1) > peer.commit_told) {
     send_entries(id, peer, {});
   }
-  const bool tells = commit_asked || !options.waits_to_tell_commit;
-  if ((tells && can_learn_commit(peer)) || peer.round_told < reads.round()) send_heartbeat(id, peer);
+  if ((commit_asked && can_learn_commit(peer)) || peer.round_told < reads.round()) send_heartbeat(id, peer);
 }
 
 bool Core::State::can_learn_commit(const Progress& peer) const {

@@ -27,8 +27,6 @@ Overloaded(Each...) -> Overloaded<Each...>;
 
 CoreOptions core_options(const NodeOptions& options, const Identity& identity, const MemberFiles& files) {
   CoreOptions result;
-  result.waits_to_tell_commit = true;
-  result.gathers_entries = true;
   result.self = identity.node_id;
   result.seed = identity.boot_nonce ^ identity.instance;
   result.first_question = identity.boot_nonce;
@@ -39,8 +37,6 @@ CoreOptions core_options(const NodeOptions& options, const Identity& identity, c
   result.max_voters = options.roles.voters;
   result.max_inflight_bytes = base::memory_share(result.max_inflight_bytes);
   result.cache_bytes = base::memory_share(result.cache_bytes);
-  result.avoids_two_voters = true;
-  result.hears_others_first = true;
   result.resumes_leadership = files.failed.is_ok();
   return result;
 }

@@ -484,7 +484,7 @@ bool RealNode::wait_for_threads(Deadline deadline) {
 
 void RealNode::propose(Proposal proposal) {
   // A small proposal need not wake a loop that holds entries back until followers answer
-  // (CoreOptions::gathers_entries). A few larger ones reach `gathered_bytes`, and are sent at once.
+  // (CoreOptions::gathered_bytes). A few larger ones reach that limit, and are sent at once.
   constexpr size_t kSmallBytes = 4 << 10;
   const bool is_small = proposal.size_bytes() < kSmallBytes;
   EventLoop::Job job = [this, taken = std::move(proposal)]() mutable { driver_.propose(std::move(taken)); };

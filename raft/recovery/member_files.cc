@@ -123,6 +123,7 @@ Status make_first_entry(Log& log, const std::string& address, uint64_t instance,
   }
   CoreOptions core_options;
   core_options.self = 1;
+  core_options.resumes_leadership = false;  // this core only makes the entry
   Core core(core_options, recovered);
   DQLITE_TRY(core.bootstrap(instance, address, feature_level));
   const Output output = core.take();

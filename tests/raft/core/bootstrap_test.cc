@@ -26,6 +26,7 @@ TEST(Bootstrap, B8_an_adopted_start_bootstraps_behind_it_and_joiners_need_a_snap
   TestMember& m = cluster.add_blank(1);
   m.disk.start.last = {1, 1};
   m.durable_state_machine.last = {1, 1};
+  m.options.max_voters = 2;
   cluster.restart(1);
   CHECK(m.core->bootstrap(4242, "here:1").is_ok());
   cluster.collect(m);

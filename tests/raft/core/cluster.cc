@@ -64,6 +64,33 @@ void Cluster::start(TestMember& m) {
   m.core = std::make_unique<Core>(m.options, m.disk.recovered());
   if (m.state_machine.last.index > m.disk.start.last.index) m.core->applied(m.state_machine.last.index);
   collect(m);
+
+  m.greeted_by.clear();
+  for (auto& [id, other] : members) other->greeted_by.erase(m.id);
+  exchange_hellos();
+}
+
+void Cluster::exchange_hellos() {
+  if (hellos_held) return;
+
+  for (const auto& [from, sender] : members) {
+    for (const auto& [to, receiver] : members) {
+      const bool is_connected = from != to && sender->core && receiver->core && !cuts.contains({from, to});
+      if (is_connected && !receiver->greeted_by.contains(from)) deliver_hello(from, to);
+    }
+  }
+}
+
+void Cluster::deliver_hello(NodeId from, NodeId to) {
+  TestMember& receiver = member(to);
+  const bool is_new_process = receiver.greeted_by.insert(from).second;
+  receiver.core->hello_received(from, core(from).peer_record_for(to), is_new_process);
+  collect(receiver);
+}
+
+void Cluster::heal() {
+  cuts.clear();
+  exchange_hellos();
 }
 
 void Cluster::set_options(const std::function<void(CoreOptions&)>& change) {
@@ -205,6 +232,15 @@ bool Cluster::answer_log_read(TestMember& m) {
   m.core->entries_read(request.peer, std::move(entries));
   collect(m);
   return true;
+}
+
+bool Cluster::tell_commit(TestMember& m) {
+  if (!m.core || !m.core->has_commit_to_tell()) return false;
+
+  const size_t sent = network.size();
+  m.core->tell_commit();
+  collect(m);
+  return network.size() > sent;  // a leader whose disk hangs sends nothing
 }
 
 // The whole state fits into one chunk: the machine's hash, and its streams as bytes.

@@ -1,8 +1,8 @@
 // A cluster of Raft cores in memory: the members, their disks, and the network between them. A test
 // controls all of it.
 //
-// Nothing happens by itself. The test, or the simulation, decides which message is delivered, which write
-// reaches its disk and who crashes. After a crash a member has only what its disk holds. The observer sees
+// The test, or the simulation, decides which message is delivered, which write reaches its disk and who crashes.
+// Only hellos are exchanged automatically, when a member starts and when the network is healed. After a crash a member has only what its disk holds. The observer sees
 // every step, and remembers it across crashes, so it finds a guarantee that is violated after a restart.
 #pragma once
 
@@ -54,8 +54,10 @@ class Cluster {
   bool apply_some(TestMember& m, Index count);
   bool answer_log_read(TestMember& m);
   bool finish_install(TestMember& m, bool ok);
+  bool tell_commit(TestMember& m);  // as the driver's timer does if no entry follows a commit
   void send_snapshot(TestMember& m, NodeId to);
   void deliver(const Message& message);
+  void deliver_hello(NodeId from, NodeId to);
   void tick(NodeId id, int count = 1);
   void crash(NodeId id);
   void restart(NodeId id);
@@ -66,6 +68,7 @@ class Cluster {
   // --- many steps at once ---
   void settle();                             // delivers and completes everything until nothing changes
   void pump(NodeId id);                      // completes the work of this member's disk and state machine
+  bool tell_commits();                       // runs the commit timers that are not held
   void tick_all(int count = 1);              // ticks every live member, and settles after each tick
   void tick_silently(NodeId id, int count);  // ticks one member; what it sends stays in the network
   void drop_all() { network.clear(); }
@@ -73,7 +76,7 @@ class Cluster {
   void isolate(NodeId id);
   void cut(NodeId a, NodeId b);
   void cut_one_way(NodeId from, NodeId to);
-  void heal() { cuts.clear(); }
+  void heal();
   void time_out(NodeId id);  // ticks this member alone until it campaigns; delivers nothing
   void elect(NodeId id);     // also delivers everything; fails the test if the member does not lead then
   EntryId propose(NodeId id, const std::string& text);  // fails the test if it is refused
@@ -87,11 +90,13 @@ class Cluster {
   std::deque<Message> network;
   std::set<std::pair<NodeId, NodeId>> cuts;
   std::function<bool(const Message&)> lose;  // true: this message is lost
+  bool hellos_held = false;                  // true if the test delivers the hellos itself
   Observer observer;
   Configuration first_configuration;
 
  protected:
   void start(TestMember& m);
+  void exchange_hellos();
   void route(TestMember& m, Message message);
   void observe(TestMember& m);
 };

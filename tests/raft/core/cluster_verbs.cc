@@ -24,10 +24,18 @@ void Cluster::pump(NodeId id) {
   }
 }
 
+bool Cluster::tell_commits() {
+  bool has_sent = false;
+  for (auto& [id, m] : members) {
+    if (!m->commit_timer_held && tell_commit(*m)) has_sent = true;
+  }
+  return has_sent;
+}
+
 void Cluster::settle() {
   for (int rounds = 0; rounds < 100000; rounds++) {
     for (auto& [id, m] : members) pump(id);
-    if (network.empty()) break;
+    if (network.empty() && !tell_commits()) break;
     const Message message = std::move(network.front());
     network.pop_front();
     deliver(message);

@@ -31,8 +31,6 @@ struct TwoCorruptLogs : Cluster {
       member(id).disk.corrupt(2);
       member(id).disk.former_end = {4, 1};
       restart(id);
-      core(1).hello_received(id, core(id).peer_record_for(1), true);
-      core(id).hello_received(1, core(1).peer_record_for(id), true);
     }
   }
 };

@@ -32,10 +32,9 @@ bool granted(const Message& message) {
 
 TEST_GROUP(Election){};
 
-TEST(Election, E1_single_node_elects_on_its_first_tick_and_commits_after_its_own_fsync) {
+TEST(Election, E1_single_node_campaigns_at_its_start_and_commits_after_its_own_fsync) {
   Cluster cluster(1);
   cluster.member(1).disk_held = true;
-  cluster.tick(1);
   CHECK(cluster.core(1).role() == Role::kCandidate);
   cluster.write_one(cluster.member(1));  // stores the vote
   CHECK(cluster.core(1).role() == Role::kLeader);
@@ -46,6 +45,14 @@ TEST(Election, E1_single_node_elects_on_its_first_tick_and_commits_after_its_own
   CHECK_EQUAL(2, cluster.core(1).commit_index());
   cluster.settle();
   CHECK_EQUAL(2, cluster.core(1).applied_index());
+}
+
+TEST(Election, E1_a_single_node_that_could_not_campaign_at_its_start_does_so_on_the_next_tick) {
+  Cluster cluster(1);
+  cluster.set_options([](CoreOptions& options) { options.resumes_leadership = false; });
+  CHECK(cluster.core(1).role() == Role::kFollower);
+  cluster.tick(1);
+  CHECK(cluster.core(1).role() == Role::kCandidate);
 }
 
 TEST(Election, E1_the_own_vote_counts_only_when_it_is_durable) {

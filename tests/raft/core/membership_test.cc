@@ -372,7 +372,7 @@ TEST(Membership, a_removed_follower_does_not_learn_that_what_came_behind_its_rem
 // are lost.
 TEST(Membership, a_removed_follower_is_kept_until_what_tells_it_so_is_sent) {
   Cluster cluster(3, kBase);
-  cluster.set_options([](CoreOptions& options) { options.waits_to_tell_commit = true; });
+  cluster.member(1).commit_timer_held = true;
   cluster.elect(1);
   const Index removed = *remove(cluster, 1, 3);
   cluster.settle();

@@ -77,13 +77,13 @@ void Observer::applied(const TestMember& member, const Entry& entry) {
 }
 
 void Observer::sent(const TestMember& member, const Message& message) {
-  const std::string who = name(member) + " to " + std::to_string(message.to);
+  const auto who = [&] { return name(member) + " to " + std::to_string(message.to); };
   const HardState& stored = member.disk.hard_state;
   if (const auto* vote = std::get_if<VoteResponse>(&message.body); vote != nullptr && !vote->pre_vote) {
-    if (stored.term < message.term) fail("a vote's answer before its term was durable: " + who);
+    if (stored.term < message.term) fail("a vote's answer before its term was durable: " + who());
     if (vote->granted) {
       if (stored.term == message.term && stored.vote != message.to)
-        fail("a vote before it was durable: " + who);
+        fail("a vote before it was durable: " + who());
       const auto [found, is_new] = votes_.try_emplace({member.id, message.term}, message.to);
       if (found->second != message.to) {
         fail("two votes in term " + std::to_string(message.term) + " by " + name(member) + ": for " +
@@ -93,7 +93,7 @@ void Observer::sent(const TestMember& member, const Message& message) {
   }
   if (const auto* request = std::get_if<VoteRequest>(&message.body);
       request != nullptr && !request->pre_vote) {
-    if (stored.term < message.term) fail("a campaign before its vote was durable: " + who);
+    if (stored.term < message.term) fail("a campaign before its vote was durable: " + who());
     const auto [found, is_new] = votes_.try_emplace({member.id, message.term}, member.id);
     if (found->second != member.id) {
       fail("two votes in term " + std::to_string(message.term) + " by " + name(member) + ": for itself and " +
@@ -101,9 +101,9 @@ void Observer::sent(const TestMember& member, const Message& message) {
     }
   }
   if (const auto* response = std::get_if<AppendResponse>(&message.body)) {
-    if (stored.term < message.term) fail("an answer before its term was durable: " + who);
+    if (stored.term < message.term) fail("an answer before its term was durable: " + who());
     if (!response->rejected && response->match > member.disk.last_index()) {
-      fail("acknowledged before durable: " + who + ", index " + std::to_string(response->match) +
+      fail("acknowledged before durable: " + who() + ", index " + std::to_string(response->match) +
            ", disk ends at " + std::to_string(member.disk.last_index()));
     }
   }

@@ -20,16 +20,13 @@ TEST(PeerRecord, A13_a_member_that_starts_votes_only_after_the_others_could_tell
   CHECK_EQUAL(acked.index, cluster.core(1).commit_index());
 
   cluster.member(3).disk = older;
-  cluster.member(3).options.hears_others_first = true;
+  cluster.hellos_held = true;
   cluster.restart(3);
   cluster.heal();
   cluster.isolate(1);
   cluster.time_out(2);
   cluster.settle();  // member 3 gets the vote request
-  for (const NodeId other : {2, 1}) {
-    cluster.core(3).hello_received(other, cluster.core(other).peer_record_for(3), true);
-    cluster.collect(cluster.member(3));
-  }
+  for (const NodeId other : {2, 1}) cluster.deliver_hello(other, 3);
   cluster.settle();
   CHECK(cluster.core(2).role() != Role::kLeader);
 
@@ -41,10 +38,10 @@ TEST(PeerRecord, A13_a_member_that_starts_votes_only_after_the_others_could_tell
 // Members 2 and 3 have equal logs, and member 3 has heard that a later entry is committed.
 TEST(PeerRecord, A13_no_vote_for_a_candidate_that_lacks_what_was_heard_to_be_committed) {
   Cluster cluster(3);
+  cluster.hellos_held = true;
   cluster.set_log(1, {1, 1, 2}, 2, 3);
   for (const NodeId id : {2, 3}) cluster.set_log(id, {1, 1}, 2, 2);
-  cluster.core(3).hello_received(1, cluster.core(1).peer_record_for(3), true);
-  cluster.collect(cluster.member(3));
+  for (const NodeId other : {1, 2}) cluster.deliver_hello(other, 3);
   cluster.isolate(1);
   cluster.time_out(2);
   cluster.settle();

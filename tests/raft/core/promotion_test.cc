@@ -9,10 +9,7 @@ namespace {
 
 // Member 1 leads alone, and takes no second voter without a third.
 void lead_towards_three_voters(Cluster& cluster) {
-  cluster.set_options([](CoreOptions& options) {
-    options.avoids_two_voters = true;
-    options.max_voters = 3;
-  });
+  cluster.set_options([](CoreOptions& options) { options.max_voters = 3; });
   cluster.elect(1);
 }
 
@@ -22,6 +19,7 @@ TEST_GROUP(Promotion){};
 
 TEST(Promotion, M10_a_joiner_is_promoted_when_it_has_caught_up) {
   Cluster cluster(1, kBase);
+  cluster.set_options([](CoreOptions& options) { options.max_voters = 2; });
   cluster.elect(1);
   for (int i = 0; i < 20; i++) cluster.propose(1, "a");
   cluster.settle();
@@ -38,6 +36,7 @@ TEST(Promotion, M10_a_joiner_is_promoted_when_it_has_caught_up) {
 
 TEST(Promotion, M10_a_joiner_that_does_not_keep_up_is_not_promoted) {
   Cluster cluster(1, kBase);
+  cluster.set_options([](CoreOptions& options) { options.max_voters = 2; });
   cluster.elect(1);
   const Index id = *add(cluster, 1, 77);
   cluster.tick_all(60);
@@ -59,7 +58,7 @@ TEST(Promotion, M10_a_joiner_that_does_not_keep_up_is_not_promoted) {
 }
 
 TEST(Promotion, M10_two_joiners_are_promoted_one_after_the_other) {
-  Cluster cluster(1, kBase);
+  Cluster cluster(3, kBase);
   cluster.elect(1);
   const Index first = *add(cluster, 1, 77);
   cluster.settle();
@@ -67,12 +66,13 @@ TEST(Promotion, M10_two_joiners_are_promoted_one_after_the_other) {
   cluster.settle();
   cluster.add_blank(first);
   cluster.add_blank(second);
-  for (int i = 0; i < 60; i++) {
-    const size_t before = cluster.core(1).configuration().voter_count();
-    cluster.tick_all();
-    CHECK(cluster.core(1).configuration().voter_count() <= before + 1);
-  }
-  CHECK_EQUAL(3, cluster.core(1).configuration().voter_count());
+  const Core& leader = cluster.core(1);
+  cluster.lose = [&leader](const Message&) {
+    CHECK(leader.configuration().voter_count() <= leader.committed_configuration().voter_count() + 1);
+    return false;
+  };
+  cluster.tick_all(60);
+  CHECK_EQUAL(5, cluster.core(1).configuration().voter_count());
 }
 
 TEST(Promotion, a_standby_by_choice_stays_one) {

@@ -316,7 +316,6 @@ TEST(Proposals, a_mark_comes_before_the_preface_and_is_not_repeated_within_a_ter
 
 TEST(Proposals, one_entry_with_its_mark_and_preface_on_the_way_does_not_hold_the_next_back) {
   Cluster cluster(3);
-  cluster.set_options([](CoreOptions& options) { options.gathers_entries = true; });
   cluster.elect(1);
   for (ProposalId id = 1; id <= 3; id++) {
     CHECK_EQUAL(id == 3, cluster.core(1).is_gathering());
@@ -330,7 +329,6 @@ TEST(Proposals, one_entry_with_its_mark_and_preface_on_the_way_does_not_hold_the
 
 TEST(Proposals, one_entry_with_its_preface_on_the_way_does_not_hold_the_next_back) {
   Cluster cluster(3);
-  cluster.set_options([](CoreOptions& options) { options.gathers_entries = true; });
   cluster.elect(1);
   for (ProposalId id = 1; id <= 3; id++) {
     CHECK_EQUAL(id == 3, cluster.core(1).is_gathering());

@@ -171,7 +171,10 @@ TEST(Replication, R7_fast_backup_takes_one_probe_per_term) {
 
 TEST(Replication, R8_a_full_window_of_which_everything_was_lost_recovers) {
   Cluster cluster(3);
-  cluster.set_options([](CoreOptions& options) { options.max_inflight_messages = 4; });
+  cluster.set_options([](CoreOptions& options) {
+    options.max_inflight_messages = 4;
+    options.gathered_bytes = 1;
+  });
   cluster.elect(1);
   for (int i = 0; i < 10; i++) {
     cluster.propose(1, "a");
@@ -189,6 +192,7 @@ TEST(Replication, R9_the_byte_window_limits_what_is_in_flight) {
   Cluster cluster(2);
   cluster.set_options([](CoreOptions& options) {
     options.max_inflight_bytes = 1000;
+    options.gathered_bytes = 300;
     options.max_message_bytes = 300;
   });
   cluster.elect(1);
@@ -379,7 +383,7 @@ TEST(Replication, followers_learn_the_commit_index_without_waiting_for_a_heartbe
 
 TEST(Replication, G71_followers_learn_the_commit_of_a_held_entry_when_the_leader_has_applied_it) {
   Cluster cluster(3);
-  cluster.set_options([](CoreOptions& options) { options.waits_to_tell_commit = true; });
+  cluster.member(1).commit_timer_held = true;
   cluster.elect(1);
   const auto settle_without_applying = [&] {
     while (cluster.write_one(cluster.member(1)) || !cluster.network.empty()) {
@@ -405,7 +409,7 @@ TEST(Replication, G71_followers_learn_the_commit_of_a_held_entry_when_the_leader
 
 TEST(Replication, a_commit_can_wait_for_the_next_entries_or_until_it_is_asked_for) {
   Cluster cluster(3);
-  cluster.set_options([](CoreOptions& options) { options.waits_to_tell_commit = true; });
+  cluster.member(1).commit_timer_held = true;
   cluster.elect(1);
   const EntryId first = cluster.propose(1, "a");
   cluster.settle();
@@ -429,7 +433,7 @@ TEST(Replication, a_commit_can_wait_for_the_next_entries_or_until_it_is_asked_fo
 
 TEST(Replication, G49_a_hurried_commit_reaches_a_follower_that_has_not_answered_yet) {
   Cluster cluster(3);
-  cluster.set_options([](CoreOptions& options) { options.waits_to_tell_commit = true; });
+  cluster.member(1).commit_timer_held = true;
   cluster.elect(1);
   cluster.cut_one_way(3, 1);
   const EntryId entry = cluster.propose(1, "a");
@@ -444,10 +448,7 @@ TEST(Replication, G49_a_hurried_commit_reaches_a_follower_that_has_not_answered_
 
 TEST(Replication, entries_that_come_while_others_are_unacknowledged_share_the_next_message) {
   Cluster cluster(3);
-  cluster.set_options([](CoreOptions& options) {
-    options.gathers_entries = true;
-    options.gathered_bytes = 100;
-  });
+  cluster.set_options([](CoreOptions& options) { options.gathered_bytes = 100; });
   cluster.elect(1);
   cluster.settle();
   const auto sent_to_2 = [&] {

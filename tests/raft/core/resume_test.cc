@@ -9,7 +9,6 @@ TEST_GROUP(Resume) {
   Cluster cluster{3};
 
   void setup() override {
-    cluster.set_options([](CoreOptions& options) { options.resumes_leadership = true; });
     cluster.elect(1);
   }
   void teardown() override {
@@ -28,6 +27,16 @@ TEST_GROUP(Resume) {
     cluster.settle();
     return entry;
   }
+  // Returns the entry that member 1 has lost. The followers do not know that it is committed, and get no hello from member 1.
+  EntryId ask_for_votes_with_shorter_log() {
+    cluster.member(1).commit_timer_held = true;
+    const EntryId entry = send_without_storing();
+    cluster.hellos_held = true;
+    replace_process(1);
+    for (const NodeId id : {2, 3}) cluster.deliver_hello(id, 1);
+    CHECK(cluster.core(1).role() == Role::kPreCandidate);
+    return entry;
+  }
 };
 
 TEST(Resume, a_restarted_leader_leads_again) {
@@ -36,9 +45,15 @@ TEST(Resume, a_restarted_leader_leads_again) {
   CHECK_EQUAL(1, cluster.leader());
 }
 
+TEST(Resume, a_leader_that_may_not_resume_asks_for_no_votes) {
+  cluster.member(1).options.resumes_leadership = false;
+  replace_process(1);
+  CHECK(cluster.network.empty());
+}
+
 TEST(Resume, a_restarted_follower_asks_for_no_votes) {
   replace_process(2);
-  CHECK(cluster.network.empty());
+  CHECK(cluster.in_flight([](const Message& message) { return message.from == 2; }).empty());
 }
 
 TEST(Resume, a_lost_request_is_repeated_with_the_next_tick) {
@@ -49,12 +64,11 @@ TEST(Resume, a_lost_request_is_repeated_with_the_next_tick) {
 }
 
 TEST(Resume, A13_it_hears_all_others_first) {
-  cluster.member(1).options.hears_others_first = true;
+  cluster.hellos_held = true;
   replace_process(1);
   for (NodeId id = 2; id <= 3; id++) {
     CHECK(cluster.network.empty());
-    cluster.core(1).hello_received(id, cluster.core(id).peer_record_for(1), true);
-    cluster.collect(cluster.member(1));
+    cluster.deliver_hello(id, 1);
   }
   cluster.settle();
   CHECK_EQUAL(1, cluster.leader());
@@ -72,9 +86,15 @@ TEST(Resume, entries_that_it_had_only_sent_are_returned_to_it) {
   CHECK_EQUAL(last.index + 1, cluster.core(1).applied_index());
 }
 
+TEST(Resume, entries_are_returned_in_answer_to_its_request_for_votes) {
+  const EntryId last = ask_for_votes_with_shorter_log();
+  cluster.settle();
+  CHECK_EQUAL(1, cluster.leader());
+  CHECK_EQUAL(last.index + 1, cluster.core(1).applied_index());
+}
+
 TEST(Resume, nothing_is_returned_to_an_older_version) {
-  const EntryId last = send_without_storing();
-  replace_process(1);
+  const EntryId last = ask_for_votes_with_shorter_log();
   cluster.core(2).hello_received(1, PeerRecord(), true);
   cluster.core(3).hello_received(1, std::nullopt, true);
   cluster.settle();

@@ -49,6 +49,7 @@ Simulation::Simulation(uint64_t seed)
   shape_.wake = 3 + static_cast<int>(random_.below(40));
   shape_.storm = rate(60);
   shape_.network_speed = 1 + static_cast<int>(random_.below(3 * members.size() + 1));
+  shape_.tell_commit = rate(1000);
   shape_.corrupt = chance(500) ? 0 : static_cast<int>(random_.below(600));
   if (chance(300)) {
     // Leaders change faster than messages arrive, and each one leaves some uncommitted entries.
@@ -63,10 +64,8 @@ Simulation::Simulation(uint64_t seed)
                             .max_inflight_messages = 1 + random_.below(6),
                             .max_inflight_bytes = 100 + random_.below(2000),
                             .max_uncommitted_bytes = 300 + random_.below(3000),
-                            .waits_to_tell_commit = chance(500),
-                            .gathers_entries = chance(500),
+                            .max_voters = chance(300) ? 2 : kMostMembers,
                             .gathered_bytes = 1 + random_.below(300),
-                            .resumes_leadership = seed % 2 == 0,
                             .cache_bytes = random_.below(3000)};
   for (auto& [id, m] : members) {
     m->options = options;
@@ -358,6 +357,7 @@ void Simulation::step() {
   for (auto& [id, m] : members) {
     if (!m->core || frozen_.contains(id)) continue;
     move_disks(*m);
+    if (chance(shape_.tell_commit)) tell_commit(*m);
     if (chance(clock_speed_.try_emplace(id, 30 + static_cast<int>(random_.below(250))).first->second))
       tick(id);
   }
@@ -435,15 +435,22 @@ void Simulation::calm_tick() {
   after_step();
 }
 
-// True if all members to which the leader replicates have applied `target`, and all that are to vote do.
+// True if all members to which the leader replicates have applied `target`, and all that can be promoted are voters.
 bool Simulation::is_everywhere(const TestMember& leading, Index target) const {
   if (leading.core->applied_index() < target) return false;
+
+  int waiting_for_vote = 0;
   for (const Member& other : leading.core->configuration().members) {
     if (other.role == MemberRole::kSpare || frozen_.contains(other.id)) continue;
     if (members.at(other.id)->core->applied_index() < target) return false;
-    if (other.role == MemberRole::kStandby && other.promote) return false;
+    if (other.role == MemberRole::kStandby && other.promote) waiting_for_vote++;
   }
-  return true;
+
+  const size_t voters = leading.core->configuration().voter_count();
+  if (voters >= leading.options.max_voters) return true;
+
+  const bool needs_a_third = voters == 1 && leading.options.max_voters > 2;
+  return waiting_for_vote == 0 || (waiting_for_vote == 1 && needs_a_third);
 }
 
 std::string Simulation::live() {

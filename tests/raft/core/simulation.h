@@ -33,7 +33,8 @@ class Simulation : private Cluster {
  private:
   struct Shape {
     int loss = 0, duplicate = 0, disk_speed = 0, crash = 0, partition = 0, membership = 0, transfer = 0,
-        read = 0, compact = 0, propose = 0, pause = 0, wake = 0, storm = 0, network_speed = 0, corrupt = 0;
+        read = 0, compact = 0, propose = 0, pause = 0, wake = 0, storm = 0, network_speed = 0, corrupt = 0,
+        tell_commit = 0;
   };
   struct Read {
     NodeId member;

@@ -70,6 +70,8 @@ TEST(Snapshot, S1_a_lagging_follower_gets_a_snapshot_and_then_the_log) {
 
 TEST(Snapshot, none_is_asked_for_a_follower_that_does_not_answer) {
   Cluster cluster(3);
+  cluster.set_options(
+      [](CoreOptions& options) { options.gathered_bytes = 1; });  // each entry is sent at once
   leave_behind(cluster);
   cluster.isolate(3);
   for (int i = 0; i < 60; i++) {

@@ -6,6 +6,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <vector>
 
 #include "raft/core/core.h"
@@ -51,6 +52,7 @@ struct TestMember {
   Index apply_to = 0;
   std::vector<LogReadRequest> log_reads;
   size_t log_reads_asked = 0;
+  std::set<NodeId> greeted_by;  // the members whose current process has sent its hello to this one
   std::optional<Message> install;
   // State of the core that the test saw last.
   Term seen_term = 0;
@@ -69,6 +71,8 @@ struct TestMember {
   // unless apply_held is.
   bool disk_held = false;
   bool apply_held = false;
+  // True if `settle` does not run the timer that sends the commit index to the followers.
+  bool commit_timer_held = false;
 };
 
 }  // namespace dqlite::raft

@@ -337,8 +337,10 @@ void Interpreter::stabilize(const Words& w) {
   for (auto& [id, m] : cluster_->members) pump(*m);
   for (int i = 0; i < kMostDeliveries; i++) {
     auto& network = cluster_->network;
-    const auto found =
-        std::find_if(network.begin(), network.end(), [&](const Message& m) { return wanted.takes(m); });
+    const auto is_wanted = [&](const Message& m) { return wanted.takes(m); };
+    if (std::ranges::none_of(network, is_wanted)) cluster_->tell_commits();
+
+    const auto found = std::ranges::find_if(network, is_wanted);
     if (found == network.end()) return;
     const Message next = *found;
     network.erase(found);
