@@ -1,5 +1,7 @@
-# dqlite_tests(MODULE [LIBRARY...]): the unit tests of a module as one CppUTest program. Its sources are the files
-# tests/<module>/**/*_test.cc, and the helpers beside them.
+# dqlite_tests(MODULE PARTS [LIBRARY...]): the unit tests of a module as one CppUTest program. Its sources are the files
+# tests/<module>/**/*_test.cc, and the helpers beside them. ctest runs it in PARTS parts at the same time: <module>-1, <module>-2...
+#
+# A module whose tests listen on TCP ports must have one part, because one part could take the port of a node that another restarts.
 pkg_check_modules(CPPUTEST REQUIRED IMPORTED_TARGET cpputest)
 
 # Tests are not optimized, which halves the time of their build. Their helpers (simulated disks and networks) are, because long runs
@@ -26,7 +28,7 @@ function(dqlite_classify)
   return(PROPAGATE tests helpers)
 endfunction()
 
-function(dqlite_tests module)
+function(dqlite_tests module part_count)
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${module}/*.cc)
   dqlite_classify(${sources})
   if(tests)
@@ -50,7 +52,9 @@ function(dqlite_tests module)
       # CppUTest always defines `operator new`, too. The sanitizer's comes first, and is used.
       target_link_options(test_${module} PRIVATE -Wl,--allow-multiple-definition)
     endif()
-    add_test(NAME ${module} COMMAND test_${module} -xg Simulation)
+    foreach(number RANGE 1 ${part_count})
+      add_test(NAME ${module}-${number} COMMAND test_${module} --part ${number}/${part_count} -xg Simulation)
+    endforeach()
   endif()
 endfunction()
 
@@ -60,17 +64,16 @@ target_link_libraries(fault_file_system PUBLIC codec)
 set_target_properties(fault_file_system PROPERTIES UNITY_BUILD OFF)
 dqlite_use_headers(fault_file_system helper_headers)
 
-dqlite_tests(codec codec)
-dqlite_tests(raft raft fault_file_system)
+dqlite_tests(codec 1 codec)
+dqlite_tests(raft 1 raft fault_file_system)
 # The simulation needs the processor, while other tests of this module mostly wait: so the two run at the same time.
 add_test(NAME simulation COMMAND test_raft -sg Simulation)
-set_tests_properties(simulation PROPERTIES COST 1)
 target_compile_definitions(test_raft PRIVATE DQLITE_TRANSCRIPTS="${CMAKE_CURRENT_SOURCE_DIR}/raft/transcripts"
   DQLITE_RELEASED="${CMAKE_CURRENT_SOURCE_DIR}/released")
-dqlite_tests(vfs vfs fault_file_system PkgConfig::SQLITE)
-set_tests_properties(raft vfs PROPERTIES COST 2)  # the longest ones begin first
-dqlite_tests(extension extension run ctl fault_file_system PkgConfig::SQLITE)
-dqlite_tests(files replicated_files)
+dqlite_tests(vfs 4 vfs fault_file_system PkgConfig::SQLITE)
+dqlite_tests(extension 1 extension run ctl fault_file_system PkgConfig::SQLITE)
+dqlite_tests(files 1 replicated_files)
+set_tests_properties(raft-1 extension-1 PROPERTIES COST 2)  # the longest ones begin first
 
 # tests/sim: the simulation of whole nodes. Its two programs share everything but tests and main functions.
 dqlite_find_sources(sim_sources sim)

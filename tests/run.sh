@@ -124,7 +124,9 @@ unit_tests() {
 }
 
 unit() {
-  build build && unit_tests build
+  local skipped=${DQLITE_SKIP:-}
+  ! wanted sim full || skipped+=" SimSeeds.every_seed_is_safe_and_then_live"  # the step `sim` runs those seeds, and more
+  build build && DQLITE_SKIP=$skipped unit_tests build
 }
 
 # With a sanitizer, the long forms of the tests would take more than an hour. `unit` runs those.
@@ -145,7 +147,7 @@ thread() {
   names=$(IFS='|' && echo "${thread_modules[*]}")
   configure_sanitizer build-thread thread &&
     when_idle build build-thread "${thread_modules[@]/#/test_}" &&
-    DQLITE_SKIP=$slow_for_thread TSAN_OPTIONS=halt_on_error=1 unit_tests build-thread -R "^($names)\$"
+    DQLITE_SKIP=$slow_for_thread TSAN_OPTIONS=halt_on_error=1 unit_tests build-thread -R "^($names)-[0-9]+\$"
 }
 
 # A test that depends on the speed of the machine fails here first.
@@ -196,7 +198,7 @@ rounds=10 sanitized_seeds=100 sim_seeds=600 unit_timeout_s=1800
 export DQLITE_SEEDS=600
 # Only the long run has these under the sanitizers; `unit` has them always. They move hundreds of megabytes, repeat one path
 # many times, or have nothing to do with threads.
-slow_for_address="LargeCheckpoint S3Store.an_endless_listing_is_an_error SimSeeds.every_seed_is_safe_and_then_live_and_everything_happens"
+slow_for_address="LargeCheckpoint S3Store.an_endless_listing_is_an_error SimSeeds.every_seed_is_safe_and_then_live"
 slow_for_thread="LargeCheckpoint MachineCrash Differential"
 thread_modules=(vfs raft)
 if [ "$level" = long ]; then
@@ -257,7 +259,7 @@ step clients full tests "Go's driver, dqlite's shell and its benchmark as client
 step runner quick tests "the queue and the totals of this script" tests/pytest tests/lib
 step names quick checks "named tests and files exist; the README lists every page" check_names
 step unit quick tests "unit tests" unit
-step sim full seeds "whole nodes in virtual time, $sim_seeds seeds" nice -n 5 tests/sim/run --seeds $sim_seeds
+step sim full seeds "whole nodes in virtual time, $sim_seeds seeds" nice -n 5 tests/sim/run --seeds $sim_seeds --every-event
 step mixed-short ci tests "clusters with members of the previous release" mixed_tests "$with_previous" "$PREVIOUS_RELEASE"
 step packages ci tests "the wheel, the npm package and the .deb, installed" tests/packages/run
 step corpus release checks "the fuzzers' corpus and seeded mutations of it" when_idle tests/fuzz/run --replay

@@ -1,24 +1,19 @@
-// Fixed seeds: each of them holds, each run can be repeated, and every kind of event happens.
+// Fixed seeds: each of them holds, and each run can be repeated. DQLITE_SIM_SEEDS sets their number.
+// `tests/sim/run --every-event` checks that every kind of event happens, which takes several hundred seeds.
 #include "tests/sim/simulation.h"
 
 #include <CppUTest/TestHarness.h>
+
+#include <cstdlib>
 
 using namespace dqlite::raft;
 using namespace dqlite::raft::sim;
 
 namespace {
 
-constexpr uint64_t kSeeds = 120;
-// Some events are rare, and any change of the product gives the seeds other runs.
-constexpr uint64_t kMostSeeds = 2000;
-
-// Returns the name of an event that never happened, or "".
-std::string missing_event(const Counters& counters) {
-  for (size_t i = 0; i < static_cast<size_t>(Count::kEnd); i++) {
-    const auto count = static_cast<Count>(i);
-    if (counters[count] == 0) return Counters::name(count);
-  }
-  return "";
+uint64_t seed_count() {
+  const char* given = std::getenv("DQLITE_SIM_SEEDS");
+  return given != nullptr ? std::strtoull(given, nullptr, 10) : 120;
 }
 
 std::string violation_of_seed(uint64_t seed) {
@@ -31,22 +26,15 @@ std::string violation_of_seed(uint64_t seed) {
 
 TEST_GROUP(SimSeeds){};
 
-TEST(SimSeeds, every_seed_is_safe_and_then_live_and_everything_happens) {
-  Counters counters;
-  for (uint64_t seed = 1; seed <= kSeeds || (seed <= kMostSeeds && !missing_event(counters).empty());
-       seed++) {
-    SimulationOptions options;
-    options.seed = seed;
-    Simulation simulation(options);
-    const std::string violation = simulation.run();
-    counters.add(simulation.counters());
+TEST(SimSeeds, every_seed_is_safe_and_then_live) {
+  for (uint64_t seed = 1; seed <= seed_count(); seed++) {
+    const std::string violation = violation_of_seed(seed);
     if (!violation.empty()) {
       FAIL(("seed " + std::to_string(seed) + ": " + violation + "\nreplay it: tests/sim/run --seed " +
             std::to_string(seed) + " --trace")
                .c_str());
     }
   }
-  STRCMP_EQUAL_TEXT("", missing_event(counters).c_str(), "this never happened");
 }
 
 TEST(SimSeeds, full_disk_delays_the_record_of_a_restore) {
