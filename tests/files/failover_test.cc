@@ -25,14 +25,24 @@ class RandomProgram {
 
   // Most changes fail, because their paths are random.
   void change() {
-    for (Snapshot now = history_.back(); now == history_.back();) {
-      attempt(random_path(), random_path());
-      now = snapshot_of(directory_);
-      if (now != history_.back()) return history_.push_back(now);
+    for (;;) {
+      const fs::path other = random_path();
+      const fs::path path = random_path();
+      const bool existed = has_entry(path);
+      attempt(path, other);
+      if (!existed && !has_entry(path)) continue;  // nothing has changed, and a snapshot is expensive
+
+      Snapshot now = snapshot_of(directory_);
+      if (now != history_.back()) return history_.push_back(std::move(now));
     }
   }
 
  private:
+  static bool has_entry(const fs::path& path) {
+    std::error_code ignored;
+    return fs::exists(fs::symlink_status(path, ignored));
+  }
+
   // A path never leads through a link, because their targets do not exist.
   fs::path random_path() {
     fs::path path = directory_;

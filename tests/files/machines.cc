@@ -7,7 +7,6 @@
 
 #include <cstdlib>
 #include <fstream>
-#include <sstream>
 
 namespace {
 unsigned syncfs_calls = 0;
@@ -59,9 +58,12 @@ void must_work(const Status& status) {
 }
 
 std::string content_at(const fs::path& path) {
-  std::ostringstream content;
-  content << std::ifstream(path).rdbuf();
-  return content.str();
+  std::ifstream file(path);
+  std::string content;
+  char piece[64 << 10];
+  while (file.read(piece, sizeof piece).gcount() > 0)
+    content.append(piece, static_cast<size_t>(file.gcount()));
+  return content;
 }
 
 void write_file(const fs::path& path, const std::string& content) {

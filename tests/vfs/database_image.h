@@ -28,7 +28,11 @@ struct Image {
 // Returns random content for a page; page 1 begins with a database header.
 inline Bytes random_page(uint32_t number, uint32_t page_size, std::mt19937_64& random) {
   Bytes page(page_size);
-  for (uint8_t& byte : page) byte = static_cast<uint8_t>(random());
+  for (uint32_t at = 0; at < page_size; at += sizeof(uint64_t)) {
+    const uint64_t word = random();
+    std::memcpy(page.data() + at, &word, sizeof word);
+  }
+
   if (number == 1) {
     std::memcpy(page.data(), "SQLite format 3", 16);
     page[16] = static_cast<uint8_t>(page_size == 65536 ? 0 : page_size >> 8);

@@ -1,5 +1,6 @@
 // Transactions that are larger than the memory in which a node keeps them.
 
+#include <cstdlib>
 #include <filesystem>
 #include <future>
 
@@ -180,16 +181,23 @@ TEST(LargeTransaction, A6_a_checkpoint_does_not_write_a_corrupt_page) {
   CHECK_TRUE(node->database().checkpoint(index, deadline).is_ok());
 }
 
-// Checkpoints of a table of more than 64 MB, which is in the file.
+// Checkpoints of a table that is in the file, and is larger than the memory for old pages. That memory is 64 MB in a long run,
+// and otherwise a quarter of it, because of a memory limit.
 TEST_GROUP_BASE(LargeCheckpoint, TEST_GROUP_CppUTestGroupLargeTransaction) {
   static constexpr const char* kUpdateAll = "UPDATE t SET x = randomblob(1000000) WHERE id < 1000";
 
+  const bool is_long = std::getenv("DQLITE_LONG") != nullptr;
+  const MemoryLimit limit{is_long ? base::kAmpleMemory : base::kAmpleMemory / 4};
+  const uint64_t row_count = is_long ? 70 : 18;
+  const std::string row_count_text = std::to_string(row_count);
+
   void setup() override {
+    CHECK(row_count * 1000000 > FileVersions::memory_limit());
     TEST_GROUP_CppUTestGroupLargeTransaction::setup();
     Sql sql(*node);
     sql.run(
-        "PRAGMA cache_size = 2000; WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < "
-        "70) INSERT INTO t SELECT i, zeroblob(1000000) FROM n");
+        "PRAGMA cache_size = 2000; WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < " +
+        row_count_text + ") INSERT INTO t SELECT i, zeroblob(1000000) FROM n");
     node->checkpoint();
   }
   Result<DatabaseCheckpoint> checkpoint() {
@@ -223,7 +231,7 @@ TEST(LargeCheckpoint, keeps_the_old_pages_on_the_disk_for_a_reader_that_does_not
     sql.run(kUpdateAll);
     const Result<DatabaseCheckpoint> done = checkpoint();
     if (!done) FAIL(done.status().message().c_str());
-    CHECK(node->database().versions().kept_bytes() <= FileVersions::kMemoryLimit);
+    CHECK(node->database().versions().kept_bytes() <= FileVersions::memory_limit());
   }
   STRCMP_EQUAL(before.c_str(), reader.value("SELECT sum(length(x)) FROM t").c_str());
   STRCMP_EQUAL("ok", reader.value("PRAGMA integrity_check").c_str());
@@ -247,13 +255,13 @@ TEST(LargeCheckpoint, B3_does_not_wait_for_readers_that_began_after_it_was_refus
   if (!done) FAIL(done.status().message().c_str());
   CHECK_EQUAL(refused, done->index);
   CHECK_EQUAL(refused, node->database().committed().file->record().index);
-  STRCMP_EQUAL("70", second.value("SELECT count(*) FROM t").c_str());
+  STRCMP_EQUAL(row_count_text.c_str(), second.value("SELECT count(*) FROM t").c_str());
   // The later commits replace few pages, so this checkpoint need not wait for a reader.
   done = checkpoint();
   CHECK_TRUE(done.is_ok());
   CHECK_EQUAL(node->cluster().durable_index(), done->index);
   LONGS_EQUAL(0, node->database().wal_size().frames);
-  STRCMP_EQUAL("70", second.value("SELECT count(*) FROM t").c_str());
+  STRCMP_EQUAL(row_count_text.c_str(), second.value("SELECT count(*) FROM t").c_str());
 }
 
 TEST(LargeCheckpoint, is_carried_out_in_steps_by_the_checkpoint_thread) {
@@ -281,7 +289,7 @@ TEST(LargeCheckpoint, B2_does_not_wait_for_a_snapshot_that_is_being_sent) {
     sql.run(kUpdateAll);
     CHECK_TRUE(checkpoint().is_ok());
     CHECK(node->database().versions().kept_bytes() > 0);
-    CHECK(node->database().versions().kept_bytes() <= FileVersions::kMemoryLimit);
+    CHECK(node->database().versions().kept_bytes() <= FileVersions::memory_limit());
   }
   Result<Bytes> after = (*reader)->read(0, (*reader)->size_bytes());
   CHECK_TRUE(after.is_ok() && *before == *after);
