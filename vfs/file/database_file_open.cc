@@ -140,13 +140,15 @@ Status DatabaseFile::State::open_recorded(uint64_t database) {
 }
 
 Status DatabaseFile::State::recover(const FoundRecords& records_found) {
-  DQLITE_TRY_VALUE(auto wal, wal_holds_something());
-  if (wal) {
+  const auto check_wal_is_empty = [this]() -> Status {
+    DQLITE_TRY_VALUE(const bool has_transactions, wal_holds_something());
+    if (!has_transactions) return Status::ok();
     return {Code::kRefused,
             wal_path + " contains transactions that another program wrote to " + path +
                 " while the node was not running. To discard them, move the -wal file away. Otherwise, " +
                 kRemedy};
-  }
+  };
+  DQLITE_TRY(check_wal_is_empty());
   DQLITE_TRY_VALUE(auto empty_wal, files.exists(wal_path));
   auto journal = inspect_journal(files, journal_path);
   DQLITE_TRY(journal);
@@ -156,6 +158,8 @@ Status DatabaseFile::State::recover(const FoundRecords& records_found) {
     // A stock connection may be rolling the file back at this moment: it holds EXCLUSIVE then, and deletes
     // the journal.
     DQLITE_TRY(lock->take_exclusive(Clock::now() + kOpenTimeout));
+    // A stock connection in WAL mode needs no RESERVED, so it may have committed until now.
+    DQLITE_TRY(check_wal_is_empty());
     journal = inspect_journal(files, journal_path);
     DQLITE_TRY(journal);
   }

@@ -372,6 +372,23 @@ TEST(DatabaseFileStock, V_C8_a_stock_wal_beside_the_file_is_refused) {
   STRCMP_CONTAINS("app.db-wal", file.status().message().c_str());
 }
 
+TEST(DatabaseFileStock, V_C8_a_wal_that_gets_a_transaction_during_the_open_is_kept) {
+  // Writes a frame after the open has found the WAL empty, and before it has its exclusive lock.
+  struct LateWriter : ForwardingFiles {
+    Result<bool> exists(const std::string& name) override {
+      if (name.ends_with("-wal")) write_whole(name, with_frame);
+      return ForwardingFiles::exists(name);
+    }
+    const Bytes with_frame = Bytes(32 + 24 + 1024, 'w');
+  } files;
+
+  make_file(make_content(1024, kGrowSql).old_image);
+  write_whole(path + "-wal", Bytes(32));
+  const auto file = DatabaseFile::open(files, directory.path(), directory.node(), 7);
+  STRCMP_CONTAINS("app.db-wal contains transactions", file.status().message().c_str());
+  CHECK_TRUE(read_whole(path + "-wal") == files.with_frame);
+}
+
 TEST(DatabaseFileStock, B8_a_wal_mode_database_is_adopted_and_becomes_a_plain_file) {
   {
     StockConnection own(path);
