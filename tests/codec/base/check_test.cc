@@ -4,6 +4,8 @@
 
 #include <vector>
 
+#include "codec/base/check_evidence.h"
+
 using dqlite::Checks;
 using dqlite::Code;
 using dqlite::Status;
@@ -36,4 +38,17 @@ TEST(Checks, a_handler_without_memory_leaves_the_failure_recorded) {
   checks.on_failure([](const Status&) { throw std::bad_alloc(); });
   CHECK_FALSE(DQLITE_CHECK(checks, !reported.empty()));
   CHECK_TRUE(checks.has_failed());
+}
+
+TEST(Checks, wrong_evidence_is_returned_and_logged_each_time) {
+  (void)dqlite::base::take_log();
+  CHECK_TRUE(DQLITE_CHECK_EVIDENCE(reported.empty()).is_ok());
+  CHECK_TRUE(dqlite::base::take_log().empty());
+
+  for (int i = 0; i < 2; i++) {
+    const Status failure = DQLITE_CHECK_EVIDENCE(reported.size() == 5);
+    CHECK_TRUE(failure.code() == Code::kPoisoned);
+    STRCMP_CONTAINS("reported.size() == 5 at check_test.cc:", failure.message().c_str());
+    CHECK_TRUE(dqlite::base::take_log() == std::vector{failure.message()});
+  }
 }
