@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "codec/base/check_evidence.h"
 #include "codec/base/status.h"
 #include "raft/log/disk.h"
 #include "raft/log/replay.h"
@@ -330,6 +331,10 @@ Status Recovery::write_again(const Segment& segment, uint64_t from, uint64_t kee
 }
 
 Status Recovery::make_durable(size_t active) {
+  DQLITE_TRY(DQLITE_CHECK_EVIDENCE(evidence_.batch <= replay_.expected_batch()));
+  DQLITE_TRY(
+      DQLITE_CHECK_EVIDENCE(std::max(evidence_.commit, replay_.commit()) <= replay_.index().last_index()));
+
   const Replay::Extent& last = replay_.last_batch();
   for (size_t i = 0; i <= active; i++) {
     const Segment& segment = *segments_[i];

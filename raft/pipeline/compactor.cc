@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "codec/base/check_evidence.h"
+
 namespace dqlite::raft {
 
 Compactor::Compactor(Core& core, EventLoop& loop, JobQueue& reader, StateMachine& state_machine,
@@ -66,7 +68,7 @@ void Compactor::maybe_begin() {
     const Index short_tail = std::min(held, log_->tail_begin(tail_bytes_ / kShortTailShare));
     const Index tail = std::max(log_->tail_begin(tail_bytes), short_tail);
     const Index target = std::min({durable, tail, hold_point(disk_share_bytes)});
-    loop_.post([this, target] { found_target(target); });
+    loop_.post([this, target, durable] { found_target(target, durable); });
   });
 }
 
@@ -74,13 +76,15 @@ void Compactor::tick() {
   if (was_pinned_ && !pinned_()) asked_ = true;
 }
 
-void Compactor::found_target(Index target) {
+void Compactor::found_target(Index target, Index durable) {
   const std::optional<Index> pin = pinned_();
   was_pinned_ = pin && *pin < target;
   if (was_pinned_) target = *pin;
   target = std::min({target, core_.applied_index(), core_.durable_index()});
   Result<LogStart> start = core_.log_start_at(target);
   if (!start || target <= log_->start().last.index) return finish();
+  if (!DQLITE_CHECK_EVIDENCE(start->last.index <= durable).is_ok()) return finish();
+
   reader_.post([this, start = std::move(*start), is_room_wanted = !served_with_room_.empty()] {
     // A failure that matters poisons the log, and the next append reports it. Any other one leaves files
     // behind that the next start removes.

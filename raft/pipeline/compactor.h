@@ -45,7 +45,7 @@ class Compactor {
  private:
   [[nodiscard]] Index held_by_all() const;
   [[nodiscard]] Index hold_point(uint64_t disk_share_bytes) const;
-  void found_target(Index target);
+  void found_target(Index target, Index durable);
   void compacted(const LogStart& start);
   void finish();
 

@@ -1,5 +1,6 @@
 #include "raft/recovery/marker_files.h"
 
+#include "codec/base/check_evidence.h"
 #include "raft/log/node_files.h"
 
 namespace dqlite::raft {
@@ -69,6 +70,12 @@ Status remove_install_marker(Disk& disk, const std::string& directory) {
 }
 
 Status finish_install(Disk& disk, const std::string& directory, Log& log, const LogStart& start) {
+  // The node may have acknowledged the entries that follow the snapshot.
+  const EntryId snapshot = start.last;
+  const bool continues_snapshot =
+      log.last_index() > snapshot.index && log.term_at(snapshot.index) == snapshot.term;
+  DQLITE_TRY(DQLITE_CHECK_EVIDENCE(snapshot.index >= log.start().last.index && !continues_snapshot));
+
   Status reset = log.reset(start);
   return reset ? remove_install_marker(disk, directory) : reset;
 }

@@ -220,6 +220,21 @@ TEST(MemberFiles, S5_an_install_cut_off_anywhere_leaves_state_and_log_in_agreeme
   });
 }
 
+TEST(MemberFiles, an_install_keeps_a_log_that_continues_or_begins_after_the_snapshot) {
+  leave_note_beside_log(4);
+  Result<MemberFiles> files = open_member_files(disk(), options, *identity, *state_machine);
+  WORKS(files.status());
+  Log& log = *files->log;
+  WORKS(log.compact({{3, 4}, {}, 1}));
+
+  for (const EntryId snapshot : {EntryId{5, 4}, EntryId{2, 4}}) {
+    const Status finished = finish_install(disk(), directory.path(), log, {snapshot, {}, 1});
+    STRCMP_CONTAINS("internal check failed", finished.message().c_str());
+    LONGS_EQUAL(3, log.start().last.index);
+    LONGS_EQUAL(10, log.last_index());
+  }
+}
+
 TEST(MemberFiles, a_log_that_reached_a_snapshot_by_itself_outlives_the_note_of_its_install) {
   leave_note_beside_log(4);
   file.last = {7, 4};
