@@ -2,6 +2,7 @@
 #include <array>
 #include <mutex>
 
+#include "codec/base/check_evidence.h"
 #include "codec/base/clock.h"
 #include "codec/big_endian.h"
 #include "codec/checksum.h"
@@ -231,7 +232,10 @@ Status DatabaseFile::State::prepare(DataFile& arrived, const std::string& arrive
 // Called with EXCLUSIVE on the old file. After a failure all is as it was, or the object has failed.
 Status DatabaseFile::State::exchange_paths(const CheckpointRecord& next, const std::string& arrived_path,
                                            const std::function<void()>& before_copy) {
-  Status done = next.index == record.index ? Status::ok() : records->write(other(slot), next);
+  const bool has_pages = record.page_count != 0 && file_state != FileState::kAwaitingCopy;
+  Status done =
+      DQLITE_CHECK_EVIDENCE(!has_pages && next.database == record.database && next.index >= record.index);
+  if (done && next.index != record.index) done = records->write(other(slot), next);
   if (done && file->is_open_elsewhere()) done = cannot_take(path, "it has just been opened elsewhere");
   if (done) {
     before_copy();

@@ -4,6 +4,7 @@
 #include <cstring>
 #include <mutex>
 
+#include "codec/base/check_evidence.h"
 #include "codec/base/clock.h"
 #include "codec/checksum.h"
 #include "codec/page.h"
@@ -189,6 +190,8 @@ Status DatabaseFile::State::recover(const FoundRecords& records_found) {
       kept = &newer;
       break;
     case Recovery::kRollBack:
+      DQLITE_TRY(DQLITE_CHECK_EVIDENCE(journal->state == JournalState::kWhole &&
+                                       goes_back_to(journal->mark, older.record)));
       DQLITE_TRY(roll_back(files, journal_path, journal->mark, *file));
       break;
     case Recovery::kRefuseJournal:

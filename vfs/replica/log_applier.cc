@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <new>
 
+#include "codec/base/check_evidence.h"
 #include "codec/base/log_queue.h"
 #include "codec/base/memory_budget.h"
 #include "vfs/replica/checkpointer.h"
@@ -126,6 +127,7 @@ Status LogApplier::apply_drop(LogPoint entry, const codec::DropDatabase& command
   stage_.end_sets_of(command.database);
   const SharedDatabase database = catalog_.find_id(command.database);
   if (database == nullptr && catalog_.has_drop_of(command.database)) return Status::ok();
+  DQLITE_TRY(DQLITE_CHECK_EVIDENCE(database == nullptr || database->id() == command.database));
   DQLITE_TRY(databases_.check_directory());
   const Removal removal =
       set_.dropped_copies().is_marked(command.database) ? Removal::kKeepCopy : Removal::kErase;

@@ -9,6 +9,7 @@
 #include <string_view>
 #include <utility>
 
+#include "codec/base/check_evidence.h"
 #include "codec/base/log_queue.h"
 #include "codec/base/quoting.h"
 #include "codec/checksum.h"
@@ -349,6 +350,8 @@ Result<std::unique_ptr<DatabaseFile>> StrayFiles::open_if_same(const std::string
 
 // The removal is durable, because a candidate that came back after a drop would be adopted again.
 Status StrayFiles::remove_candidate(const std::string& name, const DatabaseFile& file) {
+  DQLITE_TRY(DQLITE_CHECK_EVIDENCE(file.path() == candidate_path(directory_ + "/" + name)));
+
   // Best effort: the file may belong to another user.
   (void)files_.copy_owner(file.path(), directory_ + "/" + name);
   for (const char* suffix : kSideFiles) DQLITE_TRY(files_.remove(file.path() + suffix));

@@ -87,3 +87,27 @@ TEST(DatabaseFileMoveAside, A9_a_file_with_only_another_header_needs_no_other_me
   in_wal_mode[18] = in_wal_mode[19] = 2;
   check_stopped_at_any_call(in_wal_mode, image, kOldIndex, false);
 }
+
+TEST(DatabaseFileMoveAside, the_file_of_another_database_does_not_take_its_place) {
+  put_changed(file_of(random_image(8, 2), 99));
+  FaultFiles files(disk);
+  const auto file = DatabaseFile::inspect(files, "/n1", kNode, {7, "app.db"});
+  CHECK_TRUE((*file)->move_aside().is_ok());
+  const Bytes before = disk.content(kPath);
+
+  const std::string arrived = std::string(kNode) + "/arrived";
+  disk.put(arrived, file_of(image, kOldIndex));
+  std::vector<uint64_t> hashes;
+  for (const PageImage& page : changed_pages({}, image))
+    hashes.push_back(codec::page_hash(page.number, image.pages.at(page.number - 1)));
+
+  CheckpointRecord other = record_of(image, kOldIndex);
+  other.database++;
+  STRCMP_CONTAINS("internal check failed",
+                  (*file)->take(other, arrived, hashes, soon(), [] {}).message().c_str());
+  CHECK_TRUE(disk.content(kPath) == before);
+
+  STRCMP_EQUAL("",
+               (*file)->take(record_of(image, kOldIndex), arrived, hashes, soon(), [] {}).message().c_str());
+  CHECK_TRUE(disk.content(kPath) == file_of(image, kOldIndex));
+}
