@@ -74,9 +74,9 @@ Result<Drill::Outcome> Drill::restore_and_delete(const Lineage& lineage) const {
 Drill::Outcome Drill::delete_expired(const Lineage& lineage, size_t most_bases) const {
   const std::optional<std::chrono::milliseconds> keep = objects->settings().keep;
   if (!keep) return {};
-  const std::vector<ListedObject> expired =
-      expired_objects(lineage, {{own.cluster, tip}, now - *keep, most_bases, now});
-  return {false, remove_objects(objects->store(), expired, is_cancelled).message()};
+  const Retention retention{{own.cluster, tip}, now - *keep, most_bases, now};
+  const std::vector<ListedObject> expired = expired_objects(lineage, retention);
+  return {false, remove_expired(objects->store(), lineage, retention, expired, is_cancelled).message()};
 }
 
 }  // namespace dqlite::extension::archive

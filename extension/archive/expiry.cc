@@ -6,6 +6,7 @@
 #include <set>
 #include <tuple>
 
+#include "codec/base/check_evidence.h"
 #include "extension/archive/base_writer.h"
 
 namespace dqlite::extension::archive {
@@ -237,6 +238,32 @@ void Expiry::expire_links() {
   }
 }
 
+// Returns the objects that a restore of `own` reads: the newest base of its line, and the pieces after that base.
+std::set<std::string> names_of_newest_state(const Lineage& lineage, const Position& own) {
+  const Line line = lineage.line_to(own);
+  if (line.heads().empty()) return {};
+
+  const Line::Item& head = line.heads().back();
+  const raft::ClusterId cluster = line.listed(head).cluster;
+  std::set<std::string> names{name_of(cluster, head.object)};
+  for (const Object& part : lineage.find(cluster)->listing.parts) {
+    if (is_same_base(part, head.object)) names.insert(name_of(cluster, part));
+  }
+  for (const Line::Item& piece : line.pieces()) {
+    if (piece.last > head.previous()) names.insert(name_of(line.listed(piece).cluster, piece.object));
+  }
+  return names;
+}
+
+Status remove_objects(Store& store, std::span<const ListedObject> objects, const Cancel& is_cancelled) {
+  for (const auto& [cluster, object] : objects) {
+    const Status removed =
+        is_cancelled() ? interrupted() : store.remove(name_of(cluster, object), is_cancelled);
+    DQLITE_TRY(removed.in("cannot delete expired objects from the archive"));
+  }
+  return Status::ok();
+}
+
 }  // namespace
 
 std::vector<ListedObject> expired_objects(const Lineage& lineage, const Retention& retention) {
@@ -271,13 +298,25 @@ Result<std::vector<ListedObject>> objects_of_closed(const Lineage& lineage, cons
   return Expiry(lineage, {own, UtcTime::max(), SIZE_MAX}, std::move(scope), true).decide();
 }
 
-Status remove_objects(Store& store, std::span<const ListedObject> objects, const Cancel& is_cancelled) {
-  for (const auto& [cluster, object] : objects) {
-    const Status removed =
-        is_cancelled() ? interrupted() : store.remove(name_of(cluster, object), is_cancelled);
-    DQLITE_TRY(removed.in("cannot delete expired objects from the archive"));
+Status remove_expired(Store& store, const Lineage& lineage, const Retention& retention,
+                      std::span<const ListedObject> objects, const Cancel& is_cancelled) {
+  if (objects.empty()) return Status::ok();
+  DQLITE_TRY(DQLITE_CHECK_EVIDENCE(lineage.rivals_of(retention.own).empty()));
+
+  const std::set<std::string> needed = names_of_newest_state(lineage, retention.own);
+  for (const ListedObject& listed : objects) {
+    DQLITE_TRY(DQLITE_CHECK_EVIDENCE(listed.object.time <= retention.oldest_kept));
+    DQLITE_TRY(DQLITE_CHECK_EVIDENCE(!needed.contains(name_of(listed.cluster, listed.object))));
   }
-  return Status::ok();
+  return remove_objects(store, objects, is_cancelled);
+}
+
+Status remove_closed(Store& store, const Lineage& lineage, const Position& own,
+                     std::span<const ListedObject> objects, const Cancel& is_cancelled) {
+  const Line own_line = lineage.line_to(own);
+  for (const ListedObject& listed : objects)
+    DQLITE_TRY(DQLITE_CHECK_EVIDENCE(!own_line.branch_of(listed.cluster).has_value()));
+  return remove_objects(store, objects, is_cancelled);
 }
 
 }  // namespace dqlite::extension::archive

@@ -35,6 +35,11 @@ std::vector<ListedObject> expired_objects(const Lineage& lineage, const Retentio
 Result<std::vector<ListedObject>> objects_of_closed(const Lineage& lineage, const Position& own,
                                                     const std::string& prefix);
 
-Status remove_objects(Store& store, std::span<const ListedObject> objects, const Cancel& is_cancelled);
+// These two delete results of `expired_objects` and of `objects_of_closed`, in their order. They first check all `objects`
+// against the lineage, and delete nothing if one must stay.
+Status remove_expired(Store& store, const Lineage& lineage, const Retention& retention,
+                      std::span<const ListedObject> objects, const Cancel& is_cancelled);
+Status remove_closed(Store& store, const Lineage& lineage, const Position& own,
+                     std::span<const ListedObject> objects, const Cancel& is_cancelled);
 
 }  // namespace dqlite::extension::archive

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "codec/base/check_evidence.h"
 #include "codec/base/log_queue.h"
 #include "codec/page.h"
 #include "extension/archive/base_writer.h"
@@ -117,10 +118,15 @@ Result<bool> maintain(ObjectStore& objects, const Lineage& planned, const Replay
   }
   const std::optional<std::chrono::milliseconds> keep = objects.settings().keep;
   if (!keep || replay.has_used_older_base()) return false;
-  const std::vector<ListedObject> expired =
-      expired_objects(renewed ? *renewed : planned, {tip, now - *keep, renewed ? kMostBasesDeleted : 0, now});
+
+  // An older base may have the only copy of a missing database.
+  DQLITE_TRY(DQLITE_CHECK_EVIDENCE(replay.missing().empty()));
+  const Lineage& lineage = renewed ? *renewed : planned;
+  const Retention retention{tip, now - *keep, renewed ? kMostBasesDeleted : 0, now};
+  const std::vector<ListedObject> expired = expired_objects(lineage, retention);
   const size_t count = std::min(expired.size(), kMostDeletedBeforeStart);
-  DQLITE_TRY(remove_objects(objects.store(), std::span(expired).first(count), is_cancelled));
+  DQLITE_TRY(
+      remove_expired(objects.store(), lineage, retention, std::span(expired).first(count), is_cancelled));
   return count < expired.size();
 }
 

@@ -454,16 +454,24 @@ Result<std::string> prune_archive(sqlite3* handle, std::span<sqlite3_value*> arg
   const archive::Asker asker = opened.asker();
   DQLITE_TRY_VALUE(const archive::Planner planner, archive::Planner::open(objects, asker, is_cancelled));
   DQLITE_TRY_VALUE(const archive::RestorePlan plan, planner.plan_restore("latest"));
+  archive::Retention retention{plan.line.tip(), {}, SIZE_MAX};
   std::vector<archive::ListedObject> expired;
   if (cluster) {
     DQLITE_TRY_VALUE(
         expired, archive::objects_of_closed(planner.lineage(), plan.line.tip(), vfs::lower_case(*cluster)));
   } else if (const std::optional<std::chrono::milliseconds> keep = objects.settings().keep) {
-    expired = archive::expired_objects(planner.lineage(), {plan.line.tip(), asker.now - *keep, SIZE_MAX});
+    retention.oldest_kept = asker.now - *keep;
+    expired = archive::expired_objects(planner.lineage(), retention);
   }
   DQLITE_TRY(archive::verify_line(objects, plan.line, is_cancelled, progress_reporter(handle))
                  .in("nothing was deleted"));
-  DQLITE_TRY(archive::remove_objects(objects.store(), expired, is_cancelled));
+  if (cluster) {
+    DQLITE_TRY(
+        archive::remove_closed(objects.store(), planner.lineage(), retention.own, expired, is_cancelled));
+  } else {
+    DQLITE_TRY(archive::remove_expired(objects.store(), planner.lineage(), retention, expired, is_cancelled));
+  }
+
   uint64_t bytes = 0;
   for (const archive::ListedObject& each : expired) bytes += each.object.size_bytes;
   return R"({"objects":)" + std::to_string(expired.size()) + R"(,"bytes":)" + std::to_string(bytes) + "}";

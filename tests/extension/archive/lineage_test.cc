@@ -333,9 +333,51 @@ TEST(ArchiveLineage, a_cluster_that_replaces_another_closes_it_until_an_operator
   CHECK_HAS("belongs to the newest history",
             objects_of_closed(*lineage, own, job->log.cluster.text()).status().message());
   CHECK_HAS("no cluster", objects_of_closed(*lineage, own, "0000").status().message());
-  CHECK_SUCCEEDS(remove_objects(*world().store, *objects_of_closed(*lineage, own, "00000001"), {}));
+  CHECK_SUCCEEDS(
+      remove_closed(*world().store, *lineage, own, *objects_of_closed(*lineage, own, "00000001"), {}));
   CHECK_EQUAL(0, count(first->log.cluster.text() + "/"));
   CHECK_IS("right", latest(*job));
+}
+
+TEST(ArchiveLineage, a_deletion_that_includes_a_young_or_needed_object_deletes_nothing) {
+  const Position own{first->log.cluster, {first->last(), 1}};
+  const Object old_report{.kind = ObjectKind::kDrill, .last = own.entry, .time = world().now - 100h};
+  const Object young_report{.kind = ObjectKind::kDrill, .last = own.entry, .time = world().now + 1h};
+  for (const Object& report : {old_report, young_report})
+    CHECK_SUCCEEDS(world().objects.write(name_of(own.cluster, report), Bytes(), {}));
+
+  const Result<Lineage> lineage = Lineage::read(world().objects, {}, {});
+  const Listing& listing = lineage->find(own.cluster)->listing;
+  const Retention retention{own, world().now};
+  const std::vector<std::string> before = world().store->names();
+  for (const Object& wrong :
+       {young_report, listing.heads.at(0), listing.parts.at(0), listing.pieces.back()}) {
+    const std::vector<ListedObject> objects{{own.cluster, old_report}, {own.cluster, wrong}};
+    CHECK_HAS("internal check failed",
+              remove_expired(*world().store, *lineage, retention, objects, {}).message());
+    CHECK_HAS("internal check failed", remove_closed(*world().store, *lineage, own, objects, {}).message());
+    CHECK(before == world().store->names());
+  }
+
+  const std::vector<ListedObject> expired{{own.cluster, old_report}};
+  CHECK_SUCCEEDS(remove_expired(*world().store, *lineage, retention, expired, {}));
+  CHECK_EQUAL(before.size() - 1, world().store->names().size());
+}
+
+TEST(ArchiveLineage, a_deletion_during_a_fork_deletes_nothing) {
+  const auto second = start();
+  commit(*second);
+  commit(*first);
+  const Position own{first->log.cluster, {first->last(), 1}};
+  const Result<Lineage> lineage = Lineage::read(world().objects, {}, {});
+  CHECK_EQUAL(2, lineage->ends().size());
+
+  const std::vector<ListedObject> rival{
+      {second->log.cluster, lineage->find(second->log.cluster)->listing.pieces.back()}};
+  const std::vector<std::string> before = world().store->names();
+  CHECK_HAS("internal check failed",
+            remove_expired(*world().store, *lineage, {own, UtcTime::max()}, rival, {}).message());
+  CHECK(before == world().store->names());
 }
 
 TEST(ArchiveLineage, a_cluster_that_never_completed_a_base_is_no_end_but_one_without_its_origin_is) {
