@@ -65,7 +65,7 @@ Download download_of(const StartInspection& inspection) {
 }
 
 Status become_new_node(const StartInspection& inspection, PreparedStart& start) {
-  DQLITE_TRY(undo_restore(inspection.paths, start.plan, inspection.verified_files));
+  DQLITE_TRY(undo_restore(inspection.paths, inspection.facts, start.plan, inspection.verified_files));
   if (start.plan.undo == StartPlan::Undo::kReuseFiles) start.download = download_of(inspection);
 
   start.identity.reset();

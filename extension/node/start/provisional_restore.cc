@@ -5,6 +5,7 @@
 #include <numeric>
 #include <optional>
 
+#include "codec/base/check_evidence.h"
 #include "raft/log/node_files.h"
 #include "vfs/file/changed_file.h"
 #include "vfs/file/directory_tree.h"
@@ -141,8 +142,16 @@ std::vector<VerifiedFile> verify_restored_files(const vfs::NodePaths& paths) {
 }
 
 // The identity is removed after the Raft log, because a start refuses a Raft log without an identity.
-Status undo_restore(const vfs::NodePaths& paths, const StartPlan& plan,
+Status undo_restore(const vfs::NodePaths& paths, const StartFacts& facts, const StartPlan& plan,
                     const std::vector<VerifiedFile>& verified) {
+  using Provisional = StartFacts::Provisional;
+  const bool is_unused =
+      facts.provisional == Provisional::kUnused || facts.provisional == Provisional::kDiscarding;
+  DQLITE_TRY(DQLITE_CHECK_EVIDENCE(is_unused));
+  // Reused files count as a download, which the next start may discard.
+  if (plan.undo == StartPlan::Undo::kDeleteFiles || plan.undo == StartPlan::Undo::kReuseFiles)
+    DQLITE_TRY(DQLITE_CHECK_EVIDENCE(facts.restorable == StartFacts::Restorable::kYes));
+
   raft::Disk& disk = raft::posix_disk();
   const std::string prefix = paths.node_directory + "/";
   DQLITE_TRY_VALUE(const bool has_begun, disk.exists(prefix + kDiscardingFile));

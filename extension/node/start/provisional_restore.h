@@ -37,8 +37,9 @@ Status inspect_provisional(const std::string& node_directory, const raft::Identi
 // Returns the files that are as the restore wrote them.
 std::vector<VerifiedFile> verify_restored_files(const vfs::NodePaths& paths);
 
-// Removes the node's files, including its identity, and treats `verified` as `plan.undo` says.
-Status undo_restore(const vfs::NodePaths& paths, const StartPlan& plan,
+// Removes the node's files, including its identity, and treats `verified` as `plan.undo` says. Changes nothing unless
+// `facts` allow that plan.
+Status undo_restore(const vfs::NodePaths& paths, const StartFacts& facts, const StartPlan& plan,
                     const std::vector<VerifiedFile>& verified);
 
 }  // namespace dqlite::extension

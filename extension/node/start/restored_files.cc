@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "codec/base/check_evidence.h"
 #include "codec/checksum.h"
 #include "codec/command.h"
 #include "codec/page.h"
@@ -182,6 +183,10 @@ Status RestoredFiles::install() {
   for (const vfs::CheckpointRecord& record : header_.missing) {
     const MutexLock applying(databases_.applying());
     if (databases_.lacks(record)) DQLITE_TRY(set_.add_missing(record, "it is missing from the archive"));
+  }
+  for (const vfs::CheckpointRecord& record : header_.databases) {
+    const MutexLock applying(databases_.applying());
+    DQLITE_TRY(DQLITE_CHECK_EVIDENCE(!databases_.lacks(record)));
   }
   if (!header_.databases.empty()) applier_.installed(header_.last);
   header_ = {};
