@@ -252,6 +252,25 @@ TEST(FilesRules, only_known_versions_are_deleted_or_replaced) {
   CHECK(first.snapshot() == second.snapshot());
 }
 
+TEST(FilesRules, a_plan_that_deletes_an_unknown_version_is_not_carried_out) {
+  write_file(first.files / "file", "stored");
+  holder.hold();
+  write_file(second.files / "file", "the only copy");
+
+  Process waiter(second);
+  Mirror mirror(waiter.tree, waiter.store, waiter.applied, {second.aside, second.deleted});
+  const Result<Plan> done = mirror.update(Comparison::kAll, [](const Plan& plan) {
+    for (auto& [key, item] : const_cast<Plan&>(plan).items) {
+      if (item.disposal == Disposal::kMoveAside) item.disposal = Disposal::kDelete;
+    }
+  });
+  STRCMP_CONTAINS("internal check failed", done.status().message().c_str());
+  STRCMP_EQUAL("the only copy", content_at(second.files / "file").c_str());
+
+  must_work(waiter.update());
+  CHECK(second.contents_aside() == Contents({"the only copy"}));
+}
+
 TEST(FilesRules, a_file_that_changes_just_before_its_deletion_is_moved_aside) {
   write_file(first.files / "file", "stored");
   holder.hold();

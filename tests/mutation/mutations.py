@@ -830,7 +830,7 @@ mutation("files: a database counts as a file", FILES + "tree.cc", "return databa
 mutation("files: a missing directory is a deletion", FILES + "tree.cc", "if (root.directory.is_in_place()) continue;", "continue;")
 mutation("files: a stored path may lead through a link", FILES + "directory.cc", "kDirectoryFlags | O_NOFOLLOW", "kDirectoryFlags")
 mutation("files: a stored path may lead upward", FILES + "selection.cc", ' || name == "..")', ")")
-mutation("files: edits after a clean stop are undone", FILES + "planner.cc", "if (stop_) keep_edits(plan_, tree_, *stop_, held_);", "")
+mutation("files: edits after a clean stop are undone", FILES + "planner.cc", "keep_edits(plan_, tree_, *stop_, held_);", "")
 mutation("files: a clean stop is marked without a sync", FILES + "clean_stop.cc", "::syncfs(opened->get()) != 0", "false")
 mutation("files: a clean stop stays marked during a repair", FILES + "mirror.cc", "DQLITE_TRY(run.remove_clean_stop());", ";")
 mutation("files: a run without changes is not recorded", FILES + "store_writer.cc", "DQLITE_TRY(record_run());", "")

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <ctime>
 
+#include "codec/base/check_evidence.h"
 #include "extension/programs/run/files/placement.h"
 
 namespace dqlite::launcher::files {
@@ -40,6 +41,16 @@ void remove_empty_parents(const std::string& path, const std::string& top) {
     relative.erase(relative.rfind('/'));
     if (const Result<Place> place = above->locate(relative); place.is_ok()) (void)remove_if_empty(*place);
   }
+}
+
+// True if the local file has the content that the store has now.
+bool has_stored_content(const Plan::Item& item) {
+  return item.stored && item.local.digest == item.stored->digest();
+}
+
+// True if the local file has the content that this machine last got from the store, or gave to it.
+bool has_applied_content(const Plan::Item& item) {
+  return item.applied && item.local.digest == item.applied->digest;
 }
 
 // What is left in the directory is excluded, or a database.
@@ -112,6 +123,8 @@ Status Mirror::clear(const std::string& key, const Item& item, std::multiset<uin
   if (item.disposal == Disposal::kRemoveIfEmpty) return clear_directory(place, item.needs_creation());
   if (item.disposal == Disposal::kMoveAside || identity_of(info) != item.local_identity)
     return move_aside(key, item, place);
+
+  DQLITE_TRY(DQLITE_CHECK_EVIDENCE(has_stored_content(item) || has_applied_content(item)));
 
   // The file was renamed on the holder, so it waits in the selected directory, whose subdirectories may all be removed.
   const uint64_t digest = item.local.digest.value_or(0);
@@ -193,7 +206,10 @@ Status Mirror::correct_attributes(const Place& place, const Item& item) {
     if (Status changed = set_attributes(place, *item.stored); changed.code() != Code::kRefused)
       return changed;
   }
-  if (item.is_directory() || !delete_file(place).is_ok()) return Status::ok();
+  if (item.is_directory()) return Status::ok();
+
+  DQLITE_TRY(DQLITE_CHECK_EVIDENCE(has_stored_content(item)));
+  if (!delete_file(place).is_ok()) return Status::ok();
   return create_entry(place, *item.stored, store_);
 }
 

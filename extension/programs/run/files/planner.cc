@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "codec/base/check_evidence.h"
 #include "codec/checksum.h"
 #include "codec/fields.h"
 #include "extension/programs/run/files/mounts.h"
@@ -74,7 +75,11 @@ Result<Plan> Planner::make(Comparison comparison) {
   }
 
   DQLITE_TRY(leave_local_files());
-  if (stop_) keep_edits(plan_, tree_, *stop_, held_);
+  if (stop_) {
+    // After a run on another machine, the store may have newer files than those that were edited.
+    DQLITE_TRY(DQLITE_CHECK_EVIDENCE(comparison == Comparison::kTakeover && plan_.is_last_holder));
+    keep_edits(plan_, tree_, *stop_, held_);
+  }
   move_databases_whole();
   list_undone_changes();
   return std::move(plan_);
