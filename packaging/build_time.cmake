@@ -1,7 +1,7 @@
 # Settings that shorten the build. Most of its time goes into the standard library: each translation unit parses its headers, and
 # instantiates and optimizes its templates again.
 
-# Larger units would save little more, and a change of one source would take over a minute to test. tests/lib/includes.py checks
+# Larger units would need more memory than small machines have, and leave processors idle. tests/lib/includes.py checks
 # that each source also compiles alone.
 option(CMAKE_UNITY_BUILD "Compile several sources as one translation unit" ON)
 set(CMAKE_UNITY_BUILD_BATCH_SIZE 36 CACHE STRING "The number of sources in a translation unit; 0 means all of a target")

@@ -127,13 +127,13 @@ configure_default() {
 }
 
 # configure_sanitizer DIRECTORY address|thread [cmake argument...]: a build with clang, which also checks -Wthread-safety. Nobody
-# waits for one changed file there, so its units are larger. The checks of addresses are calls, which compile faster than inline code.
+# waits for one changed file there, so each target is one unit. The checks of addresses are calls, which compile faster than inline code.
 configure_sanitizer() {
   local flags="-O1 -g1"
   [ "$2" != address ] || flags+=" -fsanitize-address-outline-instrumentation"
   install_missing "${SANITIZER_PACKAGES[@]}"
   configure "$1" -DDQLITE_SANITIZE="$2" -DCMAKE_CXX_COMPILER=clang++ -DCMAKE_BUILD_TYPE=Sanitizer "-DCMAKE_CXX_FLAGS_SANITIZER=$flags" \
-    -DCMAKE_EXE_LINKER_FLAGS=-fuse-ld=lld -DCMAKE_UNITY_BUILD_BATCH_SIZE=64 -DCMAKE_COMPILE_WARNING_AS_ERROR=ON "${@:3}"
+    -DCMAKE_EXE_LINKER_FLAGS=-fuse-ld=lld -DCMAKE_UNITY_BUILD_BATCH_SIZE=0 -DCMAKE_COMPILE_WARNING_AS_ERROR=ON "${@:3}"
 }
 
 # build_with_progress DIRECTORY [target...]: builds below $ROOT. Scripts that run at the same time take turns.
