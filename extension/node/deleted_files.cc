@@ -46,7 +46,7 @@ Deadline DeletedFiles::check() {
 
 // A database that was never written has nothing to restore, and is left to its next open.
 DeletedFiles::Databases DeletedFiles::find_deleted() {
-  Databases deleted = databases_.databases();
+  Databases deleted = databases_.all();
   std::erase_if(deleted, [this](const vfs::SharedDatabase& database) {
     return database->id() == 0 || !database->file_watcher().is_due_for_drop() || keep_if_open(*database);
   });

@@ -299,7 +299,8 @@ void LocalNode::maintain() {
     health_.observe();
     formation_->tick();
     stored_facts_.save_archiving_member();
-    if (const std::optional<raft::NodeStatus> fit = health_.report()) leader_balancer_->check(*fit);
+    if (const std::optional<raft::NodeStatus> status_if_fit = health_.report())
+      leader_balancer_->check(*status_if_fit);
     stored_facts_.save_for_launchers();
   } catch (const std::exception&) {
     // The next call repeats all of this.

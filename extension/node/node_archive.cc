@@ -150,7 +150,7 @@ Result<raft::EntryId> NodeArchive::append_choice_mark() {
 
 uint64_t NodeArchive::database_bytes() {
   uint64_t bytes = 0;
-  for (const vfs::SharedDatabase& database : databases_.databases()) {
+  for (const vfs::SharedDatabase& database : databases_.all()) {
     const vfs::DatabaseView view = database->committed();
     bytes += uint64_t{view.mark.page_count} * view.page_size;
   }

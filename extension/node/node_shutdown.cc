@@ -73,8 +73,8 @@ class NodeShutdown::Steps {
   const Deadline deadline_;
   Clock::duration waited_for_archive_{};  // both flushes together have the archive's exit_wait=
   Clock::duration waited_for_members_{};
-  std::optional<Status> flushed_;  // unset if the node has no archive, or leaves it to another member
-  bool is_last_ = false;           // true from step 4 on if no guest takes over
+  std::optional<Status> flush_result_;  // unset if the node has no archive, or leaves it to another member
+  bool is_last_ = false;                // true from step 4 on if no guest takes over
   std::list<vfs::LeasedLock> write_locks_;
 };
 
@@ -83,6 +83,8 @@ void NodeShutdown::Steps::run() {
     flush_while_serving();
     if (!begin()) return;
     drain();
+  } else {
+    servers_.end_client_service(deadline());
   }
 
   close_links();
@@ -104,10 +106,11 @@ void NodeShutdown::Steps::run() {
   servers_.stop_http();
   if (is_orderly_) {
     release_in_background();
+    servers_.stop_gateway(deadline());
   } else {
     join_threads(node_, Kind::kDestructor);
+    servers_.stop_gateway(Deadline::max());
   }
-  servers_.stop_gateway(is_orderly_ ? deadline() : Deadline::max());
 }
 
 // Without its directory the node makes no checkpoint, because the paths of its files may be another node's.
@@ -135,21 +138,21 @@ bool NodeShutdown::Steps::must_flush_archive() const {
 // Archives what no other member will, unless an earlier flush has failed.
 void NodeShutdown::Steps::flush_archive() {
   if (!must_flush_archive()) {
-    flushed_.reset();
+    flush_result_.reset();
     return;
   }
-  if (flushed_ && !flushed_->is_ok()) return;
+  if (flush_result_ && !flush_result_->is_ok()) return;
 
   raft::Node& consensus = node_.consensus();
   const Deadline began = Clock::now() - waited_for_archive_;
-  if (!flushed_ && consensus.node_state() == raft::NodeState::kFollower)
+  if (!flush_result_ && consensus.node_state() == raft::NodeState::kFollower)
     (void)consensus.read_barrier(Clock::now() + kFlushBarrierTime);
 
   const raft::NodeStatus status = consensus.status();
   if (status.node_state == raft::NodeState::kPoisoned) {
-    flushed_ = Status(Code::kPoisoned, status.fault);
+    flush_result_ = Status(Code::kPoisoned, status.fault);
   } else {
-    flushed_ = node_.archiver()->flush(began, node_.archive_->members_changed_at(status));
+    flush_result_ = node_.archiver()->flush(began, node_.archive_->members_changed_at(status));
   }
   waited_for_archive_ = Clock::now() - began;
 }
@@ -206,15 +209,15 @@ void NodeShutdown::Steps::close_links() {
 
 // The write locks keep other threads of this process from committing more.
 void NodeShutdown::Steps::flush_with_write_locks() {
-  if (flushed_ && flushed_->is_ok() && node_.access().leads_here())
+  if (flush_result_ && flush_result_->is_ok() && node_.access().leads_here())
     (void)node_.lease_server().hold_write_locks(write_locks_, part_of_time(deadline(), 1, 8));
   flush_archive();
 }
 
-// Reports unarchived transactions on standard error. Those after a successful flush are left to a guest that takes over.
+// Reports unarchived transactions on standard error. Transactions after a successful flush are left to a guest that takes over.
 void NodeShutdown::Steps::stop_archiver() {
   if (node_.archive_) node_.archiver()->stop();
-  if (!flushed_ || (flushed_->is_ok() && !is_last_)) return;
+  if (!flush_result_ || (flush_result_->is_ok() && !is_last_)) return;
   if (node_.consensus().is_caught_up() && !node_.archiver()->is_behind()) return;
 
   // A follower cannot stop the commits of the other members.
@@ -226,7 +229,7 @@ void NodeShutdown::Steps::stop_archiver() {
     return;
 
   const std::string cause =
-      flushed_->is_ok() ? "they were committed while the node was stopping" : flushed_->message();
+      flush_result_->is_ok() ? "they were committed while the node was stopping" : flush_result_->message();
   const std::string message =
       "the archive may lack the last transactions of " + node_.directory() + ": " + cause +
       "; keep that directory, and run its node until SELECT dqlite_archive_now() succeeds";
@@ -234,7 +237,7 @@ void NodeShutdown::Steps::stop_archiver() {
   base::print_error(message, Clock::now() + kPrintTime);
 }
 
-// Returns when the consensus must have stopped, so that time remains for the checkpoint.
+// Returns the deadline for stopping the consensus, which leaves time for the checkpoint.
 Deadline NodeShutdown::Steps::prepare_as_last() {
   raft::Node& consensus = node_.consensus();
   servers_.remove_guest_socket();
@@ -283,8 +286,8 @@ void NodeShutdown::Steps::release_in_background() {
       release(node, Deadline::max());
     }).wait_until(deadline());
   } catch (const std::system_error&) {
-    release(node_,
-            deadline());  // there is no thread; if the time does not suffice, the locks are freed at exit
+    // No thread can be created. If the time does not suffice, the locks are freed at exit.
+    release(node_, deadline());
   }
 }
 

@@ -3,7 +3,8 @@
 //
 //    1* Flush the archive while the node still serves. A guest that takes over may be killed next, as when a container ends.
 //    2* Mark the node as stopped, and cancel a founding or a restore.
-//    3* Let guests exit and transactions end. The last process also waits until the other members can do without its service.
+//    3  End the service for clients. *Let guests exit and transactions end; the last process also waits until the other members
+//       can do without its service.
 //    4  Close the guest listener and the links, so that no guest mistakes the end of the consensus for the answer to its request.
 //       Only then is it certain whether this is the last process, or a guest takes over.
 //    5* The last process flushes the archive again, with the write locks held, because more may have been committed since step 1.
@@ -30,7 +31,7 @@ class LocalNode;
 
 class NodeShutdown {
  public:
-  // What serves the node to the outside, in the order of the calls. The destructor of a stopped node repeats some of them.
+  // The servers of the node, with their functions in the order of the calls. The destructor of a stopped node repeats some calls.
   class Servers {
    public:
     // True if a guest could take the node over.
@@ -41,7 +42,7 @@ class NodeShutdown {
     // Called only in the last process.
     virtual void remove_guest_socket() = 0;
     virtual void stop_http() = 0;
-    // Called when the directory is unlocked. That is on another thread, and after `run` has returned if the deadline was missed.
+    // Called when the directory is unlocked. That may be on another thread, and after `run` has returned.
     virtual void directory_released() = 0;
     virtual void stop_gateway(Deadline deadline) = 0;
 

@@ -52,7 +52,7 @@ bool NodeUsage::is_idle() const {
   const bool is_alone = state == raft::NodeState::kLeader && consensus.is_caught_up() &&
                         is_only_member(consensus.recent_status());
   if (state != raft::NodeState::kNew && !is_alone) return false;
-  return std::ranges::all_of(node_.databases().databases(), has_complete_file);
+  return std::ranges::all_of(node_.databases().all(), has_complete_file);
 }
 
 }  // namespace dqlite::extension

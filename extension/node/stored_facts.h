@@ -29,7 +29,7 @@ class StoredFacts {
 
   [[nodiscard]] StoredLockHistory& lock_history() { return lock_history_; }
   [[nodiscard]] MemberVersions& member_versions() { return member_versions_; }
-  // Stores these two, which launchers ask for.
+  // Stores the lock history and the member versions, which launchers ask for.
   void save_for_launchers();
 
   // Returns, on a node without an archive, the ID of another member that has one, or 0. The member may have been removed since.

@@ -106,7 +106,7 @@ Status dismiss_unnamed(DatabaseDirectory& databases, const std::vector<uint64_t>
 Bytes encode_own_catalog(DatabaseDirectory& databases, uint64_t applied_index) {
   SnapshotHeader list;
   list.last.index = applied_index;
-  for (const SharedDatabase& database : databases.databases()) {
+  for (const SharedDatabase& database : databases.all()) {
     const bool is_served = database->availability().is_ok();
     const DatabaseView view = database->committed();
     const CommitMark& mark = view.mark;

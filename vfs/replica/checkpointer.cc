@@ -271,7 +271,7 @@ Checkpointer::Time Checkpointer::work() {
   const Time now = Clock::now();
   if (std::exchange(is_file_lost_, false)) {
     const MutexUnlock unlock(mutex_);
-    for (const SharedDatabase& database : databases_.databases()) database->file_watcher().restore();
+    for (const SharedDatabase& database : databases_.all()) database->file_watcher().restore();
     return now;
   }
   if (requested_ > report_.index && now >= next_attempt()) {
@@ -469,7 +469,7 @@ Status Checkpointer::checkpoint_locally(Deadline deadline) {
   wait_for_guests({});
   // Checks the names of the files first: there may be nothing to checkpoint, which would check them as well.
   Status path_error;
-  for (const SharedDatabase& database : databases_.databases()) {
+  for (const SharedDatabase& database : databases_.all()) {
     Status checked = database->file_watcher().restore_at_exit();
     if (checked && database->is_quarantined()) checked = database->availability();
     if (path_error.is_ok()) path_error = std::move(checked);

@@ -33,24 +33,24 @@ bool DatabaseDirectory::lacks(const CheckpointRecord& record) {
 
 std::vector<SharedDatabase> DatabaseDirectory::active_databases() {
   constexpr size_t kFewDatabases = 32;
-  return pending_->database_count() <= kFewDatabases ? databases() : pending_->list();
+  return pending_->database_count() <= kFewDatabases ? all() : pending_->list();
 }
 
 bool DatabaseDirectory::has_data() {
   if (catalog_.last_drop().index != 0 || !catalog_.check_complete()) return true;
-  for (const SharedDatabase& database : databases()) {
+  for (const SharedDatabase& database : all()) {
     if (database->id() != 0) return true;
   }
   return false;
 }
 
 bool DatabaseDirectory::has_subdirectories() {
-  return std::ranges::any_of(databases(), codec::is_in_subdirectory, &Database::name);
+  return std::ranges::any_of(all(), codec::is_in_subdirectory, &Database::name);
 }
 
 LogPoint DatabaseDirectory::newest_checkpoint() {
   LogPoint newest = catalog_.last_drop();
-  for (const SharedDatabase& database : databases()) {
+  for (const SharedDatabase& database : all()) {
     if (database->id() == 0) continue;
     const DatabaseView view = database->committed();
     const CheckpointRecord& record = view.file->record();
@@ -60,16 +60,16 @@ LogPoint DatabaseDirectory::newest_checkpoint() {
 }
 
 std::vector<DatabaseStatus> DatabaseDirectory::status() {
-  std::vector<DatabaseStatus> all;
-  for (const SharedDatabase& database : databases()) {
+  std::vector<DatabaseStatus> statuses;
+  for (const SharedDatabase& database : all()) {
     if (database->versions().file().state() == FileState::kNoFile) continue;
     DatabaseView view = database->committed();
     const WalSize wal = database->wal_size();
-    all.push_back({database->name(), view.database, view.file->record().index, wal.frames, wal.all_bytes,
-                   view.page_size, view.mark.page_count, view.mark.checksum,
-                   database->write_lock().queue_size().owners});
+    statuses.push_back({database->name(), view.database, view.file->record().index, wal.frames, wal.all_bytes,
+                        view.page_size, view.mark.page_count, view.mark.checksum,
+                        database->write_lock().queue_size().owners});
   }
-  return all;
+  return statuses;
 }
 
 }  // namespace dqlite::vfs

@@ -56,7 +56,7 @@ class DatabaseDirectory {
   [[nodiscard]] const std::shared_ptr<PendingDatabases>& pending() const { return pending_; }
 
   // --- finding databases ---
-  [[nodiscard]] std::vector<SharedDatabase> databases() { return catalog_.list().databases; }
+  [[nodiscard]] std::vector<SharedDatabase> all() { return catalog_.list().databases; }
   // These two return null if there is no such database.
   [[nodiscard]] SharedDatabase find_id(uint64_t id) { return catalog_.find_id(id); }
   [[nodiscard]] SharedDatabase find_name(const std::string& name) { return catalog_.find_name(name); }

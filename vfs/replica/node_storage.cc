@@ -14,7 +14,7 @@ namespace dqlite::vfs {
 namespace {
 
 std::vector<SharedDatabase> unusable_of(DatabaseDirectory& databases) {
-  std::vector<SharedDatabase> found = databases.databases();
+  std::vector<SharedDatabase> found = databases.all();
   std::erase_if(found,
                 [](const SharedDatabase& each) { return !is_unusable(each->versions().file().state()); });
   return found;
@@ -58,7 +58,7 @@ Result<std::unique_ptr<NodeStorage>> NodeStorage::open(Files& files, NodePaths p
   if (!expected.empty()) set.permissions().refresh();
 
   DQLITE_TRY(finish_installation(*storage));
-  set.withheld().withhold_newer_files(databases.databases());
+  set.withheld().withhold_newer_files(databases.all());
   set.strays().dispose_of_candidates();
   if (!recover && !unusable_of(databases).empty())
     return unusable_of(databases).front()->versions().file().failure();
@@ -75,7 +75,7 @@ void NodeStorage::begin_reading(Members members) {
   // The log may have no entry after its start.
   set_.withheld().applied(replication_.replicator().applied_index());
   responder_->begin_answering();
-  for (const SharedDatabase& database : databases_.databases()) set_.request_copy(*database);
+  for (const SharedDatabase& database : databases_.all()) set_.request_copy(*database);
   repairer_->begin_checking(members);
 }
 
@@ -90,7 +90,7 @@ void NodeStorage::stop_reading() {
 void NodeStorage::release_files() {
   stop_reading();
   checkpointer_->stop();
-  for (const SharedDatabase& database : databases_.databases()) database->versions().file().release();
+  for (const SharedDatabase& database : databases_.all()) database->versions().file().release();
 }
 
 void NodeStorage::leadership_gained(uint64_t term) {

@@ -2,7 +2,7 @@
 // them in order.
 //
 // Each part gets only the parts that it uses. The classes with a thread are only declared here, so that a change of one
-// recompiles only its users. The storage lives as long as the process, since it is leaked with its node.
+// recompiles only its users.
 #pragma once
 
 #include <functional>
@@ -70,7 +70,7 @@ class NodeStorage {
   std::unique_ptr<Checkpointer> checkpointer_;  // null before `attach`
   LogApplier applier_{set_, replication_};
   NodeExports exports_{databases_, replication_, applier_};
-  // Last members: their threads use the others, and the later ones use the repairer.
+  // Last members: their threads use the members above, and each other, so the destructor first calls `stop_reading`.
   std::unique_ptr<Repairer> repairer_;
   std::unique_ptr<Verifier> verifier_;
   std::unique_ptr<Responder> responder_;

@@ -315,7 +315,7 @@ bool Repairer::resync_copy(Database& database, Difference& difference) {
   // needs an intact file. Without one, the node keeps running, so that it can commit a restore.
   const std::optional<Page> corrupt = next_after(Page{database.shared_from_this(), 0});
   const bool has_intact_file = difference.was_served && !(corrupt && corrupt->first.get() == &database);
-  const bool has_nothing_else = resynced.code() == Code::kRefused && databases_.databases().size() == 1;
+  const bool has_nothing_else = resynced.code() == Code::kRefused && databases_.all().size() == 1;
   if ((has_nothing_else && has_intact_file) || !database.versions().file().failure().is_ok()) {
     const Status reason(Code::kCorrupt,
                         difference.reason.message() +

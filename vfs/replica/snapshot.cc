@@ -45,7 +45,7 @@ Status handle_omitted(DatabaseSet& set, Outcomes& outcomes, const SnapshotHeader
   for (const CheckpointRecord& record : header.databases) ids[record.name] = record.database;
   for (const CheckpointRecord& record : header.missing) ids[record.name] = record.database;
   MutexLock applying(databases.applying());
-  for (const SharedDatabase& database : databases.databases()) {
+  for (const SharedDatabase& database : databases.all()) {
     const uint64_t id = database->id();
     if (id == 0 || ids[database->name()] == id) continue;
     if (database->committed().mark.index >= header.last_drop.index) {

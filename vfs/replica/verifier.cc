@@ -67,7 +67,7 @@ Result<Bytes> Verifier::read_all() {
   read_bytes_ = 0;
   std::vector<std::pair<SharedDatabase, uint64_t>> copies;
   uint64_t total_bytes = 0;
-  for (const SharedDatabase& database : set_.directory().databases()) {
+  for (const SharedDatabase& database : set_.directory().all()) {
     const DatabaseView view = database->committed();
     const uint64_t size_bytes = uint64_t{view.mark.page_count} * view.page_size;
     copies.emplace_back(database, size_bytes);

@@ -410,7 +410,7 @@ bool LeaseServer::hold_write_locks(std::list<LeasedLock>& locks, Deadline deadli
   std::vector<SharedDatabase> leased = node_.databases().active_databases();
   if (leased.size() > kMostHeldLeases) leased.resize(kMostHeldLeases);
   bool has_all = true;
-  for (const SharedDatabase& database : node_.databases().databases()) {
+  for (const SharedDatabase& database : node_.databases().all()) {
     if (database->id() == 0 && !node_.leads_here()) continue;  // a lease would create its file on the leader
     has_all &=
         hold(locks.emplace_back(leases_, node_.writer(*database), LockOwner{"a leadership transfer", false}),

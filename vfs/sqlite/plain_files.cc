@@ -141,7 +141,7 @@ std::string plain_write_warning(DatabaseDirectory& databases) {
   if (message.empty()) return "";
 
   // The write that founds a cluster may leave a database of one page.
-  for (const SharedDatabase& database : databases.databases()) {
+  for (const SharedDatabase& database : databases.all()) {
     if (database->committed().mark.page_count > 1) return "";
   }
   return message;

@@ -246,7 +246,7 @@ Status ExistingData::admit(ByteView introduced) {
 
   if (!other.guess.empty()) {
     std::vector<std::string> names = reservations_.names();
-    for (const vfs::SharedDatabase& database : databases_.databases()) names.push_back(database->name());
+    for (const vfs::SharedDatabase& database : databases_.all()) names.push_back(database->name());
     DQLITE_TRY(check_guess(other.guess, names));
   }
 
@@ -377,7 +377,7 @@ void ExistingData::announce_own_files(const raft::NodeStatus& status) {
 void ExistingData::list_remaining_files(const raft::NodeStatus& status) {
   const Deadline began = Clock::now();
   if (began < next_listing_) return;
-  const size_t databases = databases_.databases().size();
+  const size_t databases = databases_.all().size();
   if (databases == databases_at_listing_) return;
 
   remaining_.refresh();

@@ -91,7 +91,7 @@ void FileSurvey::report_start(const std::string& opened) {
 std::vector<vfs::UnreplicatedFile> FileSurvey::search(const vfs::Selection& selection, Deadline deadline,
                                                       std::vector<Status>* failures) {
   std::set<std::string> recorded;
-  for (const vfs::SharedDatabase& database : databases_.databases()) {
+  for (const vfs::SharedDatabase& database : databases_.all()) {
     if (database->id() != 0) recorded.insert(database->name());
   }
 

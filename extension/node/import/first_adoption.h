@@ -60,7 +60,7 @@ class FirstAdoption {
     const auto has_pages = [](const vfs::SharedDatabase& each) {
       return each->committed().mark.page_count != 0;
     };
-    if (std::ranges::any_of(databases_.databases(), has_pages)) has_database_ = true;
+    if (std::ranges::any_of(databases_.all(), has_pages)) has_database_ = true;
     return has_database_;
   }
 

@@ -1,6 +1,6 @@
 // The settings of a node that stay constant while it runs, from the URI of its start and from what its directory remembers.
 //
-// The functions that choose them are pure. Any thread.
+// The functions that choose them do no I/O, and change only their arguments. Any thread.
 #pragma once
 
 #include <chrono>

@@ -94,7 +94,7 @@ Status move_taken_files_aside(const vfs::NodePaths& paths) {
 Status mark_provisional(const raft::Identity& identity, vfs::DatabaseDirectory& databases,
                         const RestoreRequest& request) {
   ProvisionalRecord record{.boot_counter = identity.boot_counter, .request = request};
-  for (const vfs::SharedDatabase& database : databases.databases()) {
+  for (const vfs::SharedDatabase& database : databases.all()) {
     if (database->id() != 0) record.names.push_back(database->name());
   }
   return raft::write_node_file(raft::posix_disk(), databases.paths().node_directory, kProvisional,

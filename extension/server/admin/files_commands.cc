@@ -19,7 +19,7 @@ bool is_written_store(const vfs::SharedDatabase& database) {
 
 // Machines without any data create the store of --files to compare their files.
 bool has_only_file_stores(LocalNode& node) {
-  std::vector<vfs::SharedDatabase> databases = node.databases().databases();
+  std::vector<vfs::SharedDatabase> databases = node.databases().all();
   std::erase_if(databases, [](const vfs::SharedDatabase& each) { return each->id() == 0; });
   return !databases.empty() && std::ranges::all_of(databases, is_written_store);
 }
@@ -81,7 +81,7 @@ Result<SqlRows> describe_for_files(LocalNode& node, const CommandCall& call) {
   // An import turns a reserved name into a database, so this order misses none.
   facts.databases = node.existing_data().reserved_names().names();
   facts.databases.emplace_back(codec::FilesFacts::kEndOfReserved);
-  for (const vfs::SharedDatabase& database : node.databases().databases())
+  for (const vfs::SharedDatabase& database : node.databases().all())
     facts.databases.push_back(database->name());
 
   DQLITE_TRY_VALUE(const std::vector<std::string> keys, hidden_key_names(node, status));

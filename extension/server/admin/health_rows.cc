@@ -60,7 +60,7 @@ void add_problem(SqlRow& row, const std::string& message) {
 // Returns the names of the databases that were ever written, as a JSON array. Unavailable ones come last, because
 // dqlite-ctl connects to the first.
 std::string written_databases(LocalNode& node) {
-  std::vector<vfs::SharedDatabase> databases = node.databases().databases();
+  std::vector<vfs::SharedDatabase> databases = node.databases().all();
   std::stable_partition(databases.begin(), databases.end(),
                         [](const vfs::SharedDatabase& each) { return !each->is_quarantined(); });
   std::string json = "[";

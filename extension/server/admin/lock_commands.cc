@@ -58,7 +58,7 @@ raft::Index catch_up_with_grant(LocalNode& node, const LockView& lock, const std
   node.consensus().expect_entry(lock.fence.epoch);
   if (!node.consensus().wait_applied(lock.fence.epoch, deadline).is_ok()) return 0;
 
-  for (const vfs::SharedDatabase& each : node.databases().databases()) {
+  for (const vfs::SharedDatabase& each : node.databases().all()) {
     const bool is_selected = database.empty() || each->name() == database;
     if (!is_selected || each->committed().file_page_count != 0) continue;
     node.storage().checkpointer().update_file(each->name(), vfs::FileUpdate::kFirstContent,

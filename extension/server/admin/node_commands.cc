@@ -137,7 +137,7 @@ Result<SqlRows> drop_lost_database(LocalNode& node, const CommandCall& call) {
 Result<std::string> describe_damage(LocalNode& node, const CommandCall& call) {
   constexpr size_t kMaxDamagedNames = 20;
   std::vector<std::string> names;
-  for (const vfs::SharedDatabase& database : node.databases().databases()) {
+  for (const vfs::SharedDatabase& database : node.databases().all()) {
     if (database->id() == 0) continue;
 
     const vfs::CopyFinding finding = vfs::verify_copy(*database, call.is_cancelled);

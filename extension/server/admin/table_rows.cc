@@ -248,7 +248,7 @@ SqlRow cluster_row(const raft::MemberStatus& status) {
 SqlRows database_rows(LocalNode& node) {
   SqlRows all;
   if (node.consensus().replays_history()) return all;
-  for (const vfs::SharedDatabase& database : node.databases().databases()) {
+  for (const vfs::SharedDatabase& database : node.databases().all()) {
     if (database->id() != 0 && !database->is_dropped()) all.push_back(database_row(*database));
   }
   return all;

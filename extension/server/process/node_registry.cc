@@ -606,7 +606,7 @@ void NodeRegistry::retire_unused(size_t limit, bool lacks_descriptors) {
       node.shutdown().expect_idle();
     }
 
-    for (const vfs::SharedDatabase& database : node.databases().databases())
+    for (const vfs::SharedDatabase& database : node.databases().all())
       ended_.note_database(entry.directory(), database->name());
     entry.retire();
   }

@@ -104,6 +104,7 @@ TEST(NodeShutdown, the_destructor_keeps_the_order) {
   record_steps();
   node.reset();
   CHECK_IS(
+      "end_client_service: live locked\n"
       "close_guest_listener: live locked\n"
       "stop_http: locked\n"
       "stop_gateway: locked\n",
@@ -116,7 +117,7 @@ TEST(NodeShutdown, the_destructor_stops_the_servers_of_a_node_that_has_failed_to
   CHECK(try_start().status().code() == Code::kInvalid);
   servers.on_step = [this](const std::string& step) { steps += step + " "; };
   node.reset();
-  CHECK_IS("close_guest_listener stop_http stop_gateway ", steps);
+  CHECK_IS("end_client_service close_guest_listener stop_http stop_gateway ", steps);
 }
 
 TEST(NodeShutdown, a_second_stop_does_nothing_even_during_the_first) {

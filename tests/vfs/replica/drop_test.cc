@@ -52,7 +52,7 @@ std::string infer_drop(TestNode& node, const std::string& name) {
 std::string inventory(TestNode& node) {
   std::string text;
   std::set<std::string> stems;
-  for (const SharedDatabase& database : node.databases().databases()) {
+  for (const SharedDatabase& database : node.databases().all()) {
     text += database->name() + " " + std::to_string(database->id()) + " " +
             std::to_string(database->committed().mark.checksum) + "\n";
     stems.insert("db-" + std::to_string(database->id()));

@@ -102,8 +102,8 @@ void wait_until_available(TestNode& node) {
 }
 
 void check_same_databases(TestNode& sender, TestNode& receiver) {
-  LONGS_EQUAL(sender.databases().databases().size(), receiver.databases().databases().size());
-  for (const SharedDatabase& original : sender.databases().databases()) {
+  LONGS_EQUAL(sender.databases().all().size(), receiver.databases().all().size());
+  for (const SharedDatabase& original : sender.databases().all()) {
     Database& copy = receiver.database(original->name());
     const CopyFinding finding = verify_copy(copy, {});
     check_succeeded(finding.status);
@@ -367,7 +367,7 @@ TEST(PageTransfer, a_wrong_answer_of_any_kind_changes_nothing) {
         answer->back() ^= 1;
       });
       CHECK(fetch_snapshot(*receiver, sender).code() == Code::kCorrupt);
-      CHECK(receiver->databases().databases().empty());
+      CHECK(receiver->databases().all().empty());
     }
   }
 
@@ -578,7 +578,7 @@ TEST_GROUP(PageTransferFaults) {
     FaultFiles files(disk);
     const std::unique_ptr<TestNode> receiver = start_receiver(receiver_directory.path(), files);
     if (was_full) receiver->cluster().set_other(&sender.storage());
-    for (const SharedDatabase& database : receiver->databases().databases()) {
+    for (const SharedDatabase& database : receiver->databases().all()) {
       if (was_full) wait_for_transfer([&database] { return !database->is_quarantined(); });
       check_succeeded(verify_copy(*database, {}).status);
     }
@@ -586,7 +586,7 @@ TEST_GROUP(PageTransferFaults) {
     const bool is_new =
         receiver->database().committed().mark.index == sender.database().committed().mark.index;
     if (!is_new) {
-      LONGS_EQUAL(2, receiver->databases().databases().size());
+      LONGS_EQUAL(2, receiver->databases().all().size());
       check_succeeded(fetch_snapshot(*receiver, sender));
     }
     check_same_databases(sender, *receiver);

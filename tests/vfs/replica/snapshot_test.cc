@@ -384,7 +384,7 @@ TEST(Snapshot, a_stream_with_a_flipped_bit_is_refused_and_changes_nothing) {
   }
   Bytes cut(stream.begin(), stream.end() - 1);
   CHECK(!arrive(receiver, cut).is_ok());
-  CHECK(receiver.databases().databases().empty());
+  CHECK(receiver.databases().all().empty());
   CHECK(!std::filesystem::exists(receiver_directory.path() + "/dqlite-node/incoming.part"));
 }
 

@@ -107,7 +107,7 @@ Machine::~Machine() {
 void Machine::checkpoint() {
   replicator().wait_idle();
   Checkpointer& checkpointer = node_->storage().checkpointer();
-  for (const SharedDatabase& database : node_->databases().databases())
+  for (const SharedDatabase& database : node_->databases().all())
     STRCMP_EQUAL(
         "", database->checkpoint(checkpointer.checkpoint_bound(), far_deadline()).status().message().c_str());
 }
@@ -159,7 +159,7 @@ void Machine::kill(Uncommitted entries) {
     replicator().stop();
     replicator().set_node_state(NodeState::kFailed);
     replicator().set_caught_up(true);
-    for (const SharedDatabase& database : node_->databases().databases()) database->observe(nullptr);
+    for (const SharedDatabase& database : node_->databases().all()) database->observe(nullptr);
     do {
       node_->storage().failed({Code::kPoisoned, "killed"});
     } while (!lease_server->close(Clock::now() + kGlance));
