@@ -159,7 +159,7 @@ class UnusedNodesTest(SharingTest):
         def is_current():
             program.run(lambda: [read("n1") for _ in range(50)] and None)
             return self.stock("n1/app.db", "SELECT max(x) FROM t") == ["29"]
-        wait_until(is_current, "the file to be updated", 60)
+        wait_until(is_current, "the file to be updated", 60, longest_pause_s=0.02)  # the program must not seem idle
 
     def test_a_directory_can_be_removed_right_after_the_close(self):
         def program(cases):

@@ -19,8 +19,8 @@ class ChangeTest(ClusterTest):
         super().setUp()
         self.acknowledged, self.errors = [], []
 
-    def begin_writing(self, name):
-        self.nodes[name].run(begin_writing, f"file:{name}/app.db?vfs=dqlite", TIMER_PAUSE_S)
+    def begin_writing(self, name, *pause_s):
+        self.nodes[name].run(begin_writing, f"file:{name}/app.db?vfs=dqlite", *pause_s)
 
     def end_writing(self, name):
         acknowledged, errors = self.nodes[name].run(end_writing)
@@ -61,7 +61,7 @@ class ChangeTest(ClusterTest):
         first, _, _ = self.form()
         term = first.status("term")
         for name in NAMES:
-            self.begin_writing(name)
+            self.begin_writing(name, TIMER_PAUSE_S)
         orders = list(itertools.permutations(NAMES))
         for order in orders if IS_LONG else [random.choice(orders)]:
             self.replace_key(order)
