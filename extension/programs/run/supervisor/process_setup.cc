@@ -17,6 +17,17 @@
 #include "extension/programs/run/messages.h"
 
 namespace dqlite::launcher {
+namespace {
+
+// If the other process exits with unread input, Linux reports ECONNRESET once, before the packets that it has sent.
+ssize_t receive(int socket, void* buffer, size_t size, int flags) {
+  for (;;) {
+    const ssize_t received = ::recv(socket, buffer, size, flags);
+    if (received >= 0 || (errno != EINTR && errno != ECONNRESET)) return received;
+  }
+}
+
+}  // namespace
 
 void give_up_descriptors(std::initializer_list<int> kept) {
   const int nothing = ::open("/dev/null", O_RDWR);
@@ -105,8 +116,7 @@ void send_byte(int socket, char byte) {
 
 char receive_byte(int socket) {
   char byte = 0;
-  while (::read(socket, &byte, 1) < 0 && errno == EINTR) {
-  }
+  receive(socket, &byte, 1, 0);
   return byte;
 }
 
@@ -115,14 +125,11 @@ void send_packet(int socket, ByteView packet) {
 }
 
 Bytes receive_packet(int socket) {
-  ssize_t size = -1;
-  do {
-    size = ::recv(socket, nullptr, 0, MSG_PEEK | MSG_TRUNC);
-  } while (size < 0 && errno == EINTR);
+  const ssize_t size = receive(socket, nullptr, 0, MSG_PEEK | MSG_TRUNC);
   if (size <= 0) return {};
 
   Bytes packet(static_cast<size_t>(size));
-  return ::recv(socket, packet.data(), packet.size(), 0) == size ? packet : Bytes();
+  return receive(socket, packet.data(), packet.size(), 0) == size ? packet : Bytes();
 }
 
 bool is_readable(int descriptor, int timeout_ms) {
