@@ -30,6 +30,10 @@ class PlatformTest(SharingTest):
         self.node.insert(1)
         self.node.sql("SELECT dqlite_archive_now()")
         self.node.end()
+
+        # The first mock may still be reading a request of that process, which the tests must not see.
+        first, self.store = self.store, self.mock(self.store.ca)
+        self.store.objects = first.objects.copy()
         self.configure(id=None, secret=None)
 
     def mock(self, certificate=None):
