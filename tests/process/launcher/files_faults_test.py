@@ -82,7 +82,7 @@ class FaultTest(FilesTest):
         program = self.start_alone("mount -t tmpfs none n2", files="n2")
         program.run(shell, "head -c 2000000 /dev/urandom >n2/file")
         program.insert(1)
-        program.run(subprocess.call, ["umount", "--lazy", "n2"])
+        program.send(subprocess.call, ["umount", "--lazy", "n2"])  # the launcher may stop the program before it answers
         self.expect_error_output("n1", "was deleted, moved, mounted or unmounted")
         self.expect_status("n1", "is no longer mounted")
         self.assertEqual([], os.listdir(self.directory / "n2"))
@@ -98,7 +98,7 @@ class FaultTest(FilesTest):
 
     def test_a_bind_mount_within_the_directory(self):
         program = self.start_alone("mkdir n1/uploads")
-        program.run(subprocess.call, ["mount", "--bind", "n2", "n1/uploads"])
+        program.send(subprocess.call, ["mount", "--bind", "n2", "n1/uploads"])  # the launcher may stop the program before it answers
         self.expect_error_output("n1", "a file system was mounted or unmounted at")
 
     def test_a_mount_point_is_named_at_the_start_and_an_unmounted_one_is_no_edit(self):
