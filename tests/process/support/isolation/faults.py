@@ -2,9 +2,9 @@
 
 import contextlib
 import functools
-import os
-import pathlib
+import re
 import shutil
+import subprocess
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 
@@ -16,15 +16,14 @@ Trouble = Callable[[str, list[str]], None]  # takes the name of the leader and t
 
 
 def has_connection(pids: list[int], remote_port: int, local_port: int) -> bool:
-    """Returns true if one of these processes has a TCP socket with these ports."""
-    rows = map(str.split, pathlib.Path("/proc/net/tcp").read_text().splitlines()[1:])
-    sockets = {f"socket:[{row[9]}]" for row in rows if row[1].endswith(f":{local_port:04X}") and row[2].endswith(f":{remote_port:04X}")}
-    for pid in pids:
-        for descriptor in os.listdir(f"/proc/{pid}/fd"):
-            with contextlib.suppress(FileNotFoundError):  # it was closed meanwhile
-                if os.readlink(f"/proc/{pid}/fd/{descriptor}") in sockets:
-                    return True
-    return False
+    """Returns true if one of these processes has a TCP socket with these ports. Other programs search, because each system call of this
+    thread would wait for the interpreter's lock. On a busy machine, the connection would time out before it is identified."""
+    listed = subprocess.run(["ss", "-Htne", f"sport = :{local_port} and dport = :{remote_port}"], capture_output=True, text=True, check=True)
+    inode = re.search(r" ino:(\d+)", listed.stdout)
+    if inode is None:
+        return False
+    search = ["find", *(f"/proc/{pid}/fd" for pid in pids), "-lname", f"socket:?{inode[1]}?"]
+    return bool(subprocess.run(search, capture_output=True, check=False).stdout)  # a descriptor may close meanwhile
 
 
 def holder(pool: ThreadPoolExecutor, pids: list[int], proxy_port: int) -> Callable[[int], bool]:
