@@ -23,7 +23,8 @@ constexpr uint32_t kFeatureLevelEndedStreams = 2;    // an entry may end a strea
 constexpr uint32_t kFeatureLevelSubdirectories = 3;  // the name of a database may have a slash
 constexpr uint32_t kFeatureLevelLocks = 4;           // the configuration has the holders of locks
 constexpr uint32_t kFeatureLevelFiles = 5;      // a launcher without a lock's stored files does not claim it
-constexpr uint32_t kSupportedFeatureLevel = 5;  // the highest that this build supports
+constexpr uint32_t kFeatureLevelPages = 6;      // stored files may include a database as its pages
+constexpr uint32_t kSupportedFeatureLevel = 6;  // the highest that this build supports
 
 // Identifies an entry for good: two logs that hold the same index and term hold the same entry there.
 struct EntryId {

@@ -131,9 +131,11 @@ void Simulation::happen(Fault fault, Random& random) {
   if (fault == Fault::kSingle) return disturb_launcher(host, random);
   if (fault == Fault::kRestoreMany) return restore_many(random);
   if (fault == Fault::kReplace) return host.replace_process(random.below(3) == 0);
-  if (fault == Fault::kChangeVersion)
-    return host.change_version(
-        std::min(kFirstFeatureLevel + static_cast<uint32_t>(random.below(6)), kSupportedFeatureLevel));
+  if (fault == Fault::kChangeVersion) {
+    // No simulated operation needs a level above that of the locks.
+    const uint32_t level = kFirstFeatureLevel + static_cast<uint32_t>(random.below(6));
+    return host.change_version(level > kFeatureLevelLocks ? kSupportedFeatureLevel : level);
+  }
   if (fault <= Fault::kPause) return harm_process(fault, host, random);
   if (fault <= Fault::kHungDisk) return harm_disk(fault, host, random);
   if (fault <= Fault::kClog) return harm_network(fault, host, random);
