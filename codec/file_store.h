@@ -119,6 +119,7 @@ struct UnprotectedPath {
     kStoredKey,         // the node's key, which is stored because of older members
     kSideFile,          // a database, one of whose side files cannot be stored
     kReservedDatabase,  // a SQLite file that older launchers take for a database of the node
+    kRestless,          // a large open file that gives no consistent read
   };
 
   std::string path{};  // absolute

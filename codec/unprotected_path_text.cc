@@ -30,7 +30,10 @@ std::string unprotected_path_text(const UnprotectedPath& path) {
     case Cause::kLargeOpenDatabase:
       return unprotected(
           "it is an open database above 8 MiB, whose changes are stored only when it is closed",
-          "replicate it as a database by naming its directory in --database");
+          "upgrade all nodes and launchers to 0.27 or later, which store it page by page");
+    case Cause::kRestless:
+      return unprotected("it is an open file above 8 MiB that has changed during every read for two seconds",
+                         "use PRAGMA journal_mode = WAL if it is a SQLite database");
     case Cause::kHardLink:
       return unprotected(
           "it was changed while it had several hard links, whose other names keep their old stored content",

@@ -79,7 +79,7 @@ void ChangeWatch::remove_watches(const std::string& prefix) {
     each = written_.erase(each);
 }
 
-void ChangeWatch::drain(Changes& changes) {
+void ChangeWatch::drain(Changes& changes, const Divert& divert) {
   begin_step();
   alignas(inotify_event) std::array<char, 64 << 10> buffer;  // not initialized, because this runs often
   for (ssize_t size = 0; (size = ::read(events_.get(), buffer.data(), buffer.size())) > 0;) {
@@ -95,7 +95,10 @@ void ChangeWatch::drain(Changes& changes) {
       const bool is_root = prefix->second == tree_.selection().root_of(prefix->second)->prefix;
       if (is_root && (event->mask & (IN_DELETE_SELF | IN_MOVE_SELF | IN_UNMOUNT)) != 0)
         changes.trees.insert(prefix->second);
-      if (event->len != 0) handle_event(prefix->second + event->name, event->mask, changes);
+      if (event->len == 0) continue;
+
+      const std::string key = prefix->second + event->name;
+      handle_event(key, event->mask, divert && divert(key, event->mask), changes);
     }
   }
 }
@@ -106,10 +109,10 @@ void ChangeWatch::handle_overflow(Changes& changes) {
   for (const Root& root : tree_.selection().roots()) changes.trees.insert(root.prefix);
 }
 
-void ChangeWatch::handle_event(const std::string& key, uint32_t mask, Changes& changes) {
+void ChangeWatch::handle_event(const std::string& key, uint32_t mask, bool is_diverted, Changes& changes) {
   if (!tree_.is_tracked(key)) return;
 
-  changes.keys.insert(key);
+  if (!is_diverted) changes.keys.insert(key);
   if ((mask & IN_ISDIR) == 0) {
     if ((mask & IN_MODIFY) != 0) written_.insert(key);
     if ((mask & (IN_MODIFY | IN_ATTRIB)) == 0) written_.erase(key);

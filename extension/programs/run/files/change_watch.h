@@ -19,14 +19,17 @@ struct Changes {
 
 class ChangeWatch {
  public:
+  using Divert = std::function<bool(const std::string& key, uint32_t mask)>;
+
   static Result<ChangeWatch> open(const Tree& tree);
 
   // It is readable while events are queued.
   [[nodiscard]] int descriptor() const { return events_.get(); }
   // Watches all directories below `prefix`, and visits them. Replaces `visitor.directory`.
   Status watch(const std::string& prefix, Tree::Visitor visitor);
-  // Adds all changes that have happened so far.
-  void drain(Changes& changes);
+  // Adds all changes that have happened so far. `divert` first gets each event, also of a key that is not tracked. If it returns
+  // true, the event is no change.
+  void drain(Changes& changes, const Divert& divert = {});
   // Returns kPoisoned if a file system was mounted or unmounted at a watched directory, which causes no event.
   [[nodiscard]] Status check_mounts() const;
 
@@ -47,7 +50,7 @@ class ChangeWatch {
   Status add_watch(const std::string& prefix, const Descriptor& directory);
   void remove_watches(const std::string& prefix);
   void handle_overflow(Changes& changes);
-  void handle_event(const std::string& key, uint32_t mask, Changes& changes);
+  void handle_event(const std::string& key, uint32_t mask, bool is_diverted, Changes& changes);
 
   const Tree& tree_;
   Descriptor events_;

@@ -69,7 +69,8 @@ Disposal dispose_of(const LocalVersion& local, std::optional<uint64_t> stored,
   if (local.type == Type::kSpecial) return stored ? Disposal::kMoveAside : Disposal::kNone;
   if (!local.digest) return Disposal::kMoveAside;
 
-  if (local.digest == stored) return local.has_conflicting_link ? Disposal::kDelete : Disposal::kKeep;
+  if (local.digest == stored)
+    return local.has_conflicting_link || local.needs_wal ? Disposal::kDelete : Disposal::kKeep;
   if (local.type == Type::kDirectory) return Disposal::kRemoveIfEmpty;
   return local.digest == applied ? Disposal::kDelete : Disposal::kMoveAside;
 }

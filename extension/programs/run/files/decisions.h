@@ -14,6 +14,8 @@ struct LocalVersion {
   std::optional<uint64_t> digest{};  // unset if the file cannot be read
   // True if its attributes are not the stored ones, and it has another hard link, which a change of them would affect too.
   bool has_conflicting_link = false;
+  // True if the digest is that of a database together with its WAL.
+  bool needs_wal = false;
 };
 
 enum class Disposal : uint8_t {

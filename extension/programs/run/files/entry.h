@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -14,6 +15,9 @@ namespace dqlite::launcher::files {
 // Part of the format, because a digest depends on it.
 inline constexpr size_t kChunkBytes = 64 << 10;
 
+// A larger file is not read at each change while it is open. Otherwise each COMMIT during an upload would read all of it again.
+inline constexpr uint64_t kLargeFileBytes = 8 << 20;
+
 struct ChunkRef {
   int64_t id = 0;
   uint64_t checksum = 0;
@@ -22,6 +26,20 @@ struct ChunkRef {
   bool operator==(const ChunkRef&) const = default;
 };
 
+// The content of a database that is stored page by page. It has no side files.
+struct Pages {
+  int64_t file = 0;  // identifies its rows in the table `page`
+  uint32_t page_size = 0;
+  uint64_t sum = 0;  // of `page_checksum` for all pages, so that a change need not read the others
+
+  static void fields(auto& m, auto& each) { each(m.file, m.page_size, m.sum); }
+  bool operator==(const Pages&) const = default;
+};
+
+bool is_page_size(uint32_t bytes);
+// Pages are counted from 1. Never returns 0.
+uint64_t page_checksum(uint64_t number, ByteView page);
+
 struct Entry {
   uint32_t mode = 0;    // with the type
   std::string owner{};  // a name, or else a number
@@ -29,16 +47,21 @@ struct Entry {
   int64_t mtime_ns = 0;  // 0 for a directory
   uint64_t size = 0;     // of a file
   std::vector<ChunkRef> chunks{};
-  std::string target{};  // of a link
+  std::string target{};          // of a link
+  std::optional<Pages> pages{};  // instead of chunks
 
   [[nodiscard]] bool is_file() const { return S_ISREG(mode); }
   [[nodiscard]] bool is_directory() const { return S_ISDIR(mode); }
   [[nodiscard]] bool is_link() const { return S_ISLNK(mode); }
+  [[nodiscard]] bool is_paged() const { return pages.has_value(); }
+  [[nodiscard]] uint64_t page_count() const {
+    return pages && pages->page_size != 0 ? size / pages->page_size : 0;
+  }
   // False for a device or another special file, and if the chunks do not match the size.
   [[nodiscard]] bool is_valid() const;
   // Returns the permissions without setuid and, unless it is a directory, without setgid.
   [[nodiscard]] mode_t permissions() const { return mode & (is_directory() ? 03777 : 0777); }
-  // Identifies the type and the content, but not the attributes or the IDs of the chunks.
+  // Identifies the type and the content, but not the attributes or the IDs of the chunks. It differs between the two forms of a file.
   [[nodiscard]] uint64_t digest() const;
 
   bool operator==(const Entry&) const = default;

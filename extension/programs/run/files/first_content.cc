@@ -5,7 +5,7 @@
 
 #include "codec/checksum.h"
 #include "codec/fields.h"
-#include "extension/programs/run/files/planner.h"
+#include "extension/programs/run/files/local_content.h"
 
 namespace dqlite::launcher::files {
 namespace {

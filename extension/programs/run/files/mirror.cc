@@ -6,6 +6,7 @@
 #include <ctime>
 
 #include "codec/base/check_evidence.h"
+#include "extension/programs/run/files/patch.h"
 #include "extension/programs/run/files/placement.h"
 
 namespace dqlite::launcher::files {
@@ -16,11 +17,21 @@ constexpr uint64_t kBytesForEachCreation = 128 << 10;  // take as long as a sync
 // An update is delayed by at most this time to delete kept files.
 constexpr std::chrono::seconds kExpiryTime{1};
 
-// Returns the size of the files that must be written, with `extra_bytes` for each.
+// A patch writes at least this much, unless the file must be replaced after all.
+uint64_t bytes_to_write(const Plan::Item& item, const Entry& stored) {
+  const bool is_patch =
+      is_worth_patching(stored) && (item.disposal == Disposal::kDelete || item.has_unstored_commits);
+  if (!is_patch) return stored.size;
+  if (!stored.pages) return stored.size - std::min(stored.size, item.local_size);
+  return item.changed_pages ? std::min(stored.size, item.changed_pages->size() * stored.pages->page_size)
+                            : stored.size;
+}
+
+// Returns the size of what must be written, with `extra_bytes` for each file.
 uint64_t bytes_to_write(const Plan& plan, uint64_t extra_bytes) {
   uint64_t bytes = 0;
   for (const auto& [key, item] : plan.items) {
-    if (item.needs_creation()) bytes += item.stored->size + extra_bytes;
+    if (item.needs_creation()) bytes += bytes_to_write(item, *item.stored) + extra_bytes;
   }
   return bytes;
 }
@@ -107,10 +118,43 @@ Status Mirror::clear_places() {
     if (item.needs_creation() && item.stored->is_file()) wanted_files.insert(item.stored->digest());
   }
 
+  // A database loses its name before its WAL. A file that the holder has renamed is reused whole.
+  for (const auto& [key, item] : plan_.items) {
+    const bool is_renamed = !item.local.needs_wal && wanted_files.contains(item.local.digest.value_or(0));
+    if (item.needs_removal() && !is_renamed) DQLITE_TRY(maybe_begin_patch(key, item));
+  }
+  if (!patched_.empty()) DQLITE_TRY(sync_directories());
+
   for (auto each = plan_.items.rbegin(); each != plan_.items.rend(); ++each) {
     const auto& [key, item] = *each;
     if (item.needs_removal()) DQLITE_TRY(clear(key, item, wanted_files));
   }
+  return Status::ok();
+}
+
+// If this does nothing, the file is replaced.
+Status Mirror::maybe_begin_patch(const std::string& key, const Item& item) {
+  if (!item.stored || !is_worth_patching(*item.stored) || !item.is_file_or_link()) return Status::ok();
+  if (item.disposal != Disposal::kDelete && !item.has_unstored_commits) return Status::ok();
+
+  DQLITE_TRY_VALUE(const Place place, tree_.locate(key));
+  FileInfo info{};
+  const Descriptor file = open_for_patch(place, info);
+  if (!file.is_open() || identity_of(info) != item.local_identity) return Status::ok();
+
+  if (item.disposal == Disposal::kDelete) {
+    DQLITE_TRY(DQLITE_CHECK_EVIDENCE(has_stored_content(item) || has_applied_content(item)));
+  } else {
+    DQLITE_TRY_VALUE(const Place target, place_aside(key + kDifferingPagesEnding));
+    if (!save_differing_pages(file, place.path, *item.stored, store_, target).is_ok()) return Status::ok();
+    report_.moved_aside.push_back(key + kDifferingPagesEnding);
+  }
+
+  DQLITE_TRY_VALUE(const Place temporary, patch_place_of(place));
+  if (!rename_place(place, temporary).is_ok()) return Status::ok();
+
+  patched_.insert(key);
+  changed_directories_.insert(parent_prefix(key));
   return Status::ok();
 }
 
@@ -124,12 +168,14 @@ Status Mirror::clear(const std::string& key, const Item& item, std::multiset<uin
   if (item.disposal == Disposal::kMoveAside || identity_of(info) != item.local_identity)
     return move_aside(key, item, place);
 
-  DQLITE_TRY(DQLITE_CHECK_EVIDENCE(has_stored_content(item) || has_applied_content(item)));
+  DQLITE_TRY(
+      DQLITE_CHECK_EVIDENCE(has_stored_content(item) || has_applied_content(item) || item.is_redundant));
 
   // The file was renamed on the holder, so it waits in the selected directory, whose subdirectories may all be removed.
   const uint64_t digest = item.local.digest.value_or(0);
   const auto wanted = wanted_files.find(digest);
-  if (wanted == wanted_files.end() || info.st_nlink > 1) return discard(key, item, *found);
+  if (wanted == wanted_files.end() || info.st_nlink > 1 || item.local.needs_wal || item.is_redundant)
+    return discard(key, item, *found);
 
   const std::string prefix = tree_.selection().root_of(key)->prefix;
   DQLITE_TRY_VALUE(const Place top, tree_.locate(prefix + place.name));
@@ -141,17 +187,20 @@ Status Mirror::clear(const std::string& key, const Item& item, std::multiset<uin
   return Status::ok();
 }
 
+Result<Place> Mirror::place_aside(const std::string& key) {
+  if (!aside_) {
+    DQLITE_TRY_VALUE(aside_, create_aside_directory(settings_.aside_directory));
+    report_.aside_directory = aside_->path();
+  }
+  return aside_->locate(relative_path_of(key), S_IRWXU);
+}
+
 Status Mirror::move_aside(const std::string& key, const Item& item, const Place& place) {
   // The node may just have got a database with this name.
   DQLITE_TRY(tree_.refresh_databases());
   if (!tree_.is_tracked(key)) return Status::ok();
 
-  if (!aside_) {
-    DQLITE_TRY_VALUE(aside_, create_aside_directory(settings_.aside_directory));
-    report_.aside_directory = aside_->path();
-  }
-
-  DQLITE_TRY_VALUE(const Place target, aside_->locate(relative_path_of(key), S_IRWXU));
+  DQLITE_TRY_VALUE(const Place target, place_aside(key));
   Status moved = move_place(place, target);
   if (moved.is_ok()) {
     report_.moved_aside.push_back(key);
@@ -170,8 +219,9 @@ Status Mirror::move_aside(const std::string& key, const Item& item, const Place&
 
 // Takes a file with a known version. The file is kept unless a newer version replaces it.
 Status Mirror::discard(const std::string& key, const Item& item, const Tree::Found& found) {
-  if (item.stored && (item.stored->mode & S_IFMT) == (found.info.st_mode & S_IFMT))
-    return delete_file(found.place);
+  const auto main = plan_.items.find(main_file_of(key));
+  const bool is_replaced = item.stored && (item.stored->mode & S_IFMT) == (found.info.st_mode & S_IFMT);
+  if (is_replaced || (item.is_redundant && main->second.stored)) return delete_file(found.place);
 
   const Status kept = deleted_.keep(key, found.place, found.info);
   if (kept.is_ok()) return Status::ok();
@@ -187,7 +237,7 @@ Status Mirror::fill(const std::string& key, Item& item) {
   if (!item.needs_creation() && !item.needs_attributes) return Status::ok();
 
   DQLITE_TRY_VALUE(const Place place, tree_.locate(key));
-  DQLITE_TRY(item.needs_creation() ? create(place, *item.stored) : correct_attributes(place, item));
+  DQLITE_TRY(item.needs_creation() ? create(key, place, item) : correct_attributes(place, item));
   changed_directories_.insert(parent_prefix(key));
 
   DQLITE_TRY_VALUE(const std::optional<FileInfo> info, place.info());
@@ -213,8 +263,24 @@ Status Mirror::correct_attributes(const Place& place, const Item& item) {
   return create_entry(place, *item.stored, store_);
 }
 
-Status Mirror::create(const Place& place, const Entry& entry) {
+Status Mirror::create(const std::string& key, const Place& place, const Item& item) {
+  const Entry& entry = *item.stored;
   const auto reusable = reusable_.find(entry.digest());
+  if (patched_.contains(key) || item.is_half_patched) {
+    DQLITE_TRY_VALUE(const Place temporary, patch_place_of(place));
+    FileInfo info{};
+    const Descriptor file = reusable == reusable_.end() ? open_for_patch(temporary, info) : Descriptor();
+    if (file.is_open()) {
+      // SQLite would apply a side file that a power failure brings back.
+      if (::fsync(place.parent.get()) != 0) return failed_to("sync", place.path);
+
+      const bool is_exact = item.disposal == Disposal::kDelete && !item.local.needs_wal && item.changed_pages;
+      const KnownVersion known{item.local.digest.value_or(0), is_exact ? &*item.changed_pages : nullptr};
+      DQLITE_TRY(patch_file(file, place.path, entry, known, store_));
+      return adopt_file(temporary, place, entry);
+    }
+    DQLITE_TRY(delete_file(temporary));
+  }
   if (reusable == reusable_.end()) return create_entry(place, entry, store_);
 
   DQLITE_TRY_VALUE(const Place source, tree_.locate(reusable->second));

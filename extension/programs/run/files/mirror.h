@@ -42,12 +42,14 @@ class Mirror {
 
   Status carry_out();
   Status clear_places();
+  Status maybe_begin_patch(const std::string& key, const Item& item);
+  Result<Place> place_aside(const std::string& key);
   Status clear(const std::string& key, const Item& item, std::multiset<uint64_t>& wanted_files);
   Status move_aside(const std::string& key, const Item& item, const Place& place);
   Status discard(const std::string& key, const Item& item, const Tree::Found& found);
   Status fill(const std::string& key, Item& item);
   Status correct_attributes(const Place& place, const Item& item);
-  Status create(const Place& place, const Entry& entry);
+  Status create(const std::string& key, const Place& place, const Item& item);
   Status sync_directories();
   Status record(bool is_complete);
 
@@ -60,7 +62,8 @@ class Mirror {
   Plan plan_;
   MirrorReport report_;
   std::multimap<uint64_t, std::string>
-      reusable_;  // by digest: the keys of temporary files, which were to be deleted
+      reusable_;                   // by digest: the keys of temporary files, which were to be deleted
+  std::set<std::string> patched_;  // the keys of the files that this update has renamed for a patch
   std::set<std::string> changed_directories_;
   std::optional<Directory> aside_;
 };

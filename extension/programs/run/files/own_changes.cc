@@ -28,7 +28,8 @@ bool is_stale(const Plan& plan, const HasChanged& has_changed, const std::string
   if (found == plan.items.end()) return false;
 
   const Plan::Item& item = found->second;
-  return item.is_file_or_link() && item.stored && item.needs_removal() && !has_changed(key);
+  return item.is_file_or_link() && item.stored && item.needs_removal() && !item.local.needs_wal &&
+         !has_changed(key);
 }
 
 // Returns, by the prefix of a selected directory, the part of the evidence that is the same for all its keys.
@@ -91,6 +92,19 @@ void list_deleted_files(Plan& plan, const Tree& tree, const std::set<std::string
   }
 }
 
+bool is_paged_and_present(const Plan::Item& item) {
+  return item.stored && item.stored->is_paged() && item.exists();
+}
+
+// An edit of a database may be in its WAL only. A reader changes the -shm file too.
+bool has_changed_side_file(const Plan& plan, const HasChanged& has_changed, const std::string& key) {
+  return std::ranges::any_of(database_files_of(key), [&](const std::string& member) {
+    const auto item = plan.items.find(member);
+    return !member.ends_with("-shm") && item != plan.items.end() && item->second.exists() &&
+           has_changed(member);
+  });
+}
+
 // A kept file needs its directories, also where the store has none.
 void keep_parents(Plan& plan, const Tree& tree, const std::string& key) {
   for (std::string parent = tree.selection().parent_of(key); !parent.empty();
@@ -136,6 +150,9 @@ void keep_edits(Plan& plan, const Tree& tree, const CleanStop& stop, const HeldF
     const auto is_held = [&held](const std::string& member) { return held.contains(member); };
     const auto is_changed = [&](const std::string& member) { return stop.has_changed(tree, member); };
     const std::array<std::string, 4> members = database_files_of(key);
+    if (const auto main = plan.items.find(members[0]);
+        main != plan.items.end() && is_paged_and_present(main->second))
+      return is_changed(members[0]) || has_changed_side_file(plan, is_changed, key);
     if (std::ranges::none_of(members, is_held)) return is_changed(key);
 
     // A missing side file counts as changed with its directory, which must not make a stale stored file an edit.

@@ -99,6 +99,22 @@ Status pass_stored_chunks(const Entry& entry, Store& store, const std::string& p
   return Status::ok();
 }
 
+Status pass_stored_pages(const Entry& entry, const Pages& pages, Store& store, const std::string& path,
+                         const TakeChunk& take) {
+  uint64_t sum = 0;
+  Status written;
+  const Status read =
+      store.list_pages(pages.file, 1, entry.page_count(), [&](uint32_t number, const ChunkRef& chunk) {
+        DQLITE_TRY_VALUE(const Bytes page, store.read_page(pages, number, chunk));
+        sum += chunk.checksum;
+        written = take(page);
+        return written;
+      });
+  DQLITE_TRY(written);
+  DQLITE_TRY(read.in("cannot write " + path));
+  return sum == pages.sum ? Status::ok() : pages_do_not_match(path);
+}
+
 // `write` creates a file or link at its argument, which gets the attributes of `entry` and then the name of `place`.
 Status create_through_temporary(const Place& place, const Entry& entry,
                                 const std::function<Status(const Place&)>& write) {
@@ -173,9 +189,15 @@ Status create_entry(const Place& place, const Entry& entry, Store& store, Sync s
   return create_through_temporary(place, entry, [&](const Place& temporary) {
     if (entry.is_link()) return write_new_link(temporary, place.path, entry.target);
     return write_new_file(temporary, place.path, sync, [&](const TakeChunk& take) {
-      return pass_stored_chunks(entry, store, place.path, take);
+      return entry.pages ? pass_stored_pages(entry, *entry.pages, store, place.path, take)
+                         : pass_stored_chunks(entry, store, place.path, take);
     });
   });
+}
+
+Status pages_do_not_match(const std::string& path) {
+  return {Code::kCorrupt,
+          "cannot write " + path + ": its stored pages were changed; restore the stored files from a backup"};
 }
 
 Status adopt_file(const Place& source, const Place& place, const Entry& entry) {

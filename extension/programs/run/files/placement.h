@@ -1,4 +1,4 @@
-// All that creates, changes, moves or deletes a user's file. Nothing here replaces an existing name, follows a link, or deletes
+// All that creates, moves or deletes a user's file, or changes its attributes. Nothing here replaces an existing name, follows a link, or deletes
 // recursively. One thread; calls block on the disk.
 #pragma once
 
@@ -19,6 +19,9 @@ Result<Place> temporary_beside(const Place& place);
 Status create_entry(const Place& place, const Entry& entry, Store& store, Sync sync = Sync::kNow);
 // Takes a file that has the content already.
 Status adopt_file(const Place& source, const Place& place, const Entry& entry);
+
+// Returns the error for a database whose stored pages are not those of its entry.
+Status pages_do_not_match(const std::string& path);
 
 bool has_mode(const FileInfo& file, const Entry& entry);
 // True if the entry belongs to this user, who is not root, and the file does not.

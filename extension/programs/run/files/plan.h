@@ -21,6 +21,7 @@ struct Plan {
 
     LocalVersion local{};
     uint64_t local_identity = 0;
+    uint64_t local_size = 0;
     uint64_t signature = 0;
     std::optional<Cause> unstorable{};
     bool is_older = false;        // true if its modification time is before the stored one
@@ -28,6 +29,14 @@ struct Plan {
 
     Disposal disposal = Disposal::kNone;
     bool needs_attributes = false;
+    // True for a side file of a database that has a known version with or without it.
+    bool is_redundant = false;
+    // True if the file is missing because it has the temporary name of a patch.
+    bool is_half_patched = false;
+    // True for a large database with unknown commits of this machine's crashed run. Only its differing pages are set aside.
+    bool has_unstored_commits = false;
+    // Of a stored database: the pages that have changed since this machine's last update, if the store knows them.
+    std::optional<std::set<uint32_t>> changed_pages{};
 
     [[nodiscard]] bool exists() const { return local.type != LocalVersion::Type::kMissing; }
     [[nodiscard]] bool is_directory() const { return local.type == LocalVersion::Type::kDirectory; }

@@ -8,8 +8,10 @@
 #include "codec/base/check_evidence.h"
 #include "codec/checksum.h"
 #include "codec/fields.h"
+#include "extension/programs/run/files/local_content.h"
 #include "extension/programs/run/files/mounts.h"
 #include "extension/programs/run/files/own_changes.h"
+#include "extension/programs/run/files/patch.h"
 #include "extension/programs/run/files/placement.h"
 
 namespace dqlite::launcher::files {
@@ -29,30 +31,6 @@ bool is_unwritable(int directory, const char* name) {
 
 uint64_t identity_of(const FileInfo& file) {
   return codec::checksum(write_fields(uint64_t{file.st_ino}, int64_t{file.st_size}, mtime_ns_of(file)));
-}
-
-std::optional<uint64_t> read_digest(const Place& place, const FileInfo& info) {
-  Entry entry{info.st_mode};
-  if (entry.is_link()) {
-    const Result<std::string> target = place.read_link();
-    if (!target.is_ok()) return std::nullopt;
-    entry.target = *target;
-  }
-  if (!entry.is_file()) return entry.digest();
-
-  FileInfo opened{};
-  const Result<Descriptor> file = place.open_file(opened);
-  if (!file.is_ok() || ::fsync(file->get()) != 0) return std::nullopt;
-
-  const Result<uint64_t> size =
-      read_chunks(*file, place.path, 0, static_cast<uint64_t>(opened.st_size), [&entry](ByteView chunk) {
-        entry.chunks.push_back({0, codec::checksum(chunk)});
-        return Status::ok();
-      });
-  if (!size.is_ok()) return std::nullopt;
-
-  entry.size = *size;
-  return entry.digest();
 }
 
 Result<Plan> Planner::make(Comparison comparison) {
@@ -113,11 +91,12 @@ Status Planner::read_record() {
   plan_.is_last_holder = tenure == plan_.head.run.tenure;
   plan_.has_stale_record = !plan_.is_last_holder;
   DQLITE_TRY_VALUE(held_, record_.held_files());
+  DQLITE_TRY_VALUE(std::optional<CleanStop> stop, record_.clean_stop());
+  has_crashed_ = !stop;
   if (!plan_.is_last_holder) return Status::ok();
 
   DQLITE_TRY_VALUE(const StoreHistory history, StoreHistory::of(store_, plan_.head, settings_.lineage));
-  DQLITE_TRY_VALUE(stop_, record_.clean_stop());
-  if (stop_ && !stop_->applies_to(tree_, history)) stop_.reset();
+  if (stop && stop->applies_to(tree_, history)) stop_ = std::move(stop);
   return Status::ok();
 }
 
@@ -142,7 +121,7 @@ Status Planner::compare() {
     if (each->second.is_directory() && each->second.unstorable) DQLITE_TRY(skip_unreadable_directory(key));
     each = plan_.items.upper_bound(key);
   }
-  return Status::ok();
+  return examine_databases();
 }
 
 // If `has_all_parents`, the entries come in the order of their keys, and none is left out.
@@ -160,6 +139,12 @@ void Planner::take_entry(const std::string& key, std::optional<Entry> entry, boo
   Item& item = plan_.items[key];
   item.stored = std::move(entry);
   item.is_new_in_store = !has_all_parents;
+
+  // SQLite would apply a WAL or a journal that a tool has left here to the new content.
+  if (!item.stored || !item.stored->is_paged()) return;
+  for (const std::string& member : database_files_of(key)) {
+    if (tree_.selection().contains(member)) plan_.items.try_emplace(member);
+  }
 }
 
 Status Planner::collect_changes() {
@@ -171,7 +156,8 @@ Status Planner::collect_changes() {
 Status Planner::collect_all() {
   const auto add = [this](const std::string& key) { plan_.items.try_emplace(key); };
   const auto delete_temporary = [this](const std::string& key) {
-    if (const Result<Place> place = tree_.locate(key); place.is_ok()) (void)delete_file(*place);
+    if (const Result<Place> place = tree_.locate(key); place.is_ok() && !is_half_patched(key))
+      (void)delete_file(*place);
   };
 
   DQLITE_TRY(applied_.check_mounts(tree_));
@@ -193,6 +179,42 @@ Status Planner::collect_all() {
   return Status::ok();
 }
 
+// Returns true if the temporary file is what a patch has left of a stored file. The patch then continues.
+bool Planner::is_half_patched(const std::string& temporary_key) {
+  const std::string prefix = parent_prefix(temporary_key);
+  for (auto each = plan_.items.lower_bound(prefix);
+       each != plan_.items.end() && each->first.starts_with(prefix); ++each) {
+    auto& [key, item] = *each;
+    if (!item.stored || !is_worth_patching(*item.stored) ||
+        prefix + patch_name_of(key.substr(prefix.size())) != temporary_key)
+      continue;
+
+    item.is_half_patched = tree_.is_tracked(key) && !tree_.find(key);
+    return item.is_half_patched;
+  }
+  return false;
+}
+
+// The stored and the applied version may have different forms.
+void Planner::read_local_digest(const Tree::Found& found, Item& item) const {
+  const auto is_known = [&item](const std::optional<uint64_t>& digest) {
+    return digest && ((item.stored && digest == item.stored->digest()) ||
+                      (item.applied && digest == item.applied->digest));
+  };
+
+  const bool is_paged = item.stored && item.stored->is_paged();
+  if (!is_paged) item.local.digest = read_digest(found.place, found.info);
+  if (is_known(item.local.digest) || (!item.stored && !item.applied)) return;
+
+  if (const std::optional<uint64_t> digest = read_paged_digest(found.place, settings_.max_file_bytes);
+      is_known(digest)) {
+    item.local.digest = digest;
+    item.local.needs_wal = side_files_of(found.place).has_commits;
+  } else if (is_paged) {
+    item.local.digest = read_digest(found.place, found.info);
+  }
+}
+
 Status Planner::examine(const std::string& key, Item& item) {
   DQLITE_TRY_VALUE(item.applied, applied_.find(key));
   DQLITE_TRY_VALUE(const std::optional<Tree::Found> found, tree_.examine(key));
@@ -201,6 +223,7 @@ Status Planner::examine(const std::string& key, Item& item) {
   const auto& [place, info] = *found;
   item.signature = signature_of(info);
   item.local_identity = identity_of(info);
+  item.local_size = static_cast<uint64_t>(info.st_size);
   item.needs_attributes = item.stored && !has_attributes(info, *item.stored);
   item.has_other_mode =
       item.stored && !has_mode(info, *item.stored) && (::geteuid() == 0 || info.st_uid == ::geteuid());
@@ -211,7 +234,8 @@ Status Planner::examine(const std::string& key, Item& item) {
   // A machine with held files must be ready before its lock expires. So only its takeover reads the files that its program has written.
   const bool was_written_here =
       item.applied && item.applied->signature == 0 && item.is_file_or_link() && !item.is_new_in_store;
-  if (is_waiter_ && !plan_.kept.empty() && was_written_here && item.stored && !item.needs_attributes)
+  if (is_waiter_ && !plan_.kept.empty() && was_written_here && item.stored && !item.stored->is_paged() &&
+      !item.needs_attributes)
     item.signature = 0;
 
   const bool is_unchanged = item.applied && item.applied->signature == item.signature;
@@ -221,8 +245,7 @@ Status Planner::examine(const std::string& key, Item& item) {
   // The content of a file matters only if there is a version to compare it with. Edits are read to sync them.
   const bool needs_digest = item.stored || item.applied || stop_ || !S_ISREG(info.st_mode);
   if (is_unchanged) item.local.digest = item.applied->digest;
-  if (!is_unchanged && needs_digest && item.unstorable != Cause::kTooLarge)
-    item.local.digest = read_digest(place, info);
+  if (!is_unchanged && needs_digest && item.unstorable != Cause::kTooLarge) read_local_digest(*found, item);
 
   item.disposal = dispose_of(item.local, item.stored ? std::optional(item.stored->digest()) : std::nullopt,
                              item.applied ? std::optional(item.applied->digest) : std::nullopt);
@@ -232,6 +255,42 @@ Status Planner::examine(const std::string& key, Item& item) {
   if (is_foreign_directory && is_unwritable(place.parent.get(), place.name.c_str()))
     plan_.unprotected.add(tree_, key, Cause::kUnwritable);
   return Status::ok();
+}
+
+Status Planner::examine_databases() {
+  for (auto& [key, item] : plan_.items) {
+    const std::optional<Pages> pages = item.stored ? item.stored->pages : std::nullopt;
+    if (!item.is_file_or_link() || (!pages && !item.local.needs_wal)) continue;
+
+    dispose_of_side_files(key, item);
+    if (!pages) continue;
+
+    item.has_unstored_commits =
+        has_crashed_ && item.applied && !held_.contains(key) && item.stored->size > settings_.large_bytes;
+    if (item.needs_creation() && ancestry_ == Store::Ancestry::kRecent) {
+      DQLITE_TRY_VALUE(item.changed_pages, store_.pages_changed_since(pages->file, applied_version_));
+    }
+  }
+  return Status::ok();
+}
+
+// The side files of such a database are never stored. Those that add nothing to a known version are no edits.
+void Planner::dispose_of_side_files(const std::string& key, const Item& main) {
+  const std::optional<Tree::Found> found = tree_.find(key);
+  if (!found || main.disposal == Disposal::kMoveAside) return;
+
+  const SideFiles sides = side_files_of(found->place);
+  if (sides.has_hot_journal || (sides.has_commits && !main.local.needs_wal)) return;
+
+  for (const std::string& member : database_files_of(key)) {
+    const auto side = plan_.items.find(member);
+    if (member == key || side == plan_.items.end() || side->second.stored || !side->second.is_file_or_link())
+      continue;
+
+    // A tool may still be reading the database.
+    side->second.is_redundant = true;
+    side->second.disposal = main.disposal == Disposal::kKeep ? Disposal::kNone : Disposal::kDelete;
+  }
 }
 
 // Only after a clean stop is the directory known to have the stored content. It might be an empty mount point otherwise.
@@ -306,7 +365,7 @@ void Planner::list_undone_changes() {
 
     // An interrupted update has recorded the version that it was about to write.
     const bool was_intended = item.is_new_in_store && *item.applied == AppliedVersion{item.stored->digest()};
-    const bool was_deleted = !item.exists() && !was_intended;
+    const bool was_deleted = !item.exists() && !was_intended && !item.is_half_patched;
     const bool has_new_mode =
         item.disposal == Disposal::kKeep && item.has_other_mode && !item.is_new_in_store;
     if (was_deleted || has_new_mode) plan_.undone.push_back(key);

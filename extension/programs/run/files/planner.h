@@ -20,6 +20,7 @@ enum class Comparison : uint8_t {
 struct PlanSettings {
   uint64_t lineage = 0;  // codec::FilesDetails::lineage
   uint64_t max_file_bytes = Limits().file_bytes;
+  uint64_t large_bytes = kLargeFileBytes;  // a smaller database with unknown commits is moved aside whole
 };
 
 // One object makes one plan, within a read transaction of the store.
@@ -41,6 +42,10 @@ class Planner {
   Status collect_all();
   void take_entry(const std::string& key, std::optional<Entry> entry, bool has_all_parents);
   Status examine(const std::string& key, Item& item);
+  void read_local_digest(const Tree::Found& found, Item& item) const;
+  bool is_half_patched(const std::string& temporary_key);
+  Status examine_databases();
+  void dispose_of_side_files(const std::string& key, const Item& main);
   Status skip_unreadable_directory(const std::string& key);
 
   Result<bool> must_stay(const std::string& key);
@@ -56,6 +61,8 @@ class Planner {
 
   Plan plan_;
   bool is_waiter_ = false;
+  bool has_crashed_ =
+      false;  // true if this machine's last run has had no clean stop, and no update has followed
   int64_t applied_version_ = 0;
   Store::Ancestry ancestry_ = Store::Ancestry::kUnrelated;
   std::optional<CleanStop> stop_;  // set if it applies
@@ -64,7 +71,5 @@ class Planner {
 
 // Unlike a signature, this survives the deletion of another hard link.
 uint64_t identity_of(const FileInfo& file);
-// Returns the digest of what is at `place`, and syncs a file. Returns nothing if it cannot be read.
-std::optional<uint64_t> read_digest(const Place& place, const FileInfo& info);
 
 }  // namespace dqlite::launcher::files

@@ -1,9 +1,12 @@
 #include "extension/programs/run/files/recorder.h"
 
 #include <fcntl.h>
+#include <poll.h>
+#include <sys/inotify.h>
 
 #include <algorithm>
 
+#include "codec/base/node_files.h"
 #include "codec/checksum.h"
 
 namespace dqlite::launcher::files {
@@ -26,6 +29,15 @@ bool may_have_writer(const Place& place) {
 
 }  // namespace
 
+void Recorder::drain() {
+  const size_t overflows = watch_.overflows();
+  watch_.drain(changes_, [this](const std::string& key, uint32_t mask) {
+    if ((mask & (IN_MODIFY | IN_ATTRIB)) == 0) open_files_.forget(key);
+    return databases_.note_event(key, mask);
+  });
+  if (watch_.overflows() != overflows) open_files_.forget_all();
+}
+
 Status Recorder::watch(const std::string& prefix, const std::function<void(const std::string&)>& take) {
   const auto hold = [this](const std::string& key) { hold_back(key, Cause::kUnreadable, Scope::kTree); };
   return watch_.watch(prefix, {.key = take, .unreadable = hold});
@@ -40,6 +52,25 @@ Status Recorder::begin(const std::set<std::string>& kept) {
     if (!is_as_compared(key)) changes_.keys.insert(key);
   };
   for (const Root& root : tree_.selection().roots()) DQLITE_TRY(watch(root.prefix, check));
+  return resume_databases();
+}
+
+// A database that may differ from the store is compared in the first round instead.
+Status Recorder::resume_databases() {
+  DQLITE_TRY_VALUE(const std::set<std::string> keys, store_.paged_keys());
+  for (const std::string& key : keys) {
+    if (!tree_.is_tracked(key) || held_.covers(key) || main_file_of(key) != key) continue;
+
+    const std::array<std::string, 4> members = database_files_of(key);
+    const bool may_differ = std::ranges::any_of(
+        members, [this](const std::string& each) { return changes_.keys.contains(each); });
+    DQLITE_TRY_VALUE(const bool is_resumed, may_differ ? Result<bool>(false) : databases_.resume(key));
+    if (!is_resumed) changes_.keys.insert(members.begin(), members.end());
+  }
+
+  // The program's database may have been stored before it took that form.
+  const std::string& own = databases_.settings().program_database;
+  if (!own.empty() && !databases_.covers(own) && tree_.is_tracked(own) && tree_.find(own)) read_again(own);
   return Status::ok();
 }
 
@@ -54,7 +85,8 @@ bool Recorder::is_as_compared(const std::string& key) {
 
   // The comparison has left this database, because the node may still import it.
   const std::optional<std::string> database = tree_.plain_database_of(key);
-  if (!database || !S_ISREG(found->info.st_mode)) return false;
+  if (!database || !S_ISREG(found->info.st_mode) || database == databases_.settings().program_database)
+    return false;
 
   const Result<std::optional<Entry>> stored = store_.find(*database);
   if (!stored.is_ok() || *stored) return false;
@@ -73,6 +105,7 @@ Status Recorder::begin_with_own_files() {
 }
 
 void Recorder::close_files() {
+  has_program_ended_ = true;
   notice_changes();
   changes_.keys.merge(watch_.take_written());
   changes_.keys.merge(links_.other_hard_links());
@@ -86,8 +119,20 @@ Status Recorder::flush(Deadline deadline) {
   for (int round = 0;; round++) {
     DQLITE_TRY_VALUE(const bool is_consistent, read_round(round < kSilentRounds));
     if (is_consistent) return publish();
-    if (round < kSilentRounds || Clock::now() < deadline) continue;
+    if (round < kSilentRounds) continue;
 
+    // The end of a transaction may cause no event.
+    const bool awaits_database = databases_.covers(restless_key_);
+    if (Clock::now() < deadline) {
+      if (pollfd events{watch_.descriptor(), POLLIN, 0}; awaits_database) ::poll(&events, 1, 1);
+      continue;
+    }
+    if (awaits_database)
+      return {
+          Code::kTimeout,
+          "cannot store " + tree_.path_of(restless_key_) +
+              ": it is in a transaction, awaits its recovery after a crash, or changes faster than it can be read; "
+              "open it with SQLite to recover it, and prefer PRAGMA journal_mode = WAL"};
     return {
         Code::kTimeout,
         "cannot store " + tree_.path_of(restless_key_) +
@@ -103,7 +148,12 @@ bool Recorder::is_left_out(const std::string& key) const {
 
 // Returns true if the batch is a state that the directories had.
 Result<bool> Recorder::read_round(bool wants_silence) {
+  for (const std::string& key : databases_.lost_keys(has_program_ended_)) stop_following(key, changes_.keys);
+  DQLITE_TRY(databases_.read_ahead());
+  DQLITE_TRY_VALUE(std::set<std::string> restless, databases_.fix_moment(batch_));
+
   Changes taken = std::exchange(changes_, {});
+  has_new_database_ = false;
   Status outcome = read_changes(taken);
   if (!outcome.is_ok()) {
     changes_.keys.merge(taken.keys);
@@ -112,14 +162,24 @@ Result<bool> Recorder::read_round(bool wants_silence) {
   }
 
   notice_changes();
-  if (changes_.empty()) return true;
+  const bool has_consistent_files = is_consistent(taken, wants_silence);
+  if (has_consistent_files && restless.empty() && !has_new_database_) return true;
 
-  const auto changed = std::ranges::find_if(
-      changes_.keys, [&](const std::string& key) { return taken.keys.contains(key) && !is_left_out(key); });
+  if (!restless.empty()) restless_key_ = *restless.begin();
+  for (const std::string& key : changes_.keys) {
+    if (open_files_.is_read(key) && taken.keys.contains(key)) restless.insert(key);
+  }
+  hold_back_restless_files(std::move(restless));
+  return false;
+}
+
+bool Recorder::is_consistent(const Changes& taken, bool wants_silence) {
   if (changes_.trees.empty() &&
       std::ranges::all_of(changes_.keys, std::bind_front(&Recorder::is_left_out, this)))
     return true;
 
+  const auto changed = std::ranges::find_if(
+      changes_.keys, [&](const std::string& key) { return taken.keys.contains(key) && !is_left_out(key); });
   restless_key_ = changed != changes_.keys.end()
                       ? *changed
                       : *(changes_.keys.empty() ? changes_.trees : changes_.keys).begin();
@@ -138,6 +198,7 @@ Status Recorder::scan_trees(Changes& taken) {
 
   const auto add = [&taken](const std::string& key) { taken.keys.insert(key); };
   for (const std::string& prefix : taken.trees) {
+    for (const std::string& key : databases_.keys_below(prefix)) stop_following(key, taken.keys);
     for (const std::string& key : keys_below(batch_, prefix)) add(key);
     for (const std::string& key : keys_below(held_.holds(), prefix)) {
       add(key);
@@ -157,7 +218,7 @@ Status Recorder::read_changes(Changes& taken) {
   DQLITE_TRY(tree_.refresh_databases());
   if (!taken.trees.empty()) DQLITE_TRY(check_volume(taken.keys));
 
-  review_held_files(taken.keys);
+  DQLITE_TRY(review_held_files(taken.keys));
   for (const std::string& key : taken.keys) {
     if (!held_.covers(key)) DQLITE_TRY(read_key(key));
     notice_changes();  // so that the kernel's queue does not overflow
@@ -194,14 +255,22 @@ Status Recorder::read_key(const std::string& key) {
   DQLITE_TRY(examined);
 
   const std::optional<Tree::Found>& found = *examined;
-  if (found && maybe_hold_back(key, *found)) return Status::ok();
+  const bool is_directory = found && S_ISDIR(found->info.st_mode);
+  if (found && (is_directory || !databases_.covers(key))) {
+    DQLITE_TRY_VALUE(const bool is_held, maybe_hold_back(key, *found));
+    if (is_held) return Status::ok();
+  }
+  if (databases_.covers(key) && !is_directory) {
+    if (main_file_of(key) != key) batch_[key] = std::nullopt;
+    return Status::ok();
+  }
+
   if (found && S_ISREG(found->info.st_mode)) return read_file(key, found->place);
   if (found && S_ISLNK(found->info.st_mode)) return read_link(key, *found);
 
   // The node's key may be in the store, but its deletion must not be published.
   if (tree_.secrets().contains(key)) return Status::ok();
 
-  const bool is_directory = found && S_ISDIR(found->info.st_mode);
   batch_[key] = is_directory ? std::optional(attributes_of(found->info)) : std::nullopt;
   return Status::ok();
 }
@@ -233,8 +302,11 @@ Status Recorder::read_file(const std::string& key, const Place& place) {
     return Status::ok();
   }
 
-  DQLITE_TRY_VALUE(const std::vector<ChunkRef> likely, likely_chunks(key, info.st_ino));
+  DQLITE_TRY_VALUE(const Entry last, last_content(key, info.st_ino));
+  const std::vector<ChunkRef>& likely = last.chunks;
+  const size_t unchanged = file.is_ok() ? open_files_.unchanged_chunks(key, *file, info, last) : 0;
   Entry entry = attributes_of(info);
+  entry.chunks.assign(likely.begin(), likely.begin() + static_cast<ptrdiff_t>(unchanged));
   Status stored;
   const auto store_chunk = [&](ByteView data) {
     const size_t index = entry.chunks.size();
@@ -250,7 +322,8 @@ Status Recorder::read_file(const std::string& key, const Place& place) {
   const auto size = static_cast<uint64_t>(info.st_size);
   const uint64_t wanted = size > writer_.limits().file_bytes ? 0 : size;
   const Result<uint64_t> read =
-      file.is_ok() ? read_chunks(*file, place.path, 0, wanted, store_chunk) : file.status();
+      file.is_ok() ? read_chunks(*file, place.path, unchanged * kChunkBytes, wanted, store_chunk)
+                   : file.status();
   DQLITE_TRY(stored);
   if (is_unreadable(read.status()) || wanted != size) {
     hold_back(key, wanted != size ? Cause::kTooLarge : Cause::kUnreadable, Scope::kFile);
@@ -263,18 +336,26 @@ Status Recorder::read_file(const std::string& key, const Place& place) {
       !likely.empty() && entry.chunks != likely && mtime_ns_of(info) == ctime_ns_of(info);
   if (was_rewritten || watch_.is_being_written(key)) links_.note_write(key, info);
 
+  open_files_.note_read(key);
   entry.size = *read;
   batch_[key] = std::move(entry);
   return Status::ok();
 }
 
-// Returns the chunks that the same file had last. At the same offset, an equal checksum is taken for equal content.
-Result<std::vector<ChunkRef>> Recorder::likely_chunks(const std::string& key, ino_t inode) {
-  if (const auto grown = grown_.find(inode); grown != grown_.end()) return grown->second;
-  if (const auto read = batch_.find(key); read != batch_.end() && read->second) return read->second->chunks;
+// Returns the size and the chunks that the same file had last. At the same offset, an equal checksum is taken for equal content.
+Result<Entry> Recorder::last_content(const std::string& key, ino_t inode) {
+  const auto written_ahead = [](const std::vector<ChunkRef>& chunks) {
+    return Entry{.size = chunks.size() * kChunkBytes, .chunks = chunks};
+  };
+  if (const auto grown = grown_.find(inode); grown != grown_.end() && !grown->second.empty())
+    return written_ahead(grown->second);
+  if (const auto growing = growing_.find(key); growing != growing_.end() && !growing->second.chunks.empty())
+    return written_ahead(growing->second.chunks);
 
-  DQLITE_TRY_VALUE(const std::optional<Entry> stored, store_.find(key));
-  return stored ? stored->chunks : std::vector<ChunkRef>();
+  const auto read = batch_.find(key);
+  DQLITE_TRY_VALUE(const std::optional<Entry> last,
+                   read != batch_.end() && read->second ? Result(read->second) : store_.find(key));
+  return last && !last->is_paged() ? *last : Entry();
 }
 
 Status Recorder::publish() {
@@ -286,6 +367,7 @@ Status Recorder::publish() {
   has_published_ = true;
   must_publish_ = false;
 
+  std::erase_if(restless_since_, [this](const auto& each) { return !held_.covers(each.first); });
   grown_.clear();
   writer_.release_chunks();
   for (const auto& [key, growing] : growing_) {
@@ -306,10 +388,41 @@ Status Recorder::publish() {
   return Status::ok();
 }
 
+// --- databases that are stored page by page ---
+
+// Returns true if the key belongs to a followed database now. Its side files leave the store with the first publication of its pages.
+Result<bool> Recorder::maybe_follow(const std::string& key, bool is_large_and_open) {
+  const std::string main = main_file_of(key);
+  if (main != key && !is_large_and_open) return false;
+  if (main_file_of(main) != main) return false;  // such as "a-wal-wal"
+
+  DQLITE_TRY_VALUE(const bool is_followed, databases_.maybe_follow(main, is_large_and_open));
+  if (!is_followed) return false;
+
+  has_new_database_ = true;
+  batch_.erase(main);
+  for (const std::string& member : database_files_of(main)) {
+    growing_.erase(member);
+    held_.release(member);
+    read_again(member);
+  }
+  return true;
+}
+
+void Recorder::stop_following(const std::string& key, std::set<std::string>& changed_keys) {
+  databases_.stop_following(key);
+  batch_.erase(key);
+  for (const std::string& member : database_files_of(key)) changed_keys.insert(member);
+}
+
 // --- files that are held back ---
 
 void Recorder::hold_back(const std::string& key, Cause cause, Scope scope) {
   held_.hold(key, cause, scope);
+  open_files_.note_unread(key);
+  for (const std::string& each : databases_.keys_below(main_file_of(key))) {
+    if (held_.covers(each)) databases_.stop_following(each);
+  }
   if (cause != Cause::kLargeOpenFile) growing_.erase(key);
 
   for (const std::string& each : keys_below(batch_, main_file_of(key))) {
@@ -318,15 +431,25 @@ void Recorder::hold_back(const std::string& key, Cause cause, Scope scope) {
 }
 
 // Returns true if the key is held back now.
-bool Recorder::maybe_hold_back(const std::string& key, const Tree::Found& found) {
+Result<bool> Recorder::maybe_hold_back(const std::string& key, const Tree::Found& found) {
   if (const std::optional<Cause> cause = why_unstorable(tree_, found, writer_.limits().file_bytes)) {
     hold_back(key, *cause, S_ISDIR(found.info.st_mode) ? Scope::kTree : Scope::kFile);
     return true;
   }
 
-  const bool is_large =
-      S_ISREG(found.info.st_mode) && static_cast<uint64_t>(found.info.st_size) > kLargeFileBytes;
-  if (!is_large || !watch_.is_being_written(key) || !may_have_writer(found.place)) return false;
+  if (!S_ISREG(found.info.st_mode)) return false;
+
+  const bool is_large = static_cast<uint64_t>(found.info.st_size) > databases_.settings().large_bytes;
+  const bool is_open = is_large && watch_.is_being_written(key) && may_have_writer(found.place);
+  DQLITE_TRY_VALUE(const bool is_followed, maybe_follow(key, is_open));
+  if (is_followed || !is_open) return false;
+
+  // Comparing a whole database at each commit would take too long.
+  if (!base::has_sqlite_header(tree_.path_of(main_file_of(key)))) {
+    const auto last = [&] { return last_content(key, found.info.st_ino); };
+    DQLITE_TRY_VALUE(const bool is_read, open_files_.is_read_at_each_change(key, found.place, last));
+    if (is_read) return false;
+  }
 
   GrowingFile& growing = growing_[key];
   if (growing.inode != found.info.st_ino) growing = {found.info.st_ino};
@@ -335,8 +458,8 @@ bool Recorder::maybe_hold_back(const std::string& key, const Tree::Found& found)
 }
 
 // Releases the files that can be stored again, and adds them and their side files to the changed `keys`.
-void Recorder::review_held_files(std::set<std::string>& keys) {
-  if (held_.holds().empty()) return;
+Status Recorder::review_held_files(std::set<std::string>& keys) {
+  if (held_.holds().empty()) return Status::ok();
 
   std::set<std::string> affected;
   for (const std::string& key : keys) {
@@ -348,12 +471,35 @@ void Recorder::review_held_files(std::set<std::string>& keys) {
 
   for (const std::string& key : affected) {
     const std::optional<Tree::Found> found = tree_.is_tracked(key) ? tree_.find(key) : std::nullopt;
-    if (found && S_ISREG(found->info.st_mode) && maybe_hold_back(key, *found)) continue;
+    if (found && S_ISREG(found->info.st_mode) && !databases_.covers(key)) {
+      const bool is_restless =
+          held_.holds().at(key).cause == Cause::kRestless && due_retries_.erase(key) == 0;
+      if (is_restless && !has_program_ended_ && may_have_writer(found->place)) continue;
+
+      DQLITE_TRY_VALUE(const bool is_held, maybe_hold_back(key, *found));
+      if (is_held) continue;
+    }
 
     // A file that has stopped growing may have a new name, which may be read first.
     if (auto ended = growing_.extract(key)) grown_[ended.mapped().inode] = std::move(ended.mapped().chunks);
     held_.release(key);
     for (const std::string& member : database_files_of(key)) keys.insert(member);
+  }
+  return Status::ok();
+}
+
+// Takes the keys of the large files of which a round has had no consistent read.
+void Recorder::hold_back_restless_files(std::set<std::string> keys) {
+  keys.erase(databases_.settings().program_database);
+  if (!has_new_database_)
+    std::erase_if(restless_since_,
+                  [&](const auto& each) { return !keys.contains(each.first) && !held_.covers(each.first); });
+
+  const Deadline now = Clock::now();
+  for (const std::string& key : keys) {
+    const auto [since, is_first] = restless_since_.try_emplace(key, now);
+    if (!is_first && now >= since->second + databases_.settings().patience)
+      hold_back(key, Cause::kRestless, Scope::kFile);
   }
 }
 
@@ -366,7 +512,13 @@ void Recorder::review(const std::set<std::string>& mapped) {
   must_publish_ |= mapped != held_.mapped();
   held_.set_mapped(mapped);
 
+  databases_.review(Clock::now());
   for (const auto& [key, hold] : held_.holds()) {
+    // A large database may have become readable without an event, or the cluster may allow its form now.
+    if (hold.cause == Cause::kRestless) due_retries_.insert(key);
+    if (hold.cause == Cause::kRestless ||
+        (hold.cause == Cause::kLargeOpenFile && base::has_sqlite_header(tree_.path_of(main_file_of(key)))))
+      read_again(key);
     if (hold.cause != Cause::kUnreadable && hold.cause != Cause::kCopyOfKey) continue;
 
     const std::optional<Tree::Found> found = tree_.find(key);

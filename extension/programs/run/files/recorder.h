@@ -2,7 +2,8 @@
 //
 // A *round* takes the keys that have changed so far, and reads them. If none of them has changed again by its end, the batch is the
 // state at its beginning. Otherwise the next round reads what has changed. A directory that was not watched yet may have changed
-// unseen, so a round that has scanned one counts only if nothing at all has changed.
+// unseen, so a round that has scanned one counts only if nothing at all has changed. Databases that are stored page by page need not
+// stay unchanged, because their WAL keeps the commit of that beginning.
 #pragma once
 
 #include <map>
@@ -12,27 +13,33 @@
 #include "codec/base/clock.h"
 #include "extension/programs/run/files/applied_state.h"
 #include "extension/programs/run/files/change_watch.h"
+#include "extension/programs/run/files/followed_databases.h"
 #include "extension/programs/run/files/held_back.h"
 #include "extension/programs/run/files/link_survey.h"
+#include "extension/programs/run/files/open_files.h"
 #include "extension/programs/run/files/store_writer.h"
 
 namespace dqlite::launcher::files {
-
-// A larger file is published only when it is closed. Otherwise each COMMIT during an upload would read all of it again.
-inline constexpr uint64_t kLargeFileBytes = 8 << 20;
 
 class Recorder {
  public:
   Recorder(Tree& tree, Store& store, StoreWriter& writer, ChangeWatch& watch, AppliedState& applied)
       : tree_(tree), store_(store), writer_(writer), watch_(watch), applied_(applied) {}
 
-  // One of these two is called first: the directories have the stored state except for the keys `kept`, or are to replace it.
+  // Without this call, no further database is stored page by page.
+  void use_pages(PageSettings settings) { databases_.configure(std::move(settings)); }
+  // Without this call, a log counts as an upload.
+  void set_append_test(OpenFiles::IsOnlyAppended test) { open_files_.set_append_test(std::move(test)); }
+
+  // One of these two is called next: the directories have the stored state except for the keys `kept`, or are to replace it.
   Status begin(const std::set<std::string>& kept);
   Status begin_with_own_files();
 
   // Takes the queued events.
-  void notice_changes() { watch_.drain(changes_); }
-  [[nodiscard]] bool has_changes() const { return !changes_.empty() || !batch_.empty() || must_publish_; }
+  void notice_changes() { databases_.keep_up(); }
+  [[nodiscard]] bool has_changes() const {
+    return !changes_.empty() || !batch_.empty() || must_publish_ || databases_.has_changes();
+  }
   // Returns when all changes before the call are published, except those that are held back. Returns kTimeout if files are still
   // changing at `deadline`. After a failure, the next call continues.
   Status flush(Deadline deadline);
@@ -53,6 +60,7 @@ class Recorder {
   // Returns the paths of the large open files, including those that are not listed as unprotected yet.
   [[nodiscard]] std::vector<std::string> delayed_paths() const;
   [[nodiscard]] UnprotectedList unprotected(Deadline now) const;
+  [[nodiscard]] const FollowedDatabases& databases() const { return databases_; }
 
  private:
   using Scope = HeldBack::Scope;
@@ -61,22 +69,29 @@ class Recorder {
     std::vector<ChunkRef> chunks{};
   };
 
+  void drain();
+  Status resume_databases();
   Status watch(const std::string& prefix, const std::function<void(const std::string&)>& take);
   bool is_as_compared(const std::string& key);
   [[nodiscard]] bool is_left_out(const std::string& key) const;
   Result<bool> read_round(bool wants_silence);
+  bool is_consistent(const Changes& taken, bool wants_silence);
   Status read_changes(Changes& taken);
   Status scan_trees(Changes& taken);
   Status check_volume(const std::set<std::string>& keys) const;
   Status read_key(const std::string& key);
   Status read_link(const std::string& key, const Tree::Found& found);
   Status read_file(const std::string& key, const Place& place);
-  Result<std::vector<ChunkRef>> likely_chunks(const std::string& key, ino_t inode);
+  Result<Entry> last_content(const std::string& key, ino_t inode);
   Status publish();
 
+  Result<bool> maybe_follow(const std::string& key, bool is_large_and_open);
+  void stop_following(const std::string& key, std::set<std::string>& changed_keys);
+
   void hold_back(const std::string& key, Cause cause, Scope scope);
-  bool maybe_hold_back(const std::string& key, const Tree::Found& found);
-  void review_held_files(std::set<std::string>& keys);
+  Result<bool> maybe_hold_back(const std::string& key, const Tree::Found& found);
+  Status review_held_files(std::set<std::string>& keys);
+  void hold_back_restless_files(std::set<std::string> keys);
   Result<bool> write_ahead(const std::string& key, GrowingFile& growing);
 
   Tree& tree_;
@@ -87,10 +102,17 @@ class Recorder {
 
   HeldBack held_{tree_, store_, applied_};
   LinkSurvey links_{tree_};
+  FollowedDatabases databases_{tree_, store_, writer_, watch_, [this] { drain(); }};
+  OpenFiles open_files_;
   Changes changes_;
   Batch batch_;
   bool must_publish_ = true;
   bool has_published_ = false;
+  bool has_program_ended_ = false;
+  bool has_new_database_ = false;  // true if this round has begun to follow one
+  // By key: since when a large file has given no consistent read. A file that is held back for that reason keeps its time.
+  std::map<std::string, Deadline> restless_since_;
+  std::set<std::string> due_retries_;           // the keys of such files that get another round
   std::string restless_key_;                    // the last that has changed while it was read
   std::map<std::string, GrowingFile> growing_;  // by key
   // The chunks of the files that have left `growing_` since the last publication.

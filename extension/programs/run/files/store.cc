@@ -7,7 +7,8 @@
 namespace dqlite::launcher::files {
 namespace {
 
-constexpr int64_t kStoreFormat = 1;
+constexpr int64_t kFirstFormat = 1;
+constexpr int64_t kPagedFormat = 2;
 
 // `entry.content` is the target of a link, or the list of a file's ChunkRefs as in codec/fields.h. A deleted key keeps its row, with
 // mode 0, as long as its version is in `batch`. The counts of uses are apart from the chunks, so that an update rewrites no chunk.
@@ -36,6 +37,14 @@ constexpr const char* kRunAdditions = R"(
     ALTER TABLE head ADD epoch;
     CREATE TABLE launcher(member INTEGER PRIMARY KEY))";
 
+// The content of a paged entry is an empty list of chunks, followed by its Pages. Each page has a chunk of its own, which is in
+// `chunk_use` only while it is unused. `page_change.numbers` lists the pages that a version has written.
+constexpr const char* kPageTables = R"(
+    CREATE TABLE paged_file(file INTEGER PRIMARY KEY, key);
+    CREATE TABLE page(file, number, chunk, checksum, PRIMARY KEY(file, number)) WITHOUT ROWID;
+    CREATE TABLE page_change(version, file, numbers, PRIMARY KEY(version, file)) WITHOUT ROWID;
+    PRAGMA user_version = 2)";
+
 constexpr const char* kHasNoTables = "SELECT count(*) = 0 FROM sqlite_schema";
 
 // Takes a row of `entry`. One with malformed content is not `is_valid`.
@@ -44,9 +53,19 @@ std::optional<Entry> entry_in(const SqlRow& row) {
   if (entry.mode == 0) return std::nullopt;
 
   if (entry.is_link()) entry.target = row.text(7);
-  if (entry.is_file()) entry.size = row.bits(6);
-  if (entry.is_file() && !read_fields(row.bytes(7), entry.chunks)) entry.chunks.clear();
+  if (!entry.is_file()) return entry;
+
+  entry.size = row.bits(6);
+  if (read_fields(row.bytes(7), entry.chunks)) return entry;
+
+  if (Pages pages; read_fields(row.bytes(7), entry.chunks, pages) && entry.chunks.empty())
+    entry.pages = pages;
+  entry.chunks.clear();
   return entry;
+}
+
+Status changed_in_store(const std::string& part) {
+  return {Code::kCorrupt, part + " is missing or was changed; restore the stored files from a backup"};
 }
 
 std::function<void(const SqlRow&)> passing_entries_to(const Store::TakeEntry& take) {
@@ -56,6 +75,7 @@ std::function<void(const SqlRow&)> passing_entries_to(const Store::TakeEntry& ta
 }  // namespace
 
 Bytes content_of(const Entry& entry) {
+  if (entry.pages) return write_fields(entry.chunks, *entry.pages);
   return entry.is_file() ? write_fields(entry.chunks) : Bytes(entry.target.begin(), entry.target.end());
 }
 
@@ -93,11 +113,16 @@ Status Store::extend_for_runs() {
   return is_extended != 0 ? Status::ok() : database_.run_script(kRunAdditions);
 }
 
+Status Store::extend_for_pages() {
+  DQLITE_TRY_VALUE(const int64_t format, database_.number("PRAGMA user_version"));
+  return format == kPagedFormat ? Status::ok() : database_.run_script(kPageTables);
+}
+
 Result<std::optional<Head>> Store::head() {
   std::optional<Head> head;
   DQLITE_TRY_VALUE(const int64_t format, database_.number("PRAGMA user_version"));
   if (format == 0) return head;
-  if (format != kStoreFormat)
+  if (format != kFirstFormat && format != kPagedFormat)
     return Status(Code::kUnsupported, "the stored files have format " + std::to_string(format) +
                                           "; upgrade dqlite on this machine");
 
@@ -145,16 +170,61 @@ Status Store::changes_since(int64_t version, const TakeEntry& take) {
   return database_.run("SELECT * FROM entry WHERE version > ?", {version}, passing_entries_to(take));
 }
 
-Result<Bytes> Store::read_chunk(const ChunkRef& chunk) {
+Result<Bytes> Store::read_data(int64_t chunk) {
   Bytes data;
-  DQLITE_TRY(database_.run("SELECT data FROM chunk WHERE id = ?", {chunk.id}, [&data](const SqlRow& row) {
+  DQLITE_TRY(database_.run("SELECT data FROM chunk WHERE id = ?", {chunk}, [&data](const SqlRow& row) {
     const ByteView stored = row.bytes(0);
     data.assign(stored.begin(), stored.end());
   }));
+  return data;
+}
 
+Result<Bytes> Store::read_chunk(const ChunkRef& chunk) {
+  DQLITE_TRY_VALUE(Bytes data, read_data(chunk.id));
   if (!data.empty() && codec::checksum(data) == chunk.checksum) return data;
-  return Status(Code::kCorrupt, "chunk " + std::to_string(chunk.id) +
-                                    " is missing or was changed; restore the stored files from a backup");
+  return changed_in_store("chunk " + std::to_string(chunk.id));
+}
+
+Result<std::set<std::string>> Store::paged_keys() {
+  std::set<std::string> keys;
+  DQLITE_TRY_VALUE(const int64_t format, database_.number("PRAGMA user_version"));
+  if (format != kPagedFormat) return keys;
+
+  DQLITE_TRY(database_.run("SELECT key FROM paged_file", {},
+                           [&keys](const SqlRow& row) { keys.insert(row.text(0)); }));
+  return keys;
+}
+
+Status Store::list_pages(int64_t file, uint64_t first, uint64_t last, const TakePage& take) {
+  constexpr uint64_t kPagesAtOnce = 1024;
+  for (std::vector<ChunkRef> chunks; first <= last; chunks.clear()) {
+    const uint64_t end = std::min(last + 1, first + kPagesAtOnce);
+    DQLITE_TRY(database_.run(
+        "SELECT chunk, checksum FROM page WHERE file = ? AND number >= ? AND number < ? ORDER BY number",
+        {file, first, end}, [&chunks](const SqlRow& row) {
+          chunks.push_back({row.number(0), row.bits(1)});
+        }));
+    if (chunks.size() != end - first) return changed_in_store("a page");
+
+    for (const ChunkRef& chunk : chunks) DQLITE_TRY(take(static_cast<uint32_t>(first++), chunk));
+  }
+  return Status::ok();
+}
+
+Result<Bytes> Store::read_page(const Pages& pages, uint32_t number, const ChunkRef& chunk) {
+  DQLITE_TRY_VALUE(Bytes data, read_data(chunk.id));
+  if (data.size() == pages.page_size && page_checksum(number, data) == chunk.checksum) return data;
+  return changed_in_store("page " + std::to_string(number));
+}
+
+Result<std::set<uint32_t>> Store::pages_changed_since(int64_t file, int64_t version) {
+  std::set<uint32_t> pages;
+  DQLITE_TRY(database_.run("SELECT numbers FROM page_change WHERE version > ? AND file = ?", {version, file},
+                           [&pages](const SqlRow& row) {
+                             if (std::vector<uint32_t> numbers; read_fields(row.bytes(0), numbers))
+                               pages.insert(numbers.begin(), numbers.end());
+                           }));
+  return pages;
 }
 
 Status Store::offer(uint64_t member, const Offer& offer) {

@@ -6,6 +6,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 
 #include "extension/programs/run/files/decisions.h"
@@ -47,6 +48,7 @@ class Store {
  public:
   // The entry is unset if the key was deleted.
   using TakeEntry = std::function<void(const std::string& key, std::optional<Entry>)>;
+  using TakePage = std::function<Status(uint32_t number, const ChunkRef&)>;
   enum class Ancestry : uint8_t {
     kRecent,     // `changes_since` works
     kOld,        // its deletions are forgotten
@@ -61,6 +63,8 @@ class Store {
   Status create();
   // Adds what a holder from 0.25 on needs. Must be called within a write transaction.
   Status extend_for_runs();
+  // Raises the format, which older launchers then refuse. Must be called within a write transaction.
+  Status extend_for_pages();
   // Returns nothing until the first content is published. The functions below need a head.
   Result<std::optional<Head>> head();
   Result<Ancestry> ancestry_of(const Position& position, const Head& head);
@@ -74,6 +78,15 @@ class Store {
   // Returns kCorrupt if the chunk is missing, or has another checksum.
   Result<Bytes> read_chunk(const ChunkRef& chunk);
 
+  // Returns the keys of the databases that are stored page by page.
+  Result<std::set<std::string>> paged_keys();
+  // Passes the pages from `first` to `last` in their order. Returns kCorrupt if one is missing.
+  Status list_pages(int64_t file, uint64_t first, uint64_t last, const TakePage& take);
+  // Returns kCorrupt like `read_chunk`.
+  Result<Bytes> read_page(const Pages& pages, uint32_t number, const ChunkRef& chunk);
+  // Returns the pages that were written after a version, as far as the store remembers them.
+  Result<std::set<uint32_t>> pages_changed_since(int64_t file, int64_t version);
+
   // These four are for the time before the first content. A write creates the store.
   Status offer(uint64_t member, const Offer& offer);
   Result<Offers> offers();
@@ -85,6 +98,8 @@ class Store {
   Result<int64_t> other_launcher_count(uint64_t own_member);
 
  private:
+  Result<Bytes> read_data(int64_t chunk);
+
   SqlDatabase& database_;
 };
 

@@ -18,6 +18,11 @@ constexpr const char* kShrinkStep = "PRAGMA incremental_vacuum(32)";
 // A waiter that has missed more batches compares all of its files.
 constexpr int64_t kRememberedBatches = 4096;
 
+// Versions are forgotten in groups, so that most publications write fewer pages.
+int64_t last_forgotten(int64_t version) {
+  return version - version % 256 - kRememberedBatches;
+}
+
 }  // namespace
 
 Status Limits::check_totals(const Head& next, const Head& before) const {
@@ -39,7 +44,7 @@ Result<StoreWriter> StoreWriter::open(Store& store, std::string selection, const
     DQLITE_TRY(store.extend_for_runs());
     DQLITE_TRY_VALUE(const std::optional<Head> head, store.head());
     writer.head_ = head.value_or(Head());
-    DQLITE_TRY_VALUE(writer.last_chunk_id_, store.database().number("SELECT max(id) FROM chunk_use"));
+    DQLITE_TRY_VALUE(writer.last_chunk_id_, store.database().number("SELECT max(id) FROM chunk"));
     return Status::ok();
   }));
   return writer;
@@ -103,8 +108,10 @@ Result<size_t> StoreWriter::delete_unused(size_t max_count) {
   const auto take = [&](const SqlRow& row) {
     if (unused.size() < max_count && !kept_.contains(row.number(0))) unused.push_back(row.number(0));
   };
-  DQLITE_TRY(store_.database().run("SELECT id FROM chunk_use WHERE uses = 0 LIMIT ?",
-                                   {uint64_t{max_count + kept_.size()}}, take));
+  int64_t first_kept = INT64_MAX;
+  for (const auto& [key, changes] : pages_) first_kept = std::min(first_kept, changes.first_chunk_ahead());
+  DQLITE_TRY(store_.database().run("SELECT id FROM chunk_use WHERE uses = 0 AND id < ? LIMIT ?",
+                                   {first_kept, uint64_t{max_count + kept_.size()}}, take));
 
   for (const int64_t id : unused) {
     DQLITE_TRY(store_.database().run("DELETE FROM chunk WHERE id = ?", {id}));
@@ -139,6 +146,51 @@ Result<bool> StoreWriter::shrink() {
   return true;
 }
 
+// --- pages ---
+
+// While the outcome of a publication is unknown, so are the stored pages. The database is then stored anew.
+Result<PageChanges*> StoreWriter::open_pages(const std::string& key) {
+  DQLITE_TRY_VALUE(const std::optional<Entry> stored, store_.find(key));
+  pages_.erase(key);
+  if (stored && stored->pages && stored->is_valid() && stored->size <= limits_.file_bytes &&
+      attempts_.empty())
+    return &pages_.try_emplace(key, store_, *stored->pages, stored->page_count()).first->second;
+
+  // No stored file has this ID, because each has a chunk with a higher ID than its own.
+  return &pages_.try_emplace(key, store_, Pages{++last_chunk_id_}, 0).first->second;
+}
+
+Status StoreWriter::maybe_write_ahead(PageChanges& changes) {
+  if (changes.bytes_in_memory() < kTransactionBytes) return Status::ok();
+
+  const int64_t first_id = last_chunk_id_ + 1;
+  last_chunk_id_ += static_cast<int64_t>(changes.pages_in_memory());
+  DQLITE_TRY(store_.database().write([&] {
+    DQLITE_TRY(check_unchanged());
+    DQLITE_TRY(delete_unused(changes.pages_in_memory()));
+    return changes.write_ahead(first_id);
+  }));
+  changes.note_written_ahead(first_id);
+  return Status::ok();
+}
+
+Status StoreWriter::write_pages(const std::string& key, const Entry& before, const Entry& after,
+                                int64_t version) {
+  const bool is_same_file = before.pages && after.pages && before.pages->file == after.pages->file;
+  if (before.pages && (!is_same_file || after.page_count() < before.page_count()))
+    DQLITE_TRY(truncate_pages(store_, before.pages->file, is_same_file ? after.page_count() : 0));
+  if (before.pages && !is_same_file)
+    DQLITE_TRY(store_.database().run("DELETE FROM paged_file WHERE file = ?", {before.pages->file}));
+  if (!after.pages) return Status::ok();
+
+  if (!is_same_file) {
+    DQLITE_TRY(store_.extend_for_pages());
+    DQLITE_TRY(store_.database().run("REPLACE INTO paged_file VALUES(?, ?)", {after.pages->file, key}));
+  }
+  DQLITE_TRY(store_.database().run("DELETE FROM page_change WHERE version <= ?", {last_forgotten(version)}));
+  return pages_.at(key).publish(version, [this] { return ++last_chunk_id_; });
+}
+
 // --- names ---
 
 Status StoreWriter::drop_unchanged(Batch& batch) {
@@ -164,11 +216,14 @@ Status StoreWriter::write_entry(const std::string& key, const std::optional<Entr
   head.bytes = head.bytes + after.size - before.size;
   for (const ChunkRef& chunk : before.chunks) uses[chunk.id]--;
   for (const ChunkRef& chunk : after.chunks) uses[chunk.id]++;
+  DQLITE_TRY(write_pages(key, before, after, head.position.version));
 
   const Bytes content = content_of(after);
-  return store_.database().run("REPLACE INTO entry VALUES(?, ?, ?, ?, ?, ?, ?, ?)",
-                               {key, head.position.version, int64_t{after.mode}, after.owner, after.group,
-                                after.mtime_ns, after.size, ByteView(content)});
+  return store_.database().run(
+      "INSERT INTO entry VALUES(?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8) ON CONFLICT(key) DO UPDATE SET "
+      "(version, mode, owner, owner_group, mtime_ns, size, content) = (?2, ?3, ?4, ?5, ?6, ?7, ?8)",
+      {key, head.position.version, int64_t{after.mode}, after.owner, after.group, after.mtime_ns, after.size,
+       ByteView(content)});
 }
 
 Result<Head> StoreWriter::write_batch(const Batch& batch, uint64_t nonce) {
@@ -190,9 +245,9 @@ Result<Head> StoreWriter::write_batch(const Batch& batch, uint64_t nonce) {
   }
 
   const Position& position = head.position;
-  DQLITE_TRY(database.run("DELETE FROM entry WHERE mode = 0 AND version <= ?",
-                          {position.version - kRememberedBatches}));
-  DQLITE_TRY(database.run("DELETE FROM batch WHERE version <= ?", {position.version - kRememberedBatches}));
+  DQLITE_TRY(
+      database.run("DELETE FROM entry WHERE mode = 0 AND version <= ?", {last_forgotten(position.version)}));
+  DQLITE_TRY(database.run("DELETE FROM batch WHERE version <= ?", {last_forgotten(position.version)}));
   DQLITE_TRY(database.run("INSERT INTO batch VALUES(?, ?)", {position.version, nonce}));
   DQLITE_TRY(database.run(
       "REPLACE INTO head(rowid, store_id, version, nonce, selection, count, bytes, tenure, epoch) VALUES(1, ?, ?, ?, ?, ?, ?, ?, ?)",
@@ -218,6 +273,7 @@ Status StoreWriter::publish(Batch& batch) {
   if (attempts_.empty() && head_.selection == selection_) {
     DQLITE_TRY(drop_unchanged(batch));
     if (batch.empty()) {
+      for (auto& [key, changes] : pages_) changes.note_published();
       DQLITE_TRY(record_run());
       return write_chunks();
     }
@@ -233,6 +289,7 @@ Status StoreWriter::publish(Batch& batch) {
 
   head_ = published;
   attempts_.clear();
+  for (auto& [key, changes] : pages_) changes.note_published();
   pending_.clear();
   pending_bytes_ = 0;
   return Status::ok();

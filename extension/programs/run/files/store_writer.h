@@ -8,7 +8,7 @@
 #include <string>
 #include <unordered_set>
 
-#include "extension/programs/run/files/store.h"
+#include "extension/programs/run/files/page_changes.h"
 
 namespace dqlite::launcher::files {
 
@@ -40,7 +40,14 @@ class StoreWriter {
   void release_chunks() { kept_.clear(); }
   Status write_chunks();
 
-  // Makes all of `batch` visible at once, and removes from it the entries that the store had already.
+  // Begins to collect the pages of a key, until `close_pages`. They are published with its entry.
+  Result<PageChanges*> open_pages(const std::string& key);
+  void close_pages(const std::string& key) { pages_.erase(key); }
+  // Writes the pages ahead if they take much memory.
+  Status maybe_write_ahead(PageChanges& changes);
+
+  // Makes all of `batch` visible at once, and removes from it the entries that the store had already. It must have the entries of
+  // all changed pages.
   Status publish(Batch& batch);
   // Removes a key and overwrites its content, but publishes no deletion.
   Status erase(const std::string& key);
@@ -64,6 +71,7 @@ class StoreWriter {
   Status drop_unchanged(Batch& batch);
   Status write_entry(const std::string& key, const std::optional<Entry>& entry, Head& head,
                      std::map<int64_t, int64_t>& uses);
+  Status write_pages(const std::string& key, const Entry& before, const Entry& after, int64_t version);
   Status record_run();
   Status erase_entry(const std::string& key, const Entry& entry);
   Result<Head> write_batch(const Batch& batch, uint64_t nonce);
@@ -79,6 +87,7 @@ class StoreWriter {
   std::vector<PendingChunk> pending_;
   size_t pending_bytes_ = 0;
   std::unordered_set<int64_t> kept_;
+  std::map<std::string, PageChanges> pages_;  // by key
 };
 
 }  // namespace dqlite::launcher::files

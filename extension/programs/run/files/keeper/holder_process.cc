@@ -8,11 +8,12 @@
 #include <array>
 
 #include "codec/base/large_blocks.h"
+#include "codec/base/quoting.h"
 #include "codec/fields.h"
 #include "extension/programs/run/files/barrier_server.h"
 #include "extension/programs/run/files/keeper/status_file.h"
-#include "extension/programs/run/files/mapped_files.h"
 #include "extension/programs/run/files/mounts.h"
+#include "extension/programs/run/files/program_files.h"
 #include "extension/programs/run/files/recorder.h"
 #include "extension/programs/run/messages.h"
 #include "extension/programs/run/supervisor/process_setup.h"
@@ -40,6 +41,13 @@ bool is_temporary(const Status& failure) {
   return failure.code() == Code::kBusy || failure.code() == Code::kTimeout;
 }
 
+std::string rollback_journal_text(const std::string& path) {
+  return path +
+         " has a rollback journal, so all of it is read at each commit, which delays responses by about half a second for each GB; " +
+         "convert it once on the active machine, with: sqlite3 " + base::shell_word(path) +
+         " 'PRAGMA journal_mode = WAL'";
+}
+
 class Holder {
  public:
   Holder(const FilesTask& task, int supervisor, Session& session, StoreWriter& writer, ChangeWatch& watch,
@@ -51,7 +59,9 @@ class Holder {
         barrier_(barrier),
         recorder_(session.tree(), session.store(), writer, watch, session.applied()),
         status_(task),
-        deleted_(task.deleted_files()) {}
+        deleted_(task.deleted_files()) {
+    recorder_.set_append_test([](const FileInfo& file) { return is_only_appended(file, ::getppid()); });
+  }
 
   // Without a `plan`, this machine's files replace the stored ones.
   Status prepare(const std::optional<Plan>& plan) {
@@ -221,6 +231,7 @@ class Holder {
       if (has_secrets && session_.refresh_details().is_ok()) (void)review_secrets();
       recorder_.review(mapped_files(session_.tree(), ::getppid()));
     }
+    warn_of_rollback_journals();
     if (std::exchange(overflows_, watch_.overflows()) != watch_.overflows())
       print_problem(
           LOG_WARNING,
@@ -238,11 +249,20 @@ class Holder {
     return unchanged.code() == Code::kPoisoned ? unchanged : Status::ok();
   }
 
+  void warn_of_rollback_journals() {
+    for (const std::string& key : recorder_.databases().with_rollback_journal()) {
+      if (slow_databases_.insert(key).second)
+        print_problem(LOG_WARNING, "warning: " + rollback_journal_text(session_.tree().path_of(key)));
+    }
+  }
+
   [[nodiscard]] std::string notice() const {
     const std::vector<std::string> paths = recorder_.delayed_paths();
-    return paths.empty()
-               ? ""
-               : "changes of large open files may not be stored yet: " + some_of(paths, kMaxNamedPaths);
+    if (!paths.empty())
+      return "changes of large open files may not be stored yet: " + some_of(paths, kMaxNamedPaths);
+
+    const std::vector<std::string> slow = recorder_.databases().with_rollback_journal();
+    return slow.empty() ? "" : rollback_journal_text(session_.tree().path_of(slow.front()));
   }
 
   [[nodiscard]] UnprotectedList unprotected() const {
@@ -272,6 +292,7 @@ class Holder {
   std::string problem_;
   std::vector<Mount> mounts_of_tree_;  // any change ends the run
   std::set<std::string> stored_secrets_;
+  std::set<std::string> slow_databases_;  // the keys of those that have had their warning
   bool may_have_stored_secrets_ = true;
   size_t overflows_ = 0;
 };

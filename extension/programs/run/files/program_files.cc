@@ -1,4 +1,6 @@
-#include "extension/programs/run/files/mapped_files.h"
+#include "extension/programs/run/files/program_files.h"
+
+#include <fcntl.h>
 
 #include <fstream>
 
@@ -27,7 +29,35 @@ bool is_writable_mapping(const std::string& line) {
          !line.ends_with("-shm") && !line.ends_with(" (deleted)");
 }
 
+// Returns the flags of open(), or O_RDWR if they are unknown.
+int flags_of(const std::string& process, const std::string& descriptor) {
+  std::ifstream lines(process + "/fdinfo/" + descriptor);
+  int flags = 0;
+  for (std::string word; lines >> word;) {
+    if (word == "flags:" && lines >> std::oct >> flags) return flags;
+  }
+  return O_RDWR;
+}
+
 }  // namespace
+
+bool is_only_appended(const FileInfo& file, pid_t ancestor) {
+  bool has_writer = false;
+  for (const std::string& process : descendants_of(ancestor)) {
+    int ignored = 0;
+    const std::string directory = process + "/fd/";
+    for (const std::string& descriptor : base::names_in(directory, ignored)) {
+      FileInfo open{};
+      if (::stat((directory + descriptor).c_str(), &open) != 0 || open.st_ino != file.st_ino || open.st_dev != file.st_dev) continue;
+
+      const int flags = flags_of(process, descriptor);
+      if ((flags & O_ACCMODE) == O_RDONLY) continue;
+      if ((flags & O_APPEND) == 0) return false;
+      has_writer = true;
+    }
+  }
+  return has_writer;
+}
 
 std::set<std::string> mapped_files(const Tree& tree, pid_t ancestor) {
   std::set<std::string> mapped;

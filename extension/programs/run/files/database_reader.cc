@@ -1,0 +1,274 @@
+#include "extension/programs/run/files/database_reader.h"
+
+#include <sys/inotify.h>
+
+#include <algorithm>
+#include <vector>
+
+namespace dqlite::launcher::files {
+namespace {
+
+// A look is repeated if a writer changes what it reads. After so many attempts, the database counts as busy.
+constexpr int kLookAttempts = 8;
+
+bool is_next_salt(uint64_t salt, uint64_t former) {
+  return static_cast<uint32_t>(salt >> 32) == static_cast<uint32_t>((former >> 32) + 1);
+}
+
+}  // namespace
+
+void DatabaseReader::note_event(std::string_view ending, uint32_t mask) {
+  has_event_ = true;
+  const bool is_moved = (mask & IN_MOVE) != 0;
+  const bool is_replaced = ending.empty() ? is_moved || (mask & (IN_CREATE | IN_DELETE)) != 0 : is_moved;
+  if (is_replaced) state_ = State::kLost;
+
+  if (ending == "-wal" && (mask & IN_DELETE) != 0) is_wal_deleted_ = true;
+  if (ending == "-journal") is_journal_newer_ = true;
+  if (!ending.empty() || (mask & IN_MODIFY) == 0) return;
+
+  is_main_written_ = true;
+  is_write_explained_ = is_main_examined_ = is_journal_newer_ = false;
+  is_written_without_wal_ |= is_wal_deleted_;
+}
+
+void DatabaseReader::forget_image() {
+  unread_.clear();
+  first_unread_ = 1;
+  comparisons_++;
+  changes_++;
+}
+
+void DatabaseReader::mark_unread(uint32_t page) {
+  if (page != 0 && page < first_unread_) unread_.insert(page);
+}
+
+void DatabaseReader::resize(const DatabaseSize& size) {
+  if (size.bytes() > max_bytes_) state_ = State::kLost;
+  if (size == size_ || state_ == State::kLost) return;
+
+  if (size.page_size != size_.page_size) forget_image();
+  size_ = size;
+  first_unread_ = std::min(first_unread_, size.pages + 1);
+  unread_.erase(unread_.upper_bound(static_cast<uint32_t>(size.pages)), unread_.end());
+  changes_++;
+}
+
+// --- finding the last commit ---
+
+bool DatabaseReader::look() {
+  const std::pair before(changes_, state_);
+  bool is_done = false;
+  for (int attempt = 0; attempt < kLookAttempts && !is_done && state_ != State::kLost; attempt++)
+    is_done = try_look();
+
+  if (!is_done && state_ != State::kLost) state_ = State::kBusy;
+  return before != std::pair(changes_, state_);
+}
+
+bool DatabaseReader::try_look() {
+  has_event_ = false;
+  if (std::exchange(is_wal_deleted_, false)) {
+    begin_run(0, !std::exchange(is_written_without_wal_, false) && wal_.salt() == run_.commit.salt);
+    is_main_written_ = false;
+    wal_ = WalFile();
+  }
+
+  const std::optional<WalCommit> commit = last_commit();
+  if (!commit) return false;
+
+  if (commit->salt != run_.commit.salt) {
+    drain_();  // so that the checkpoint before this restart is known
+    if (!is_wal_deleted_) begin_run(commit->salt, is_next_salt(commit->salt, run_.commit.salt));
+    return false;
+  }
+  if (!add_frames(*commit)) return false;
+
+  is_main_written_ = false;
+  if (commit->frames == 0) return examine_main_file();
+
+  is_write_explained_ = true;
+  has_rollback_journal_ = false;
+  state_ = State::kAtCommit;
+  resize(commit->size);
+  return true;
+}
+
+// Returns true if a process holds the index.
+bool DatabaseReader::open_side_files() {
+  const auto open = [this](const char* ending) {
+    Result<Descriptor> file = open_side_file(place_, ending);
+    if (file.is_ok()) return std::move(*file);
+
+    state_ = State::kLost;
+    return Descriptor();
+  };
+  if (!wal_.is_open()) wal_ = WalFile(open("-wal"));
+  if (index_.is_held()) return true;
+
+  index_ = WalIndex(open("-shm"));
+  return index_.is_held();
+}
+
+// While a process holds the index, the checksums must not decide. A writer that is killed during its sync leaves a valid commit, which
+// the others overwrite. Before 3.50.2, SQLite may also commit frames without checksums.
+std::optional<WalCommit> DatabaseReader::last_commit() {
+  const bool is_held = open_side_files();
+  if (state_ == State::kLost) return std::nullopt;
+
+  // A commit becomes visible after its last event, but before its lock is released.
+  has_writer_ = is_held && index_.has_writer();
+  if (!is_held) return wal_.recover(has_last_frame() ? run_.commit : WalCommit());
+  return index_.last_commit();
+}
+
+bool DatabaseReader::has_last_frame() const {
+  const WalCommit& known = run_.commit;
+  return known.frames == 0 || wal_.frame(known.size.page_size, known.frames - 1) == run_.last_frame;
+}
+
+// Returns false if the WAL has been restarted meanwhile.
+bool DatabaseReader::add_frames(const WalCommit& commit) {
+  // SQLite's recovery has dropped commits.
+  if (commit.frames < run_.commit.frames || !has_last_frame()) {
+    if (wal_.salt() != commit.salt) return false;
+
+    run_ = {{commit.salt}};
+    is_main_examined_ = false;
+    forget_image();
+  }
+  if (commit.frames == run_.commit.frames) return true;
+
+  std::vector<uint32_t> pages;
+  std::optional<FrameHeader> frame;
+  for (uint32_t index = run_.commit.frames; index < commit.frames; index++) {
+    frame = wal_.frame(commit.size.page_size, index);
+    if (!frame) return false;
+    pages.push_back(frame->page);
+  }
+  // A restart writes the header before any frame.
+  if (!frame || wal_.salt() != commit.salt) return false;
+
+  for (const uint32_t page : pages) {
+    run_.frame_of[page] = run_.commit.frames++;
+    mark_unread(page);
+  }
+  run_.commit = commit;
+  run_.last_frame = *frame;
+  changes_++;
+  return true;
+}
+
+// SQLite drops frames only after it has copied them to the main file. So none was missed unless that file has been written since the
+// WAL was last read to its end.
+void DatabaseReader::begin_run(uint64_t salt, bool may_have_remainder) {
+  if (is_main_written_ && !(may_have_remainder && add_remainder())) forget_image();
+  for (const auto& [page, frame] : run_.frame_of) mark_unread(page);
+
+  run_ = {{salt}};
+  is_write_explained_ = true;
+  is_main_examined_ = false;
+  changes_++;
+}
+
+// Marks the pages of the frames that follow the known ones. Returns false if some of those may have been overwritten or truncated.
+bool DatabaseReader::add_remainder() {
+  const WalCommit& known = run_.commit;
+  if (known.frames == 0 || run_.last_frame.salt != known.salt) return false;
+
+  // A frame without a checksum has no salt either. Too many pages do no harm.
+  uint32_t index = known.frames;
+  for (;; index++) {
+    const std::optional<FrameHeader> frame = wal_.frame(known.size.page_size, index);
+    if (!frame || frame->page == 0 || (frame->salt != known.salt && frame->salt != 0)) break;
+    mark_unread(frame->page);
+  }
+  // The next run overwrites the frames in their order.
+  return !wal_.ends_within(known.size.page_size, index) && has_last_frame();
+}
+
+// Called while the WAL has no commit. Returns false if the file was written meanwhile.
+bool DatabaseReader::examine_main_file() {
+  if (!std::exchange(is_write_explained_, true)) forget_image();
+  if (is_main_examined_) {
+    state_ = State::kAtCommit;
+    return true;
+  }
+
+  const std::optional<MainHeader> header = read_main_header(main_);
+  const bool is_at_commit = header && is_between_transactions(*header);
+  drain_();
+  changes_++;
+  if (is_main_written_ || state_ == State::kLost) return false;
+
+  is_main_examined_ = is_at_commit;
+  state_ = is_at_commit ? State::kAtCommit : header ? State::kBusy : State::kNoDatabase;
+  if (!header || !is_at_commit) return true;
+
+  has_rollback_journal_ = !header->uses_wal;
+  resize(header->size);
+  return true;
+}
+
+bool DatabaseReader::is_between_transactions(const MainHeader& header) const {
+  if (!header.is_complete) return false;
+
+  // A writer changes the main file only with the exclusive lock. Without a writer, a hot journal awaits its rollback.
+  const MainLock lock = main_lock_of(main_);
+  const Journal journal = journal_of(place_);
+  if (journal == Journal::kHot) return lock == MainLock::kReserved;
+  if (header.uses_wal || lock != MainLock::kExclusive) return true;
+
+  // With locking_mode=EXCLUSIVE the lock stays, and a commit clears the journal.
+  return journal == Journal::kCold && is_journal_newer_;
+}
+
+// --- reading pages ---
+
+uint32_t DatabaseReader::next_unread() const {
+  return unread_.empty() ? static_cast<uint32_t>(first_unread_) : *unread_.begin();
+}
+
+// Returns false if the WAL no longer has the page.
+Result<bool> DatabaseReader::read_next(const TakePage& take) {
+  const uint32_t number = next_unread();
+  page_.resize(size_.page_size);
+  if (const auto frame = run_.frame_of.find(number); frame == run_.frame_of.end()) {
+    // The event of a concurrent write may come late, but not after the writer has released its lock.
+    has_event_ = true;
+    is_main_examined_ = false;
+    DQLITE_TRY(read_main_page(main_, place_.path, number, page_));
+  } else if (!wal_.read_page(frame->second, page_)) {
+    return false;
+  }
+
+  DQLITE_TRY(take(number, page_));
+  if (unread_.erase(number) == 0) first_unread_++;
+  return true;
+}
+
+Status DatabaseReader::read_some(uint64_t count, const TakePage& take) {
+  for (bool has_read = true; has_read && count > 0 && unread_pages() > 0; count--) {
+    DQLITE_TRY_VALUE(has_read, read_next(take));
+  }
+  return Status::ok();
+}
+
+Result<bool> DatabaseReader::read_rest(const TakePage& take) {
+  if (state_ != State::kAtCommit) return false;
+  if (unread_pages() == 0) return true;
+
+  // A checkpoint may have copied a later commit to the main file.
+  while (unread_pages() > 0) {
+    if (!run_.frame_of.contains(next_unread())) return false;
+
+    DQLITE_TRY_VALUE(const bool has_read, read_next(take));
+    if (!has_read) return false;
+  }
+
+  const std::optional<WalCommit> now = index_.is_held() ? index_.last_commit() : std::nullopt;
+  const bool has_lost_frames = now && now->salt == run_.commit.salt && now->frames < run_.commit.frames;
+  return !has_lost_frames && has_last_frame() && wal_.salt() == run_.commit.salt;
+}
+
+}  // namespace dqlite::launcher::files

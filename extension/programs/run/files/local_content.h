@@ -1,0 +1,24 @@
+// Reads the digest of a local file, in both forms that the store has for files. One thread; calls block on the disk.
+#pragma once
+
+#include <optional>
+
+#include "extension/programs/run/files/directory.h"
+
+namespace dqlite::launcher::files {
+
+// Returns the digest of what is at `place`, and syncs a file. Returns nothing if it cannot be read.
+std::optional<uint64_t> read_digest(const Place& place, const FileInfo& info);
+
+struct SideFiles {
+  bool has_commits = false;  // true if SQLite would recover any from the WAL
+  bool has_hot_journal = false;
+};
+// Takes a side file that cannot be read for the worst.
+SideFiles side_files_of(const Place& main);
+
+// Returns the digest that a database has page by page, with the commits in its WAL, and syncs its main file. Returns nothing if it is no
+// database, has a hot journal, or cannot be read.
+std::optional<uint64_t> read_paged_digest(const Place& main, uint64_t max_bytes);
+
+}  // namespace dqlite::launcher::files

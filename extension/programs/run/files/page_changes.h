@@ -1,0 +1,60 @@
+// The unpublished changes of one database that is stored page by page. Up to a few megabytes wait in memory, and then overwrite the
+// chunks of their pages. Larger changes are written ahead to new chunks, which stay invisible until they are published. One thread.
+//
+// Any call may be repeated after a failure, also if its outcome is unknown.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <vector>
+
+#include "extension/programs/run/files/sqlite_files.h"
+#include "extension/programs/run/files/store.h"
+
+namespace dqlite::launcher::files {
+
+class PageChanges {
+ public:
+  using NewId = std::function<int64_t()>;
+
+  // `pages` has the ID of a new file if `stored_count` is 0.
+  PageChanges(Store& store, const Pages& pages, uint64_t stored_count)
+      : store_(store), pages_(pages), stored_count_(stored_count), checksums_(stored_count) {}
+
+  // Ignores a page that has not changed.
+  Status set(uint32_t number, ByteView page);
+  // Returns the content for an entry. All pages up to that size must have been set or stored.
+  Result<Pages> resize(const DatabaseSize& size);
+
+  [[nodiscard]] size_t bytes_in_memory() const { return bytes_in_memory_; }
+  [[nodiscard]] size_t pages_in_memory() const { return in_memory_.size(); }
+  // No chunk that was written ahead has a lower ID.
+  [[nodiscard]] int64_t first_chunk_ahead() const { return first_chunk_ahead_; }
+
+  // These two must be called within a write transaction, and are each followed by the next call when that has been committed.
+  // The first takes the first of as many consecutive IDs as there are pages in memory.
+  Status write_ahead(int64_t first_id);
+  void note_written_ahead(int64_t first_id);
+  Status publish(int64_t version, const NewId& new_id);
+  void note_published();
+
+ private:
+  Result<uint64_t> checksum_of(uint32_t number);
+  Result<int64_t> stored_chunk_of(uint32_t number);
+  Status link(uint32_t number, int64_t chunk);
+
+  Store& store_;
+  Pages pages_;
+  uint64_t stored_count_;  // the rows of later pages do not count
+  std::vector<uint64_t>
+      checksums_;  // with the changes; 0 if it has not been loaded, or there is no such page
+  std::map<uint32_t, Bytes> in_memory_;
+  size_t bytes_in_memory_ = 0;
+  std::map<uint32_t, int64_t> ahead_;  // the IDs of the chunks
+  int64_t first_chunk_ahead_ = INT64_MAX;
+};
+
+// Deletes the stored pages of a file after the first `count`, and leaves their chunks as garbage. Must be called within a write transaction.
+Status truncate_pages(Store& store, int64_t file, uint64_t count);
+
+}  // namespace dqlite::launcher::files
