@@ -15,7 +15,6 @@ namespace {
 // The kernel queues an event just after its change is visible. A round without any event is right in spite of that, so the first
 // rounds wait for one. Later rounds accept events of other keys, because a busy program always changes some file.
 constexpr int kSilentRounds = 3;
-constexpr uint64_t kAheadBytesAtOnce = 2 << 20;
 
 // truncate() and utimensat() cause the event of a write, but none of a close. The kernel refuses a lease if the file has a writer,
 // and also to other users than its owner.
@@ -142,7 +141,7 @@ Status Recorder::flush(Deadline deadline) {
 
 // True if a change of the key does not affect the batch.
 bool Recorder::is_left_out(const std::string& key) const {
-  const bool was_closed = growing_.contains(key) && !watch_.is_being_written(key);
+  const bool was_closed = uploads_.contains(key) && !watch_.is_being_written(key);
   return held_.covers(key) && !was_closed;
 }
 
@@ -344,13 +343,7 @@ Status Recorder::read_file(const std::string& key, const Place& place) {
 
 // Returns the size and the chunks that the same file had last. At the same offset, an equal checksum is taken for equal content.
 Result<Entry> Recorder::last_content(const std::string& key, ino_t inode) {
-  const auto written_ahead = [](const std::vector<ChunkRef>& chunks) {
-    return Entry{.size = chunks.size() * kChunkBytes, .chunks = chunks};
-  };
-  if (const auto grown = grown_.find(inode); grown != grown_.end() && !grown->second.empty())
-    return written_ahead(grown->second);
-  if (const auto growing = growing_.find(key); growing != growing_.end() && !growing->second.chunks.empty())
-    return written_ahead(growing->second.chunks);
+  if (std::optional<Entry> ahead = uploads_.content_of(key, inode)) return std::move(*ahead);
 
   const auto read = batch_.find(key);
   DQLITE_TRY_VALUE(const std::optional<Entry> last,
@@ -368,13 +361,10 @@ Status Recorder::publish() {
   must_publish_ = false;
 
   std::erase_if(restless_since_, [this](const auto& each) { return !held_.covers(each.first); });
-  grown_.clear();
   writer_.release_chunks();
-  for (const auto& [key, growing] : growing_) {
-    for (const ChunkRef& chunk : growing.chunks) writer_.keep_chunk(chunk);
-  }
+  uploads_.note_published();
   const Batch published = std::exchange(batch_, {});
-  may_have_garbage_ |= !published.empty() || growing_.empty();
+  may_have_garbage_ |= !published.empty() || uploads_.keys().empty();
 
   // Without this record, the files would later be moved aside instead of being deleted. The program has not synced them, so
   // they get no signature.
@@ -402,7 +392,7 @@ Result<bool> Recorder::maybe_follow(const std::string& key, bool is_large_and_op
   has_new_database_ = true;
   batch_.erase(main);
   for (const std::string& member : database_files_of(main)) {
-    growing_.erase(member);
+    uploads_.abandon(member);
     held_.release(member);
     read_again(member);
   }
@@ -423,7 +413,7 @@ void Recorder::hold_back(const std::string& key, Cause cause, Scope scope) {
   for (const std::string& each : databases_.keys_below(main_file_of(key))) {
     if (held_.covers(each)) databases_.stop_following(each);
   }
-  if (cause != Cause::kLargeOpenFile) growing_.erase(key);
+  if (cause != Cause::kLargeOpenFile) uploads_.abandon(key);
 
   for (const std::string& each : keys_below(batch_, main_file_of(key))) {
     if (held_.covers(each)) batch_.erase(each);
@@ -451,8 +441,7 @@ Result<bool> Recorder::maybe_hold_back(const std::string& key, const Tree::Found
     if (is_read) return false;
   }
 
-  GrowingFile& growing = growing_[key];
-  if (growing.inode != found.info.st_ino) growing = {found.info.st_ino};
+  uploads_.begin(key, found.info.st_ino);
   hold_back(key, Cause::kLargeOpenFile, Scope::kFile);
   return true;
 }
@@ -480,8 +469,7 @@ Status Recorder::review_held_files(std::set<std::string>& keys) {
       if (is_held) continue;
     }
 
-    // A file that has stopped growing may have a new name, which may be read first.
-    if (auto ended = growing_.extract(key)) grown_[ended.mapped().inode] = std::move(ended.mapped().chunks);
+    uploads_.end(key);
     held_.release(key);
     for (const std::string& member : database_files_of(key)) keys.insert(member);
   }
@@ -551,12 +539,8 @@ Status Recorder::erase_secrets() {
 }
 
 Result<bool> Recorder::do_background_work() {
-  for (auto& [key, growing] : growing_) {
-    Result<bool> has_written = write_ahead(key, growing);
-    if (has_written.status().code() != Code::kNotFound && (!has_written.is_ok() || *has_written))
-      return has_written;
-  }
-  if (!may_have_garbage_) return false;
+  DQLITE_TRY_VALUE(const bool has_written, uploads_.write_some());
+  if (has_written || !may_have_garbage_) return has_written;
 
   DQLITE_TRY_VALUE(const bool has_more_garbage, writer_.collect_garbage());
   if (has_more_garbage) return true;
@@ -565,28 +549,9 @@ Result<bool> Recorder::do_background_work() {
   return may_have_garbage_;
 }
 
-// Returns false if the file has not grown enough.
-Result<bool> Recorder::write_ahead(const std::string& key, GrowingFile& growing) {
-  FileInfo info{};
-  DQLITE_TRY_VALUE(const Place place, tree_.locate(key));
-  DQLITE_TRY_VALUE(const Descriptor file, place.open_file(info));
-  const uint64_t offset = growing.chunks.size() * kChunkBytes;
-  const uint64_t end = offset + kAheadBytesAtOnce;
-  const auto size = static_cast<uint64_t>(info.st_size);
-  if (end > size || size > writer_.limits().file_bytes) return false;
-
-  DQLITE_TRY(read_chunks(file, place.path, offset, end, [&](ByteView data) {
-    DQLITE_TRY_VALUE(const ChunkRef chunk, writer_.add_chunk(data, codec::checksum(data)));
-    growing.chunks.push_back(chunk);
-    return Status::ok();
-  }));
-  DQLITE_TRY(writer_.write_chunks());
-  return true;
-}
-
 std::vector<std::string> Recorder::delayed_paths() const {
   std::vector<std::string> paths;
-  for (const auto& [key, growing] : growing_) {
+  for (const std::string& key : uploads_.keys()) {
     if (watch_.is_being_written(key)) paths.push_back(tree_.path_of(key));
   }
   return paths;

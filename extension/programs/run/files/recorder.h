@@ -18,6 +18,7 @@
 #include "extension/programs/run/files/link_survey.h"
 #include "extension/programs/run/files/open_files.h"
 #include "extension/programs/run/files/store_writer.h"
+#include "extension/programs/run/files/uploads.h"
 
 namespace dqlite::launcher::files {
 
@@ -64,10 +65,6 @@ class Recorder {
 
  private:
   using Scope = HeldBack::Scope;
-  struct GrowingFile {
-    ino_t inode = 0;
-    std::vector<ChunkRef> chunks{};
-  };
 
   void drain();
   Status resume_databases();
@@ -92,7 +89,6 @@ class Recorder {
   Result<bool> maybe_hold_back(const std::string& key, const Tree::Found& found);
   Status review_held_files(std::set<std::string>& keys);
   void hold_back_restless_files(std::set<std::string> keys);
-  Result<bool> write_ahead(const std::string& key, GrowingFile& growing);
 
   Tree& tree_;
   Store& store_;
@@ -104,6 +100,7 @@ class Recorder {
   LinkSurvey links_{tree_};
   FollowedDatabases databases_{tree_, store_, writer_, watch_, [this] { drain(); }};
   OpenFiles open_files_;
+  Uploads uploads_{tree_, writer_};
   Changes changes_;
   Batch batch_;
   bool must_publish_ = true;
@@ -112,11 +109,8 @@ class Recorder {
   bool has_new_database_ = false;  // true if this round has begun to follow one
   // By key: since when a large file has given no consistent read. A file that is held back for that reason keeps its time.
   std::map<std::string, Deadline> restless_since_;
-  std::set<std::string> due_retries_;           // the keys of such files that get another round
-  std::string restless_key_;                    // the last that has changed while it was read
-  std::map<std::string, GrowingFile> growing_;  // by key
-  // The chunks of the files that have left `growing_` since the last publication.
-  std::map<ino_t, std::vector<ChunkRef>> grown_;
+  std::set<std::string> due_retries_;  // the keys of such files that get another round
+  std::string restless_key_;           // the last that has changed while it was read
   bool may_have_garbage_ = true;
 };
 
