@@ -212,6 +212,8 @@ Status Recorder::scan_trees(Changes& taken) {
 }
 
 Status Recorder::read_changes(Changes& taken) {
+  if (taken.empty()) return Status::ok();
+
   DQLITE_TRY(tree_.check_in_place());
   DQLITE_TRY(scan_trees(taken));
   DQLITE_TRY(tree_.refresh_databases());
@@ -390,6 +392,7 @@ Result<bool> Recorder::maybe_follow(const std::string& key, bool is_large_and_op
   if (!is_followed) return false;
 
   has_new_database_ = true;
+  restless_key_ = main;
   batch_.erase(main);
   for (const std::string& member : database_files_of(main)) {
     uploads_.abandon(member);
