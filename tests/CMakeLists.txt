@@ -106,7 +106,7 @@ if(DQLITE_SANITIZE STREQUAL "address" AND CMAKE_CXX_COMPILER_ID STREQUAL "Clang"
     add_executable(${fuzzer} EXCLUDE_FROM_ALL ${source})
     target_compile_options(${fuzzer} PRIVATE -fsanitize=fuzzer)
     target_link_options(${fuzzer} PRIVATE -fsanitize=fuzzer)
-    target_link_libraries(${fuzzer} PRIVATE extension)
+    target_link_libraries(${fuzzer} PRIVATE $<IF:$<STREQUAL:${fuzzer},wal_fuzzer>,replicated_files,extension>)
     add_dependencies(fuzzers ${fuzzer})
   endforeach()
 endif()
