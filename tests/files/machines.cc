@@ -12,10 +12,16 @@ namespace {
 unsigned syncfs_calls = 0;
 }  // namespace
 
-// Replaces the function of the C library, so that a simulated power failure knows what is durable.
+// These two replace functions of the C library, so that a simulated power failure knows what is durable.
 extern "C" int syncfs(int descriptor) noexcept {
   syncfs_calls++;
   return static_cast<int>(::syscall(SYS_syncfs, descriptor));
+}
+
+extern "C" int fsync(int descriptor) {
+  using dqlite::launcher::files::test::before_sync;
+  if (before_sync) before_sync(std::filesystem::read_symlink("/proc/self/fd/" + std::to_string(descriptor)));
+  return static_cast<int>(::syscall(SYS_fsync, descriptor));
 }
 
 namespace dqlite::launcher::files::test {
@@ -113,6 +119,7 @@ Scratch::Scratch() {
 
 Scratch::~Scratch() {
   before_step = {};
+  before_sync = {};
   const AsUser root(AsUser::kRoot);
   std::error_code ignored;
   fs::remove_all(path_, ignored);
@@ -127,6 +134,13 @@ Machine::Machine(const fs::path& cluster, const std::string& name)
   fs::create_directory(files);
 }
 
+void Machine::follow_databases(const std::string& program_database, uint64_t large_bytes) {
+  pages = {.program_database = "./" + program_database,
+           .enable = Status::ok,
+           .large_bytes = large_bytes,
+           .patience = std::chrono::hours(1)};
+}
+
 Process::Process(Machine& of)
     : machine(of),
       database(value_of(SqlDatabase::open(of.store, "vfs=unix"))),
@@ -135,8 +149,9 @@ Process::Process(Machine& of)
                                [&of] { return of.databases; }))) {}
 
 Status Process::update(Comparison comparison) {
-  Mirror mirror(tree, store, applied,
-                {machine.aside, machine.deleted, {machine.lineage, machine.limits.file_bytes}});
+  PlanSettings settings{machine.lineage, machine.limits.file_bytes};
+  if (machine.pages) settings.large_bytes = machine.pages->large_bytes;
+  Mirror mirror(tree, store, applied, {machine.aside, machine.deleted, settings});
   return mirror.update(comparison, [this](const Plan& announced) { plan = announced; }).status();
 }
 
@@ -151,6 +166,7 @@ Status Process::try_to_hold() {
       value_of(StoreWriter::open(store, tree.selection().text(), run, machine.limits)));
   watch = std::make_unique<ChangeWatch>(value_of(ChangeWatch::open(tree)));
   recorder = std::make_unique<Recorder>(tree, store, *writer, *watch, applied);
+  if (machine.pages) recorder->use_pages(*machine.pages);
   DQLITE_TRY(has_stored_state ? recorder->begin(plan.kept) : recorder->begin_with_own_files());
   return flush();
 }
@@ -175,8 +191,19 @@ Files Machine::stored_files() const {
     std::string& content = stored[relative_path_of(key)];
     for (const ChunkRef& chunk : entry->chunks) {
       const Bytes data = value_of(reader.read_chunk(chunk));
-      content.append(data.begin(), data.end());
+      content.append(reinterpret_cast<const char*>(data.data()), data.size());
     }
+    if (!entry->is_paged()) return;
+
+    uint64_t sum = 0;
+    const auto append_page = [&](uint32_t number, const ChunkRef& chunk) {
+      DQLITE_TRY_VALUE(const Bytes page, reader.read_page(*entry->pages, number, chunk));
+      content.append(reinterpret_cast<const char*>(page.data()), page.size());
+      sum += chunk.checksum;
+      return Status::ok();
+    };
+    must_work(reader.list_pages(entry->pages->file, 1, entry->page_count(), append_page));
+    CHECK_TEXT(sum == entry->pages->sum, "the stored pages do not match their entry");
   }));
   return stored;
 }

@@ -27,6 +27,8 @@ Contents contents_of(const Files& files);
 void wait_for_file_clock();
 // Returns how often this process has called syncfs().
 unsigned file_system_syncs();
+// Called with the path before each fsync() of this process.
+inline std::function<void(const fs::path&)> before_sync;
 // Returns DQLITE_FILES_SEEDS, or 20.
 unsigned seed_count();
 
@@ -89,7 +91,10 @@ struct Machine {
   uint64_t lineage = 1;
   std::vector<std::string> patterns{};
   std::vector<std::string> databases{};
+  std::optional<PageSettings> pages{};
 
+  // Lets databases be stored page by page. No database is then held back because of the time that a test takes.
+  void follow_databases(const std::string& program_database, uint64_t large_bytes);
   [[nodiscard]] Files stored_files() const;
   [[nodiscard]] Snapshot snapshot() const { return snapshot_of(files); }
   [[nodiscard]] Contents contents_aside() const { return contents_of(files_in(aside)); }

@@ -12,6 +12,7 @@ from scripts_test import REPEATS, SCRIPTS, run_script
 
 PREFIXES = [REPOSITORY / "build" / "versions" / name for name in os.environ["DQLITE_TEST_VERSIONS"].split()]
 UNIT_TESTS = REPOSITORY / "build" / "tests" / "test_vfs"
+FILES_TESTS = UNIT_TESTS.with_name("test_files")
 ASSUMPTIONS = re.findall(r"`([A-Z]\w+)\.(\w+)`", (REPOSITORY / "vfs" / "sqlite" / "README.md").read_text())
 assert ASSUMPTIONS, "vfs/sqlite/README.md names no tests"
 
@@ -38,8 +39,9 @@ def sqlite(request, tmp_path_factory):
             cluster.end()
         assert answer == [version_of(prefix)], answer
 
-        libraries = subprocess.check_output(["ldd", UNIT_TESTS], text=True)
-        assert f"libsqlite3.so.0 => {links}/" in libraries, libraries
+        for program in UNIT_TESTS, FILES_TESTS:
+            libraries = subprocess.check_output(["ldd", program], text=True)
+            assert f"libsqlite3.so.0 => {links}/" in libraries, libraries
         yield
 
 
@@ -52,3 +54,9 @@ def test_script(name, setting):
 def test_assumption(group, name):
     done = subprocess.run([UNIT_TESTS, "-sg", group, "-sn", name], capture_output=True, text=True, timeout=600)
     assert done.returncode == 0 and " 1 ran," in done.stdout, done.stdout + done.stderr
+
+
+@pytest.mark.parametrize("group", ["FilesDatabases", "FilesDatabasePatches", "FilesDatabaseFailover"])
+def test_databases_under_files(group):
+    done = subprocess.run([FILES_TESTS, "-sg", group], capture_output=True, text=True, timeout=7200)
+    assert done.returncode == 0 and " 0 ran," not in done.stdout, done.stdout + done.stderr
