@@ -85,6 +85,13 @@ struct FilesDetails {
   }
 };
 
+// The outcome of raising the feature level for databases that are stored page by page.
+struct PagesAnswer {
+  Status status{};
+
+  static void fields(auto& m, auto& each) { each(m.status); }
+};
+
 // The content of the file LOCK.status. It counts only while LOCK.lock is locked.
 struct FilesStatus {
   std::string lock{};
@@ -113,13 +120,14 @@ struct UnprotectedPath {
     kLargeOpenFile,
     kLargeOpenDatabase,
     kHardLink,
-    kLocalDatabase,     // a SQLite file that has come to a waiting machine, and is not stored
-    kUnwritable,        // a directory in which the program can write on the holder, but not here
-    kCopyOfKey,         // a copy of the cluster key, which is not stored
-    kStoredKey,         // the node's key, which is stored because of older members
-    kSideFile,          // a database, one of whose side files cannot be stored
-    kReservedDatabase,  // a SQLite file that older launchers take for a database of the node
-    kRestless,          // a large open file that gives no consistent read
+    kLocalDatabase,      // a SQLite file that has come to a waiting machine, and is not stored
+    kUnwritable,         // a directory in which the program can write on the holder, but not here
+    kCopyOfKey,          // a copy of the cluster key, which is not stored
+    kStoredKey,          // the node's key, which is stored because of older members
+    kSideFile,           // a database, one of whose side files cannot be stored
+    kReservedDatabase,   // a SQLite file that older launchers take for a database of the node
+    kRestless,           // a large open file that gives no consistent read
+    kUnreachedDatabase,  // the file of --database, which a program has written without the library
   };
 
   std::string path{};  // absolute

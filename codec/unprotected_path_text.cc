@@ -52,6 +52,9 @@ std::string unprotected_path_text(const UnprotectedPath& path) {
     case Cause::kReservedDatabase:
       return unprotected("it is a database that versions before 0.25 neither replicate nor store",
                          "upgrade all members and then restart the program on this machine");
+    case Cause::kUnreachedDatabase:
+      return unprotected("a program that the library cannot reach has written it as a plain file",
+                         "add --paged to dqlite-run");
     case Cause::kStoredKey:
       return "the cluster key " + path.path +
              " is stored with the files: launchers before 0.25 would otherwise remove their own; upgrade all nodes and launchers, or move the key elsewhere, and then rotate it";

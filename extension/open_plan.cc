@@ -14,6 +14,7 @@
 
 #include "codec/base/name_list.h"
 #include "codec/base/node_files.h"
+#include "codec/file_store.h"
 #include "extension/node/start/node_start.h"
 #include "extension/node/start/remembered_parameters.h"
 #include "extension/node/start/start_inspection.h"
@@ -29,6 +30,7 @@
 #include "vfs/options/environment.h"
 #include "vfs/options/open_request.h"
 #include "vfs/os/mount_point.h"
+#include "vfs/os/paged_databases.h"
 #include "vfs/os/sqlite_api.h"
 #include "vfs/replica/node_permissions.h"
 #include "vfs/sqlite/adopter.h"
@@ -137,7 +139,9 @@ class OpenPlan {
                        std::filesystem::exists(named_, ignored) &&
                        (!std::filesystem::is_regular_file(named_, ignored) ||
                         vfs::bytes_to_adopt(vfs::posix_files(), named_) != 0);
-    if (named_.has_filename()) {
+    if (codec::is_file_store(path_.name)) {
+      say(named_.string() + " would be replicated, which is the store of --files.");
+    } else if (named_.has_filename()) {
       const bool has_others = recorded.size() > recorded.count(path_.name);
       say(named_.string() + " would be replicated. Other databases" +
           (has_others ? " that the node does not already replicate" : "") + " stay plain" +
@@ -173,6 +177,8 @@ class OpenPlan {
 
   Status plan() {
     DQLITE_TRY(read_request());
+    if (!recorded_databases(node_directory_).contains(path_.name))
+      DQLITE_TRY(vfs::check_not_paged(path_.directory, path_.name));
     DQLITE_TRY(vfs::check_permissions(file_, node_directory_));
     DQLITE_TRY_VALUE(RememberedParameters remembered, RememberedParameters::read(node_directory_));
     if (const std::optional<pid_t> host = raft::DirectoryLock::holder(node_directory_))

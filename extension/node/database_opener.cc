@@ -13,6 +13,7 @@
 #include "extension/node/start/provisional_restore.h"
 #include "extension/node/start/start_inspection.h"
 #include "vfs/os/launcher.h"
+#include "vfs/os/paged_databases.h"
 #include "vfs/replica/repairer.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
@@ -61,6 +62,8 @@ Deadline DatabaseOpener::deadline_for(const vfs::OpenParameters& parameters) con
 
 Status DatabaseOpener::open(const vfs::OpenRequest& request, bool create) {
   const std::string& name = request.path.name;
+  if (const vfs::SharedDatabase known = databases_.find_name(name); known == nullptr || known->id() == 0)
+    DQLITE_TRY(vfs::check_not_paged(node_.directory(), name));
   if (name == vfs::kNodeOnly || !adopter_.is_needed(name)) return prepare_and_open(request, create);
 
   FirstAdoption::Step step(node_.first_files().adoption());

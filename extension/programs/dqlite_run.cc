@@ -26,6 +26,7 @@
 #include "extension/programs/run/messages.h"
 #include "extension/programs/run/node_calls.h"
 #include "extension/programs/run/node_process.h"
+#include "extension/programs/run/paged_start.h"
 #include "extension/programs/run/run_options.h"
 #include "extension/programs/run/single/single_supervisor.h"
 #include "extension/programs/run/supervisor/supervisor.h"
@@ -39,6 +40,7 @@ namespace {
 
 using namespace dqlite;
 using launcher::Options;
+using launcher::files::Paging;
 
 constexpr int kUsage = 2;
 constexpr int kCannotRun = 126;
@@ -78,6 +80,8 @@ constexpr const char* kHelp =
     "                            listen only while waiting, on the program's port, unless --forward-to names another\n"
     "  --files DIR               replicate the ordinary files in this directory too; may be repeated\n"
     "  --files-exclude PATTERN   leave out names such as logs, or paths such as data/cache; may be repeated\n"
+    "  --paged                   store FILE page by page with those files; implied if the program's SQLite cannot be\n"
+    "                            reached, as in a static or pure Go program, unless a script starts it\n"
     "\n"
     "Without a program, only the node runs, until SIGTERM. A new node without --join then creates a cluster.\n"
     "\n"
@@ -121,9 +125,10 @@ void warn(const std::string& message) {
 // Fails if the program would write to a plain file, unless that is allowed.
 Status admit(const Reachability& found) {
   if (found.reach == kUnreachable && variable("DQLITE_ALLOW_UNREPLICATED") != "1") {
-    return {Code::kRefused, launcher::explanation_of(found) +
-                                ". The program was not started; --allow-unreplicated starts it "
-                                "with a plain file"};
+    return {Code::kRefused,
+            launcher::explanation_of(found) +
+                ". The program was not started; --allow-unreplicated starts it with a plain file, and " +
+                launcher::paged_advice()};
   }
   if (found.reach != kReachable && found.reach != kUnknown) warn(launcher::explanation_of(found));
   return Status::ok();
@@ -198,16 +203,31 @@ int refuse_program(const Options& options) {
 int run_single(const Options& options, const std::string& extension, const std::string& library,
                const std::optional<Reachability>& reach) {
   if (!reach) return refuse_program(options);
-  if (const Status admitted = admit(*reach); !admitted.is_ok()) return fail(1, admitted.message());
 
-  const launcher::NodeTask task{.database = options.database,
+  const Paging paging = launcher::paging_of(options, reach->reach);
+  const Status admitted = paging == Paging::kRequired ? Status::ok() : admit(*reach);
+  if (!admitted.is_ok()) return fail(1, admitted.message());
+  if (paging != Paging::kOff) launcher::print_problem(LOG_INFO, launcher::paged_promise(options, paging));
+
+  const launcher::NodeTask task{.database = launcher::export_node_database(options, paging),
                                 .directory = node_directory_of(options),
                                 .extension = extension,
                                 .serves = true,
                                 .claims = true,
                                 .may_be_script = launcher::may_run_shell(options.program)};
-  const auto execute = [&] { return become_with_preload(options, library, reach->accepts_preload != 0); };
-  return fail(1, launcher::supervise_single(task, *options.single, options.files, execute).message());
+  std::optional<launcher::files::FilesTask> files;
+  if (options.files) {
+    files = {*options.files, options.single->name,
+             task.directory, options.database,
+             extension,      std::chrono::milliseconds(options.single->takeover_ms),
+             paging};
+  }
+
+  const auto execute = [&] {
+    const bool is_plain = launcher::export_program_database(options, paging);
+    return become_with_preload(options, library, !is_plain && reach->accepts_preload != 0);
+  };
+  return fail(1, launcher::supervise_single(task, *options.single, files, execute).message());
 }
 
 // Variables with untidy names get their exact ones, since shells do not pass the others on.
@@ -228,6 +248,7 @@ void export_settings(const Options& options, const std::string& extension) {
 
 int check(const Options& options) {
   int code = 0;
+  Paging paging = launcher::paging_of(options, kUnknown);
   if (!options.program.empty()) {
     const std::optional<Reachability> found = launcher::examine_command(options.program, true);
     if (!found) {
@@ -238,13 +259,18 @@ int check(const Options& options) {
     std::cout << base::one_line(launcher::explanation_of(*found)) << "\n";
     const bool is_usable =
         found->reach == kReachable || found->reach == kOtherProcessor || found->reach == kIfRegistered;
-    code = is_usable ? 0 : 1;
+    paging = launcher::paging_of(options, found->reach);
+    code = is_usable || paging != Paging::kOff ? 0 : 1;
+    if (code != 0 && found->reach == kUnreachable)
+      std::cout << "Without a change, " << launcher::paged_advice() << ".\n";
   }
+  if (paging != Paging::kOff) std::cout << base::one_line(launcher::paged_promise(options, paging)) << ".\n";
   if (options.database.empty()) return code;
   const int refused = options.judges_only_program ? code : 1;
   const Result<std::string> extension = launcher::find_library("dqlite.so");
   if (!extension) return fail(refused, extension.status().message());
   export_settings(options, *extension);
+  launcher::export_node_database(options, paging);
   if (code != 0) std::cout << "The next lines hold only for a program that can be reached.\n";
   if (!launcher::print_open_plan(*extension, !options.program.empty())) return refused;
   if (options.files && !options.program.empty()) {
@@ -273,7 +299,8 @@ int run(const std::vector<std::string>& words) {
   if (options->program.empty()) {
     base::fill_standard_streams();
     launcher::warn_if_hidden_behind_shell();
-    const Status ended = launcher::run_node(options->database, extension);
+    const Status ended =
+        launcher::run_node(launcher::export_node_database(*options, Paging::kOff), extension);
     return ended ? 0 : fail(1, ended.message());
   }
 

@@ -101,6 +101,8 @@ int register_claim_function(sqlite3* handle) {
   if (code == SQLITE_OK) code = define("dqlite_run_claim", 5, claim_function);
   if (code == SQLITE_OK) code = define("dqlite_run_files", 2, files_function<kFilesFactsCommand>);
   if (code == SQLITE_OK) code = define("dqlite_run_files_details", 2, files_function<kFilesDetailsCommand>);
+  if (code == SQLITE_OK) code = define("dqlite_run_files_waiters", 2, files_function<kFilesWaitersCommand>);
+  if (code == SQLITE_OK) code = define("dqlite_run_files_pages", 2, files_function<kFilesPagesCommand>);
   return code;
 }
 

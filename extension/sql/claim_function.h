@@ -5,6 +5,8 @@
 //                                                                      and returns an encoded codec::LockAnswer
 //   dqlite_run_files(directory, lock)                                  returns encoded codec::FilesFacts
 //   dqlite_run_files_details(directory, lock)                          returns encoded codec::FilesDetails, or NULL if the node is older
+//   dqlite_run_files_waiters(directory, lock)                          likewise for the launchers that wait on other members
+//   dqlite_run_files_pages(directory, lock)                            likewise for a codec::PagesAnswer, after raising the feature level
 #pragma once
 
 struct sqlite3;

@@ -20,6 +20,7 @@
 #include "vfs/options/environment.h"
 #include "vfs/options/open_request.h"
 #include "vfs/options/parameter_names.h"
+#include "vfs/os/paged_databases.h"
 #include "vfs/replica/stray_files.h"
 
 namespace dqlite::vfs {
@@ -200,7 +201,7 @@ class FileSearch {
   }
 
   void add_if_data(const std::string& name, const std::string& path, bool is_expected) {
-    if (found_.contains(name)) return;
+    if (found_.contains(name) || paged_.contains(name)) return;
 
     const Result<uint64_t> size = size_of_data(path, is_expected);
     if (!size.is_ok()) return note_failure(size.status());
@@ -210,6 +211,7 @@ class FileSearch {
   const Selection& selection_;
   const IsRecorded is_recorded_;
   const Cancel must_end_;
+  const std::map<std::string, std::string> paged_ = paged_databases(selection_.directory);
   std::vector<std::string> prefixes_;  // the directories that are still to be searched, such as "acme/"
   std::map<std::string, UnreplicatedFile> found_;
   std::vector<Status> failures_;

@@ -2,7 +2,7 @@
 //
 // A file counts if it has a table, or a -wal or -journal with content. A file that is corrupt or unreadable counts if it is
 // named like a database. In a selected directory, these do not count: links, copies such as app.db.bak and app.db.aside-1,
-// the files of another node, and files that a program has opened with vfs=unix.
+// the files of another node, and files that a program has opened with vfs=unix. A file that is stored page by page never counts.
 //
 // A search changes no file, needs no node, does not call SQLite, and keeps the POSIX locks of this process [V-C6]. Any thread;
 // calls block on the disk.

@@ -7,12 +7,14 @@
 #include "codec/command.h"
 #include "codec/fields.h"
 #include "extension/node/health/node_condition.h"
+#include "vfs/os/paged_databases.h"
 
 namespace dqlite::extension {
 namespace {
 
 constexpr uint16_t kReservedFileTag = 0x4652;
 constexpr uint16_t kFileStateTag = 0x5346;
+constexpr uint16_t kPagedNameTag = 0x4e50;
 constexpr std::chrono::seconds kHolderSilence = ReservationSync::kSilence;
 // A longer entry is no drop, and is not decoded twice.
 constexpr size_t kMaxDropBytes = 32;
@@ -123,9 +125,26 @@ bool ReservedFiles::has_just_failed(const std::string& name) {
   return known != requests_.end() && !known->second.failure.is_ok() && Clock::now() < known->second.retry_at;
 }
 
+// A member without a launcher does not know which files are stored page by page. A silent holder is about to lose its lock.
+Status ReservedFiles::check_with_lock_holders(raft::Node& node, const std::string& name, Deadline deadline) {
+  const raft::NodeStatus status = node.recent_status();
+  if (status.feature_level < raft::kFeatureLevelPages) return Status::ok();
+
+  const auto question = std::make_shared<const Bytes>(write_fields(kPagedNameTag, name));
+  for (const raft::MemberStatus& each : status.members) {
+    const auto is_held = [&each](const raft::LockStatus& lock) { return lock.view.member == each.member.id; };
+    if (is_silent(each) || std::ranges::none_of(status.locks, is_held)) continue;
+
+    const std::optional<Result<Bytes>> reply =
+        node.inquire(each.member.id, question, kHolderSilence)->wait(part_of_time(deadline, 1, 2));
+    if (reply && reply->status().code() == Code::kRefused) return reply->status();
+  }
+  return Status::ok();
+}
+
 // The caller has the write lock of the database. So if a holder is committing, this is its transaction.
 Status ReservedFiles::check_creation(raft::Node& node, const std::string& name, Deadline deadline) {
-  Status refusal;
+  Status refusal = check_with_lock_holders(node, name, deadline);
   for (bool has_learned = false; refusal.is_ok();) {
     const std::vector<Reservations::Machine> holders = reservations_.holders_of(name);
     if (holders.empty()) {
@@ -175,7 +194,8 @@ ReservedFiles::Progress ReservedFiles::own_progress(const std::string& name) {
   vfs::Adopter* adopter = adopter_;
   if (adopter != nullptr && adopter->is_committing(name)) return Progress::kCommitting;
   if (is_replicated(name)) return Progress::kReplicated;
-  if (has_file || has_candidate) return Progress::kPlain;
+  if ((has_file || has_candidate) && vfs::check_not_paged(databases_.paths().directory, name).is_ok())
+    return Progress::kPlain;
 
   if (self) reservations_.release(name, *self);
   return Progress::kNoFile;
@@ -210,7 +230,8 @@ ReservedFiles::FileState ReservedFiles::own_state(const std::string& name) {
 
 bool ReservedFiles::is_question(ByteView question) {
   const uint16_t tag = codec::Reader(question).u16();
-  return tag == kReservedFileTag || tag == kFileStateTag || ReservationSync::is_question(question);
+  return tag == kReservedFileTag || tag == kFileStateTag || tag == kPagedNameTag ||
+         ReservationSync::is_question(question);
 }
 
 Result<Bytes> ReservedFiles::answer(ByteView question) {
@@ -225,6 +246,10 @@ Result<Bytes> ReservedFiles::answer(ByteView question) {
   if (!read_fields(question, tag, name) || !codec::is_database_name(name))
     return Status(Code::kInvalid, "malformed question about a reserved database name");
   if (tag == kFileStateTag) return write_fields(own_state(name));
+  if (tag == kPagedNameTag) {
+    DQLITE_TRY(vfs::check_not_paged(databases_.paths().directory, name));
+    return Bytes();
+  }
 
   const Progress progress = own_progress(name);
   if (progress == Progress::kPlain) {

@@ -3,7 +3,8 @@
 // a file, a holder first compares them. Different files stay where they are until a user chooses one, or moves the others away.
 //
 // Members ask the holder with an inquiry: u16 tag, and the name as a text. The answer is a u8 `Progress`, or the error of its
-// last adoption. Holders ask each other with another tag, whose answer is a `FileState`.
+// last adoption. Holders ask each other with another tag, whose answer is a `FileState`. A leader asks the holders of
+// locks with a third tag whether they store the name page by page. They answer with a refusal, or with nothing.
 // Any thread, unless a function says otherwise.
 #pragma once
 
@@ -37,7 +38,7 @@ class ReservedFiles {
   // True if the last request for this name has failed, and is not yet due for a retry.
   [[nodiscard]] bool has_just_failed(const std::string& name);
   // Called on the leader before it creates a database, because a member of an older version calls no `check`. Fails for a
-  // reserved name, unless the transaction is a holder's adoption.
+  // reserved name, unless the transaction is a holder's adoption, and for a name that is stored page by page.
   Status check_creation(raft::Node& node, const std::string& name, Deadline deadline);
   // True if the cluster has pages under this name, or this node has lost them.
   [[nodiscard]] bool is_replicated(const std::string& name);
@@ -76,6 +77,7 @@ class ReservedFiles {
     Deadline until;
   };
 
+  Status check_with_lock_holders(raft::Node& node, const std::string& name, Deadline deadline);
   Status request(const std::string& name, bool is_own_file);
   Result<FileState> ask_for_state(raft::Node& node, const Reservations::Machine& holder,
                                   const std::string& name);

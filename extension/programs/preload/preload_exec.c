@@ -75,7 +75,7 @@ static __attribute__((noinline)) void warn_if_unreachable(const char* command, e
       is_child_unreachable(&child, arguments)) {
     report("warning",
            "%s %s. It is started anyway, and its databases may stay plain files; if that is intended, give it an empty "
-           "DQLITE_DATABASE",
+           "DQLITE_DATABASE; if it is the application, run it with dqlite-run --single --files --forward --paged",
            child.file, child.explanation);
   }
   pthread_setcancelstate(cancel_state, &cancel_state);

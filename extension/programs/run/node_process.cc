@@ -18,6 +18,7 @@
 
 #include "codec/base/clock.h"
 #include "codec/base/utf8.h"
+#include "codec/file_store.h"
 #include "extension/programs/common/installed_files.h"
 #include "extension/programs/run/check.h"
 #include "extension/programs/run/first_import.h"
@@ -90,15 +91,18 @@ void open_database(void* library, const std::string& database, NodeUse use,
   const auto open = reinterpret_cast<int (*)(const char*, void**)>(::dlsym(library, "sqlite3_open"));
   const std::filesystem::path path = vfs::without_links(database);
   const bool founds = use == NodeUse::kAlone;
-  // A program under --single may take a missing file as the sign of its first start.
-  const bool is_file = path.has_filename() && (use != NodeUse::kClaims || awaits_adoption());
+  // A program under --single may take a missing file as the sign of its first start. Only a launcher may create the store of --files.
+  const bool is_store = codec::is_file_store(path.filename().native());
+  const bool may_create = use != NodeUse::kClaims && !(founds && is_store);
+  const bool is_file = path.has_filename() && (may_create || awaits_adoption());
   const std::string directory = path.has_filename() ? path.parent_path().string() : database;
   void* handle = nullptr;
   const bool is_open = open(is_file ? database.c_str() : ":memory:", &handle) == 0;
   if (is_open &&
       (is_file ? !founds || found_if_new(library, handle)
                : start_directory(library, handle, directory, founds && !awaits_adoption() ? "found" : ""))) {
-    std::cerr << "dqlite-run: the node of " + base::one_line(database) + " is running\n";
+    std::cerr << "dqlite-run: the node of " + base::one_line(is_store ? directory : database) +
+                     " is running\n";
     ::eventfd_write(outcome->done, 1);
     if (awaits_readiness) loaded_planner()->await_readiness(was_member);
     if (use == NodeUse::kBesideProgram) report(NodeProgress::kReady);

@@ -252,6 +252,11 @@ Status select_files(const vfs::Settings& inherited, Options& options) {
     if (!warning.empty()) options.warnings.push_back(std::move(warning));
   }
   options.files = selection;
+
+  const std::vector<ForwardRule>& forward = options.single->forward;
+  options.suits_pages = vfs::without_links(options.database).has_filename() &&
+                        selection.contains_path(options.database) && !forward.empty() &&
+                        std::ranges::all_of(forward, &ForwardRule::is_mapped);
   return Status::ok();
 }
 
@@ -259,7 +264,7 @@ Status select_files(const vfs::Settings& inherited, Options& options) {
 
 Result<Options> read_options(const Words& arguments, vfs::Settings inherited) {
   CommandSyntax syntax{
-      .flags = {"serve", "check", "allow_unreplicated", "subdirectories", "import", "single"},
+      .flags = {"serve", "check", "allow_unreplicated", "subdirectories", "import", "single", "paged"},
       .options = {"database"},
       .stops_at_first_word = true,
       .repeatable = {std::begin(kRepeatableOptionNames), std::end(kRepeatableOptionNames)}};
@@ -273,7 +278,9 @@ Result<Options> read_options(const Words& arguments, vfs::Settings inherited) {
   if (options.wants_help || options.wants_version) return options;
   options.serves = line.flags.contains("serve");
   options.checks = line.flags.contains("check");
-  options.allows_unreplicated = line.flags.contains("allow_unreplicated");
+  options.allows_unreplicated =
+      line.flags.contains("allow_unreplicated") || inherited["allow_unreplicated"] == "1";
+  options.is_paged = line.flags.contains("paged");
   DQLITE_TRY_VALUE(options.single, read_single_options(line));
   options.program = line.words;
   const Words before(arguments.begin(), arguments.end() - std::ssize(options.program));
@@ -282,7 +289,7 @@ Result<Options> read_options(const Words& arguments, vfs::Settings inherited) {
 
   const bool is_option = line.values.contains("database");
   const std::string database = is_option ? line.values.at("database") : inherited["database"];
-  if (options.checks && database.empty()) {
+  if (options.checks && database.empty() && !options.is_paged) {
     if (options.program.empty()) {
       return Status(
           Code::kInvalid,
@@ -292,7 +299,7 @@ Result<Options> read_options(const Words& arguments, vfs::Settings inherited) {
     return options;
   }
   // An image may set DQLITE_DATABASE, and check its program long before the directory or the key exists.
-  options.judges_only_program = options.checks && !is_option && !options.program.empty();
+  options.judges_only_program = options.checks && !is_option && !options.program.empty() && !options.is_paged;
   Status usable = set_variables(line, inherited, options);
   if (usable) usable = set_database(database, is_option ? "--database" : "DQLITE_DATABASE", options);
   if (!usable && !options.judges_only_program) return usable;
@@ -301,6 +308,8 @@ Result<Options> read_options(const Words& arguments, vfs::Settings inherited) {
     return options;
   }
   if (options.single && !options.single->files.empty()) DQLITE_TRY(select_files(inherited, options));
+  if (options.is_paged && !options.suits_pages)
+    return Status(Code::kInvalid, std::string("--paged requires ") + kPagedNeeds);
   warn_of_values(line, inherited, options);
   if (before.empty() || before.back() != "--") warn_of_late_options(syntax, inherited, options);
   return options;

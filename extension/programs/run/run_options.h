@@ -13,13 +13,18 @@
 
 namespace dqlite::launcher {
 
+inline constexpr const char* kPagedNeeds =
+    "--single, --files DIR with the file of --database in DIR, and --forward PORT:PROGRAM_PORT for each port";
+
 struct Options {
   bool wants_help = false;
   bool wants_version = false;
   bool serves = false;               // --serve
   bool checks = false;               // --check
   bool judges_only_program = false;  // true if the exit status of --check ignores the database
-  bool allows_unreplicated = false;  // --allow-unreplicated
+  bool allows_unreplicated = false;  // --allow-unreplicated, or its variable
+  bool is_paged = false;             // --paged
+  bool suits_pages = false;          // true if the options have all of kPagedNeeds
   std::optional<SingleOptions> single;
   std::optional<files::Selection> files;
   std::map<std::string, std::string> variables;  // to be set: DQLITE_LISTEN, db1:9001

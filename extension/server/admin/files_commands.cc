@@ -7,11 +7,20 @@
 #include "codec/fields.h"
 #include "extension/node/file_stores.h"
 #include "vfs/options/path_values.h"
+#include "vfs/os/paged_databases.h"
 
 namespace dqlite::extension {
 namespace {
 
 using codec::LockRequest;
+
+// The program's responses may wait for this long.
+constexpr std::chrono::seconds kPagesTimeout{2};
+
+SqlRows encoded_value(const auto& message) {
+  const Bytes bytes = write_fields(message);
+  return one_value(std::string(bytes.begin(), bytes.end()));
+}
 
 bool is_written_store(const vfs::SharedDatabase& database) {
   return database != nullptr && database->id() != 0 && codec::is_file_store(database->name());
@@ -81,14 +90,16 @@ Result<SqlRows> describe_for_files(LocalNode& node, const CommandCall& call) {
   // An import turns a reserved name into a database, so this order misses none.
   facts.databases = node.existing_data().reserved_names().names();
   facts.databases.emplace_back(codec::FilesFacts::kEndOfReserved);
-  for (const vfs::SharedDatabase& database : node.databases().all())
-    facts.databases.push_back(database->name());
+
+  // A leader also knows the names that other members have tried to create.
+  const auto paged = vfs::paged_databases(node.directory());
+  for (const vfs::SharedDatabase& database : node.databases().all()) {
+    if (database->id() != 0 || !paged.contains(database->name())) facts.databases.push_back(database->name());
+  }
 
   DQLITE_TRY_VALUE(const std::vector<std::string> keys, hidden_key_names(node, status));
   facts.databases.insert(facts.databases.end(), keys.begin(), keys.end());
-
-  const Bytes bytes = write_fields(facts);
-  return one_value(std::string(bytes.begin(), bytes.end()));
+  return encoded_value(facts);
 }
 
 Result<SqlRows> detail_for_files(LocalNode& node, const CommandCall&) {
@@ -107,9 +118,22 @@ Result<SqlRows> detail_for_files(LocalNode& node, const CommandCall&) {
       node.stored_facts().member_versions().has_older_members(status, Clock::now());
   if (!details.key_paths.empty() || !node.existing_data().reserved_names().is_empty()) DQLITE_TRY(has_older);
   details.has_older_members = !has_older.is_ok() || *has_older;
+  return encoded_value(details);
+}
 
-  const Bytes bytes = write_fields(details);
-  return one_value(std::string(bytes.begin(), bytes.end()));
+Result<SqlRows> list_other_waiters(LocalNode& node, const CommandCall& call) {
+  DQLITE_TRY_VALUE(const auto locks, node.consensus().ask_locks({}, Clock::now() + kPagesTimeout));
+  const uint64_t self = node.consensus().recent_status().identity.node_id;
+
+  codec::LockView lock = codec::lock_named(locks, text_at(call.arguments, 0));
+  std::erase_if(lock.waiters, [self](const auto& each) { return each.member == self; });
+  return encoded_value(lock.waiters);
+}
+
+Result<SqlRows> allow_pages(LocalNode& node, const CommandCall&) {
+  const Deadline deadline = Clock::now() + kPagesTimeout;
+  return encoded_value(
+      codec::PagesAnswer{node.consensus().raise_feature_level(raft::kFeatureLevelPages, deadline)});
 }
 
 }  // namespace
@@ -139,5 +163,7 @@ raft::NodeId origin_of_data(LocalNode& node) {
 
 const AdminCommand kFilesFactsCommand = {"files_facts", describe_for_files};
 const AdminCommand kFilesDetailsCommand = {"files_details", detail_for_files};
+const AdminCommand kFilesWaitersCommand = {"files_waiters", list_other_waiters};
+const AdminCommand kFilesPagesCommand = {"files_pages", allow_pages};
 
 }  // namespace dqlite::extension

@@ -1,4 +1,4 @@
-// The admin commands for `dqlite-run --files` (extension/programs/run/files/README.md). They never wait for another member.
+// The admin commands for `dqlite-run --files` (extension/programs/run/files/README.md).
 #pragma once
 
 #include "codec/file_store.h"
@@ -6,9 +6,14 @@
 
 namespace dqlite::extension {
 
-// These two take the name of a lock, and return encoded codec::FilesFacts and codec::FilesDetails. kBusy: ask again.
+// These two take the name of a lock, and return encoded codec::FilesFacts and codec::FilesDetails. They never wait for another
+// member. kBusy: ask again.
 extern const AdminCommand kFilesFactsCommand;
 extern const AdminCommand kFilesDetailsCommand;
+// These two take the name of a lock too, and wait briefly for the leader. The first returns the launchers that wait on other members,
+// as encoded codec::LockView::Waiters. The second raises the feature level for pages, and returns an encoded codec::PagesAnswer.
+extern const AdminCommand kFilesWaitersCommand;
+extern const AdminCommand kFilesPagesCommand;
 
 // Fails if the cluster stores files for the lock, and its launcher has no --files.
 Status check_uses_files(LocalNode& node, const std::string& lock, codec::FilesReadiness files);

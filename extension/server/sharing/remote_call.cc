@@ -49,7 +49,8 @@ const AdminCommand* find_command(const std::string& name) {
                                       &kClaimCommand,         &kFenceCommand,
                                       &kLocksCommand,         &kSwitchoverCommand,
                                       &kArchiveProbeCommand,  &kFilesFactsCommand,
-                                      &kFilesDetailsCommand}) {
+                                      &kFilesDetailsCommand,  &kFilesWaitersCommand,
+                                      &kFilesPagesCommand}) {
     if (name == command->name) return command;
   }
   return nullptr;

@@ -67,7 +67,7 @@ Result<Plan> Planner::make(Comparison comparison) {
 
 Status Planner::read_position() {
   DQLITE_TRY_VALUE(const std::optional<Head> head, store_.head());
-  if (!head || head->selection != tree_.selection().text())
+  if (!head || !(head->selection + kPagedSelection).starts_with(tree_.selection().text() + kPagedSelection))
     return {Code::kRefused, "the stored files have just been replaced"};
   plan_.head = *head;
 

@@ -16,6 +16,9 @@ namespace dqlite::launcher::files {
 // Begins the names of the files that are being written. They are never stored.
 inline constexpr std::string_view kTemporaryPrefix = ".dqlite-new-";
 
+// In the store, this and a key follow Selection::text() if the program needs that database page by page.
+inline constexpr const char* kPagedSelection = " --paged --database ";
+
 struct Root {
   std::string prefix;  // ends with a slash
   std::string path;    // absolute

@@ -50,8 +50,7 @@ void name_mount_points(const files::FilesTask& task) {
 }  // namespace
 
 Status supervise_single(const NodeTask& task, const SingleOptions& options,
-                        const std::optional<files::Selection>& selection,
-                        const std::function<int()>& execute) {
+                        const std::optional<files::FilesTask>& files, const std::function<int()>& execute) {
   base::fill_standard_streams();
   warn_if_hidden_behind_shell();
   drop_messages_that_would_block();  // a blocked supervisor could not stop the program
@@ -60,10 +59,7 @@ Status supervise_single(const NodeTask& task, const SingleOptions& options,
   if (signals.descriptor() < 0) return cannot_supervise();
   ::prctl(PR_SET_CHILD_SUBREAPER, 1);
 
-  std::optional<files::FilesTask> files;
-  if (selection) {
-    files = {*selection,    options.name,   task.directory,
-             task.database, task.extension, std::chrono::milliseconds(options.takeover_ms)};
+  if (files) {
     name_mount_points(*files);
     warn_of_unguarded_answers(options);
   }

@@ -61,6 +61,8 @@ class Holder {
         status_(task),
         deleted_(task.deleted_files()) {
     recorder_.set_append_test([](const FileInfo& file) { return is_only_appended(file, ::getppid()); });
+    recorder_.use_pages({.program_database = session.program_database_key(),
+                         .enable = [&session] { return session.enable_pages(); }});
   }
 
   // Without a `plan`, this machine's files replace the stored ones.
@@ -68,6 +70,7 @@ class Holder {
     DQLITE_TRY(plan ? recorder_.begin(plan->kept) : recorder_.begin_with_own_files());
     DQLITE_TRY(review_secrets());
     DQLITE_TRY(flush_with_retries());
+    DQLITE_TRY(session_.list_paged_databases(Session::Role::kHolder));
     session_.forget_choice();
     mounts_of_tree_ = mounts_of(session_.tree());
     return Status::ok();
@@ -237,6 +240,7 @@ class Holder {
           LOG_WARNING,
           "warning: the queue of inotify has overflowed, so all files are read again; raise the sysctl fs.inotify.max_queued_events");
 
+    (void)session_.list_paged_databases(Session::Role::kHolder);  // the next check retries
     status_.set_head(writer_.head());
     status_.set_behind(failing_since_ != Deadline::max());
     status_.set_problem(problem_, true);
@@ -271,6 +275,8 @@ class Holder {
     for (const std::string& key : stored_secrets_) list.add(session_.tree(), key, Cause::kStoredKey);
     for (const std::string& key : session_.omitted_databases())
       list.add(session_.tree(), key, Cause::kReservedDatabase);
+    if (const std::string key = session_.unreached_database(); !key.empty())
+      list.add(session_.tree(), key, Cause::kUnreachedDatabase);
     return list;
   }
 
@@ -302,7 +308,10 @@ Status hold_files(const FilesTask& task, const codec::Fence& fence, int supervis
   DQLITE_TRY_VALUE(const std::unique_ptr<Session> session, Session::open(task));
   DQLITE_TRY_VALUE(const std::optional<Head> head, session->store().head());
 
-  const bool has_stored_state = head && session->check_selection(*head).is_ok();
+  const Status selection = head ? session->check_selection(*head) : Status::ok();
+  if (selection.code() != Code::kRefused) DQLITE_TRY(selection);
+
+  const bool has_stored_state = head && selection.is_ok();
   if (head && !has_stored_state) DQLITE_TRY(session->check_replacement(*head));
 
   std::optional<Plan> plan;
@@ -315,7 +324,8 @@ Status hold_files(const FilesTask& task, const codec::Fence& fence, int supervis
   }
 
   DQLITE_TRY_VALUE(const RunId run, record.begin_run(fence.epoch));
-  DQLITE_TRY_VALUE(StoreWriter writer, StoreWriter::open(session->store(), task.selection.text(), run));
+  DQLITE_TRY_VALUE(StoreWriter writer, StoreWriter::open(session->store(), session->selection_text(), run));
+  DQLITE_TRY(session->prepare_pages());
   DQLITE_TRY_VALUE(ChangeWatch watch, ChangeWatch::open(session->tree()));
   DQLITE_TRY_VALUE(BarrierServer barrier,
                    BarrierServer::open(task.state_path(".socket"), watch.descriptor()));

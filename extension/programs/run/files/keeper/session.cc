@@ -2,6 +2,7 @@
 
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstdio>
 #include <cstdlib>
 
@@ -47,9 +48,9 @@ std::string store_path_of(const FilesTask& task) {
   return task.directory + "/" + codec::file_store_name(task.lock);
 }
 
-Status selection_differs(const FilesTask& task, const Head& head, const std::string& alternative) {
-  return {Code::kRefused, "this launcher has " + task.selection.text() + ", but the cluster stores " +
-                              head.selection + "; use those options" + alternative};
+Status selection_differs(const std::string& own, const std::string& stored, const std::string& alternative) {
+  return {Code::kRefused, "this launcher has " + own + ", but the cluster stores " + stored +
+                              "; use those options" + alternative};
 }
 
 }  // namespace
@@ -83,6 +84,7 @@ Result<std::unique_ptr<Session>> Session::open(const FilesTask& task) {
 
   const std::string named = vfs::without_links(task.database);
   session->named_database_ = named.substr(std::min(named.size(), task.directory.size() + 1));
+  DQLITE_TRY(session->claim_program_database());
 
   const auto list_databases = [own = session.get()] { return own->list_databases(); };
   DQLITE_TRY_VALUE(Tree tree, Tree::open(task.selection, task.directory, list_databases));
@@ -102,12 +104,16 @@ Result<std::vector<std::string>> Session::list_databases() {
   DQLITE_TRY_VALUE(codec::FilesFacts known, facts());
   for (const std::string& name : take_reserved_names(known)) {
     // The node renames a file while it imports it.
-    const bool is_file = stores_reserved_names_ || stored_reserved_names_.contains(name);
+    const bool is_file = stores_reserved_names_ || stored_reserved_names_.contains(name) ||
+                         (has_program_database_ && name == named_database_);
     known.databases.push_back(is_file ? name + ".dqlite-adopting" : name);
   }
 
+  if (task_.paging == Paging::kRequired && std::ranges::count(known.databases, named_database_) != 0)
+    return refuse_replicated_database();
+
   // The program may not have opened its database yet.
-  if (!named_database_.empty()) known.databases.push_back(named_database_);
+  if (!named_database_.empty() && !has_program_database_) known.databases.push_back(named_database_);
   return known.databases;
 }
 
@@ -152,6 +158,10 @@ Result<codec::FilesFacts> Session::facts() {
   codec::FilesFacts facts;
   DQLITE_TRY_VALUE(const Bytes answer, ask_node("SELECT dqlite_run_files(?, ?)"));
   if (!read_fields(answer, facts)) return malformed_answer();
+
+  // A database that is stored page by page does not decide which machine founds the cluster.
+  if (has_program_database_ && facts.home_epoch == 0) facts.home_member = 0;
+  member_ = facts.member;
   return facts;
 }
 
@@ -163,6 +173,7 @@ Status Session::refresh_details() {
   if (!answer.empty()) reader(details);
   if (!reader.is_valid()) return malformed_answer();
 
+  if (has_program_database_) details.has_brought_data = base::has_sqlite_header(task_.database);
   details_ = std::move(details);
   tree_->set_secrets(details_.key_paths);
   return Status::ok();
@@ -196,6 +207,7 @@ void Session::announce(const Plan& plan) const {
 
 Result<Plan> Session::update_files(Comparison comparison, const std::function<void()>& before_long_work) {
   if (comparison == Comparison::kAll) DQLITE_TRY(classify_reserved_names());
+  DQLITE_TRY(list_paged_databases(Role::kWaiter));
 
   Mirror mirror(
       *tree_, store_, applied_,
@@ -223,6 +235,7 @@ bool Session::is_chosen() const {
 
 void Session::forget_choice() const {
   ::unlink(task_.state_path(".chosen").c_str());
+  if (task_.paging == Paging::kRequired) ::unlink(task_.state_path(".converting").c_str());
 }
 
 std::string Session::choose_command() const {
@@ -230,9 +243,11 @@ std::string Session::choose_command() const {
   return "dqlite-ctl files choose" + lock + " --database " + base::shell_word(task_.directory);
 }
 
-Status Session::check_selection(const Head& head) const {
-  if (head.selection == task_.selection.text()) return Status::ok();
-  return selection_differs(task_, head,
+Status Session::check_selection(const Head& head) {
+  DQLITE_TRY_VALUE(const std::string stored, stored_selection(head));
+  if (stored == selection_text() || (has_program_database_ && stored == paged_selection_text()))
+    return Status::ok();
+  return selection_differs(selection_text(), stored,
                            " or, to store this machine's files instead, run: " + choose_command());
 }
 
@@ -242,8 +257,9 @@ Status Session::check_replacement(const Head& head) {
   if (applied == head.position) return is_chosen() ? Status::ok() : check_selection(head);
 
   forget_choice();
+  DQLITE_TRY_VALUE(const std::string stored, stored_selection(head));
   return selection_differs(
-      task_, head,
+      selection_text(), stored,
       "; to change them, stop the program on all machines, and begin with the one that ran it last");
 }
 

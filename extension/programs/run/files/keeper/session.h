@@ -10,6 +10,13 @@
 
 namespace dqlite::launcher::files {
 
+// Whether the file of --database is stored page by page, in place of being a database of the node.
+enum class Paging : uint8_t {
+  kOff,
+  kPreferred,  // unless the cluster replicates it; nothing is refused, as with --allow-unreplicated
+  kRequired,
+};
+
 struct FilesTask {
   Selection selection;
   std::string lock;
@@ -17,6 +24,7 @@ struct FilesTask {
   std::string database;   // the value of --database
   std::string extension;
   std::chrono::milliseconds takeover{};
+  Paging paging = Paging::kOff;
 
   [[nodiscard]] std::string state_path(const char* ending) const {
     return codec::files_state_path(directory, lock, ending);
@@ -46,6 +54,9 @@ Status load_extension_for_files(const FilesTask& task, const codec::Fence& fence
 
 class Session {
  public:
+  enum class Role : uint8_t { kWaiter, kHolder };
+
+  // Returns kPoisoned if the cluster replicates a database that must be stored page by page.
   static Result<std::unique_ptr<Session>> open(const FilesTask& task);
 
   [[nodiscard]] Store& store() { return store_; }
@@ -67,10 +78,30 @@ class Session {
   [[nodiscard]] bool is_chosen() const;
   void forget_choice() const;
   // Returns why this launcher cannot use the stored files, if their selection differs.
-  [[nodiscard]] Status check_selection(const Head& head) const;
+  Status check_selection(const Head& head);
   // Returns why this machine's files must not replace the stored ones, whose selection differs.
   Status check_replacement(const Head& head);
   [[nodiscard]] std::string choose_command() const;
+  // Returns the value for Head::selection.
+  [[nodiscard]] std::string selection_text() const;
+
+  // --- databases that are stored page by page (session_pages.cc) ---
+
+  // Returns the key of --database if that file is stored in this form at any size, and otherwise an empty text.
+  [[nodiscard]] std::string program_database_key() const;
+  // Returns the key of --database if that file has been written since `open`, but is neither replicated nor stored.
+  std::string unreached_database();
+  // Tells the node their names (vfs/os/paged_databases.h). Needs a head.
+  Status list_paged_databases(Role role);
+  // Fails if the operator has begun to convert the program's database, and has not chosen the files yet.
+  [[nodiscard]] Status check_conversion() const;
+  // Called by a waiter after each start of a holder.
+  Status register_page_reader();
+  // Called by the holder at its start, when the store exists. Fails if the program needs pages, and they cannot be enabled.
+  Status prepare_pages();
+  // Raises the feature level if all nodes and waiting launchers support pages. Cheap after a success, and for some seconds after a
+  // failure. Must be called after `prepare_pages`, and outside a transaction.
+  Status enable_pages();
 
  private:
   Session(const FilesTask& task, SqlDatabase database, AppliedState applied)
@@ -82,12 +113,33 @@ class Session {
   [[nodiscard]] std::string paths_text(const std::vector<std::string>& keys) const;
   void announce(const Plan& plan) const;
 
+  Status list_as_paged(std::set<std::string> names);
+  Result<bool> replicates_named_database();
+  Status claim_program_database();
+  [[nodiscard]] Status refuse_replicated_database() const;
+  [[nodiscard]] std::string named_database_key() const;
+  [[nodiscard]] std::string paged_selection_text() const;
+  Result<std::string> stored_selection(const Head& head);
+  template <typename Answer>
+  Result<Answer> ask_about_pages(const char* sql);
+  Status await_page_readers();
+
   const FilesTask& task_;
   codec::FilesDetails details_;
   std::string named_database_;  // its name on the node; empty if --database is a directory
   bool stores_reserved_names_ = false;
   std::set<std::string> stored_reserved_names_;
   std::set<std::string> omitted_databases_;
+
+  const int64_t opened_ns_ = file_clock_ns();
+  uint64_t member_ = 0;  // as of the last `facts`
+  bool has_program_database_ = false;
+  bool is_named_replicated_ = false;
+  std::set<std::string> paged_names_;  // as the node knows them
+  Deadline registration_ends_at_{};
+  Deadline enable_at_{};
+  Status enabled_;  // the outcome of the last attempt
+
   SqlDatabase database_;
   Store store_{database_};
   AppliedState applied_;

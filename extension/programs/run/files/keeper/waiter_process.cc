@@ -71,14 +71,27 @@ class Waiter {
 
     DQLITE_TRY(session_->tree().check_in_place());
     DQLITE_TRY_VALUE(const std::optional<Head> head, session_->store().head());
+    maybe_register(head);
     if (head && session_->check_selection(*head).is_ok()) return follow(*head);
 
     followed_.reset();
-    if (!head && !session_->is_chosen()) return await_first_content();
+    if (!head && !session_->is_chosen()) {
+      DQLITE_TRY(session_->check_conversion());
+      return await_first_content();
+    }
 
     const Status allowed = head ? session_->check_replacement(*head) : Status::ok();
     report({allowed.is_ok(), allowed.message(), allowed.is_ok()}, Severity::kWarning);
     return Status::ok();
+  }
+
+  // A holder removes all registrations at its start. With a paged database of the program, it needs them before it publishes its run.
+  // The next poll retries after a failure.
+  void maybe_register(const std::optional<Head>& head) {
+    if (task_.paging == Paging::kOff && head && registered_run_ == head->run) return;
+
+    const Status registered = session_->register_page_reader();
+    registered_run_ = head && registered.is_ok() ? std::optional(head->run) : std::nullopt;
   }
 
   Status follow(const Head& head) {
@@ -201,6 +214,7 @@ class Waiter {
   std::unique_ptr<Session> session_;
   std::optional<FirstContent> first_content_;
   std::optional<Head> followed_;  // set once all files have been compared
+  std::optional<RunId> registered_run_;
   bool is_last_holder_ = false;
   Deadline compare_at_{};
 };

@@ -1,0 +1,207 @@
+// The part of Session that concerns the databases which are stored page by page.
+#include <fcntl.h>
+#include <poll.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstdio>
+#include <utility>
+
+#include "codec/base/quoting.h"
+#include "codec/fields.h"
+#include "extension/programs/run/files/keeper/page_readers.h"
+#include "extension/programs/run/files/keeper/session.h"
+#include "extension/programs/run/messages.h"
+#include "vfs/options/path_values.h"
+#include "vfs/os/paged_databases.h"
+
+namespace dqlite::launcher::files {
+namespace {
+
+// After the holder's start, waiters get this long to register. Responses may wait meanwhile.
+constexpr std::chrono::seconds kRegistrationTime{3};
+constexpr int kRegistrationPollMs = 50;
+// An attempt may wait for a silent member, so a failure is repeated for this long.
+constexpr std::chrono::seconds kEnablePause{5};
+
+}  // namespace
+
+// --- the list for the node ---
+
+Status Session::list_as_paged(std::set<std::string> names) {
+  if (names == paged_names_) return Status::ok();
+
+  std::string text;
+  for (const std::string& name : names) text += name + '\0';
+
+  DQLITE_TRY(task_.open_state_directory());
+  const std::string path = task_.state_path(vfs::kPagedListEnding);
+  const std::string temporary = path + "-new";
+  ::unlink(temporary.c_str());
+  const Descriptor file(base::create_node_file(temporary, O_WRONLY));
+  if (!file.is_open()) return failed_to("create", temporary);
+
+  errno = base::write_at(file.get(), 0, Bytes(text.begin(), text.end())).error;
+  if (errno != 0 || ::fsync(file.get()) != 0 || ::rename(temporary.c_str(), path.c_str()) != 0)
+    return failed_to("write", path);
+
+  paged_names_ = std::move(names);
+  return Status::ok();
+}
+
+Status Session::list_paged_databases(Role role) {
+  std::set<std::string> names;
+  const std::string prefix = task_.directory + "/";
+  DQLITE_TRY_VALUE(const std::set<std::string> keys, store_.paged_keys());
+  for (const std::string& key : keys) {
+    const std::string path = task_.selection.contains(key) ? vfs::without_links(tree_->path_of(key)) : "";
+    if (path.starts_with(prefix)) names.insert(path.substr(prefix.size()));
+  }
+
+  // After a conversion, only the holder's file may be adopted, because a waiter's may be older.
+  if (role == Role::kWaiter && !has_program_database_ && paged_names_.contains(named_database_)) {
+    DQLITE_TRY_VALUE(const bool is_replicated, replicates_named_database());
+    if (!is_replicated) names.insert(named_database_);
+  }
+  if (has_program_database_) names.insert(named_database_);
+  return list_as_paged(std::move(names));
+}
+
+// --- the program's database ---
+
+Result<bool> Session::replicates_named_database() {
+  DQLITE_TRY_VALUE(const codec::FilesFacts known, facts());
+  const auto first = std::ranges::find(known.databases, codec::FilesFacts::kEndOfReserved);
+  return std::find(first, known.databases.end(), named_database_) != known.databases.end();
+}
+
+// The name is listed first, so that the node cannot adopt the file after the check.
+Status Session::claim_program_database() {
+  paged_names_ = vfs::read_paged_list(task_.directory, task_.lock);
+  if (task_.paging == Paging::kOff) return Status::ok();
+
+  std::set<std::string> names = paged_names_;
+  DQLITE_TRY_VALUE(const bool was_replicated, replicates_named_database());
+  if (!was_replicated) names.insert(named_database_);
+  DQLITE_TRY(list_as_paged(names));
+
+  DQLITE_TRY_VALUE(const bool is_replicated, replicates_named_database());
+  has_program_database_ = !is_replicated;
+  if (!is_replicated) return Status::ok();
+
+  names.erase(named_database_);
+  DQLITE_TRY(list_as_paged(names));
+  return task_.paging == Paging::kRequired ? refuse_replicated_database() : Status::ok();
+}
+
+// Without the marker, the program would start with an empty database between the drop and the move.
+Status Session::refuse_replicated_database() const {
+  forget_choice();
+  const Descriptor marker(base::create_node_file(task_.state_path(".converting"), O_WRONLY));
+
+  const std::string file = base::shell_word(task_.directory + "/" + named_database_);
+  const std::string copy = base::shell_word(task_.directory + "/dqlite-node.converted");
+  return {
+      Code::kPoisoned,
+      "the cluster already replicates " + named_database_ +
+          ", which this program cannot use; to store it page by page instead, start this command on all machines, and "
+          "run on the one that ran the program last: dqlite-ctl backup " +
+          copy + " --database " + file + " && dqlite-ctl drop " + base::shell_word(named_database_) +
+          " --database " + file + " && mv " + copy + " " + file + " && " + choose_command()};
+}
+
+Status Session::check_conversion() const {
+  if (task_.paging != Paging::kRequired || base::inode_at(task_.state_path(".converting")) == 0)
+    return Status::ok();
+  return {Code::kRefused,
+          "the conversion of " + named_database_ +
+              " is incomplete; put its backup in its place, and run on that machine: " + choose_command()};
+}
+
+std::string Session::named_database_key() const {
+  if (named_database_.empty()) return "";
+
+  const std::string key = tree_->key_of(task_.directory + "/" + named_database_).value_or("");
+  return task_.selection.contains(key) ? key : "";
+}
+
+std::string Session::program_database_key() const {
+  return has_program_database_ ? named_database_key() : "";
+}
+
+std::string Session::paged_selection_text() const {
+  return task_.selection.text() + kPagedSelection + base::shell_word(named_database_key());
+}
+
+// With kPreferred, older launchers must accept the text.
+std::string Session::selection_text() const {
+  return task_.paging == Paging::kRequired ? paged_selection_text() : task_.selection.text();
+}
+
+Result<std::string> Session::stored_selection(const Head& head) {
+  if (head.selection != task_.selection.text() || !paged_names_.contains(named_database_))
+    return head.selection;
+
+  DQLITE_TRY_VALUE(const std::set<std::string> keys, store_.paged_keys());
+  return keys.contains(named_database_key()) ? paged_selection_text() : head.selection;
+}
+
+// A script may have started a program that the library cannot reach.
+std::string Session::unreached_database() {
+  const std::string key = has_program_database_ || is_named_replicated_ ? "" : named_database_key();
+  const std::optional<Tree::Found> found = key.empty() ? std::nullopt : tree_->find(key);
+  if (!found || found->info.st_size == 0 || mtime_ns_of(found->info) < opened_ns_) return "";
+
+  const Result<bool> is_replicated = replicates_named_database();
+  is_named_replicated_ = is_replicated.is_ok() && *is_replicated;
+  return is_replicated.is_ok() && !*is_replicated ? key : "";
+}
+
+// --- the feature level ---
+
+Status Session::register_page_reader() {
+  if (member_ == 0) DQLITE_TRY(facts());
+  return PageReaders(database_).add(member_);
+}
+
+Status Session::prepare_pages() {
+  DQLITE_TRY(PageReaders(database_).reset());
+  registration_ends_at_ = Clock::now() + kRegistrationTime;
+  return task_.paging == Paging::kRequired ? enable_pages() : Status::ok();
+}
+
+template <typename Answer>
+Result<Answer> Session::ask_about_pages(const char* sql) {
+  DQLITE_TRY_VALUE(const Bytes encoded, ask_node(sql));
+  Answer answer{};
+  if (read_fields(encoded, answer)) return answer;
+  return Status(Code::kRefused, "the node on this machine runs an older version; upgrade and restart it");
+}
+
+Status Session::await_page_readers() {
+  for (;; ::poll(nullptr, 0, kRegistrationPollMs)) {
+    DQLITE_TRY_VALUE(const auto waiters, ask_about_pages<std::vector<codec::LockView::Waiter>>(
+                                             "SELECT dqlite_run_files_waiters(?, ?)"));
+    Status checked = PageReaders(database_).check(waiters);
+    if (checked.is_ok() || Clock::now() >= registration_ends_at_) return checked;
+  }
+}
+
+Status Session::enable_pages() {
+  if (Clock::now() < enable_at_) return enabled_;
+
+  const auto attempt = [this] {
+    DQLITE_TRY(await_page_readers());
+    DQLITE_TRY_VALUE(const codec::PagesAnswer answer,
+                     ask_about_pages<codec::PagesAnswer>("SELECT dqlite_run_files_pages(?, ?)"));
+    return answer.status;
+  };
+  const Status before = std::exchange(enabled_, attempt().in("cannot store a database page by page"));
+  if (task_.paging != Paging::kRequired && !enabled_.is_ok() && enabled_.message() != before.message())
+    print_problem(LOG_WARNING, "warning: " + enabled_.message());
+  enable_at_ = enabled_.is_ok() ? Deadline::max() : Clock::now() + kEnablePause;
+  return enabled_;
+}
+
+}  // namespace dqlite::launcher::files

@@ -1,0 +1,59 @@
+#include "extension/programs/run/paged_start.h"
+
+#include <cstdlib>
+
+#include "extension/programs/run/first_import.h"
+#include "vfs/options/path_values.h"
+#include "vfs/os/database_path.h"
+#include "vfs/os/paged_databases.h"
+
+namespace dqlite::launcher {
+
+using files::Paging;
+
+Paging paging_of(const Options& options, Reach reach) {
+  if (options.is_paged) return Paging::kRequired;
+  if (reach != kUnreachable || !options.suits_pages) return Paging::kOff;
+  return options.allows_unreplicated ? Paging::kPreferred : Paging::kRequired;
+}
+
+std::string paged_promise(const Options& options, Paging paging) {
+  return options.database + " is stored page by page" +
+         (paging == Paging::kPreferred ? ", unless the cluster replicates it" : "") +
+         ": a failover keeps every transaction before the last forwarded response, but COMMIT itself does not wait for the cluster";
+}
+
+std::string paged_advice() {
+  return std::string("it fails over with ") + kPagedNeeds;
+}
+
+std::string export_node_database(const Options& options, Paging paging) {
+  const vfs::Path path = vfs::locate_database(vfs::without_links(options.database));
+  std::string store;
+  if (paging != Paging::kOff) {
+    store = codec::file_store_name(options.single->name);
+  } else if (options.program.empty()) {
+    store = vfs::paged_databases(path.directory)[path.name];
+  }
+  if (store.empty()) return options.database;
+
+  std::string database = path.directory + "/" + store;
+  ::setenv("DQLITE_DATABASE", database.c_str(), 1);
+  note_import_done();
+  return database;
+}
+
+bool export_program_database(const Options& options, Paging paging) {
+  const vfs::Path path = vfs::locate_database(vfs::without_links(options.database));
+  const bool is_plain = paging == Paging::kRequired ||
+                        (paging == Paging::kPreferred &&
+                         vfs::read_paged_list(path.directory, options.single->name).contains(path.name));
+  if (is_plain) {
+    ::unsetenv("DQLITE_DATABASE");
+  } else {
+    ::setenv("DQLITE_DATABASE", options.database.c_str(), 1);
+  }
+  return is_plain;
+}
+
+}  // namespace dqlite::launcher

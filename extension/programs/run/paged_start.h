@@ -1,0 +1,24 @@
+// Decides whether the file of --database is stored page by page (files/README.md), in place of being a database of the node. The node
+// is then given the store of --files as its database, so that it leaves that file alone.
+#pragma once
+
+#include <string>
+
+#include "extension/programs/run/check.h"
+#include "extension/programs/run/files/keeper/session.h"
+#include "extension/programs/run/run_options.h"
+
+namespace dqlite::launcher {
+
+files::Paging paging_of(const Options& options, Reach reach);
+// Returns the line that says which promise applies.
+std::string paged_promise(const Options& options, files::Paging paging);
+// Returns the sentence that names the options for an unreachable program.
+std::string paged_advice();
+
+// Returns the database with which the node is to run, and exports it. Without a program, a launcher's earlier list decides.
+std::string export_node_database(const Options& options, files::Paging paging);
+// Called in the program's process, when the holder has prepared the files. Returns true if the program is to open the plain file.
+bool export_program_database(const Options& options, files::Paging paging);
+
+}  // namespace dqlite::launcher

@@ -1,0 +1,67 @@
+// Tells which files of a node's directory `dqlite-run --files` stores page by page (extension/programs/run/files/README.md). They are
+// plain files, so the node must neither adopt them nor create databases under their names.
+//
+// The launcher of a lock lists their names in the file LOCK.paged, each followed by a NUL. The list counts only while the lock's
+// store exists, and never for a database that the node has already. Inline, because the commands use it without linking this
+// module. Any thread; calls block on the disk.
+#pragma once
+
+#include <fcntl.h>
+
+#include <array>
+#include <map>
+#include <set>
+#include <string>
+
+#include "codec/base/node_files.h"
+#include "codec/base/posix_io.h"
+#include "codec/base/status.h"
+#include "codec/file_store.h"
+
+namespace dqlite::vfs {
+
+inline constexpr const char* kPagedListEnding = ".paged";
+
+// Returns no names if the list cannot be read.
+inline std::set<std::string> read_paged_list(const std::string& directory, const std::string& lock) {
+  const std::string path = codec::files_state_path(directory, lock, kPagedListEnding);
+  const int file = base::open_file(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
+  if (file < 0) return {};
+
+  std::string text;
+  std::array<uint8_t, 4096> block{};
+  while (const size_t count = base::read_at(file, text.size(), block).bytes)
+    text.append(block.data(), block.data() + count);
+  base::close_file(file);
+
+  std::set<std::string> names;
+  for (size_t begin = 0, end = 0; (end = text.find('\0', begin)) != std::string::npos; begin = end + 1)
+    names.insert(text.substr(begin, end - begin));
+  return names;
+}
+
+// Returns the name of each such file, with the name of its store.
+inline std::map<std::string, std::string> paged_databases(const std::string& directory) {
+  int ignored = 0;
+  std::map<std::string, std::string> stores;
+  for (const std::string& file : base::names_in(directory + codec::kFilesStateDirectory, ignored)) {
+    if (!file.ends_with(kPagedListEnding)) continue;
+
+    const std::string lock = file.substr(0, file.rfind('.'));
+    if (base::inode_at(directory + "/" + codec::file_store_name(lock)) == 0) continue;
+    for (const std::string& name : read_paged_list(directory, lock))
+      stores[name] = codec::file_store_name(lock);
+  }
+  return stores;
+}
+
+inline Status check_not_paged(const std::string& directory, const std::string& name) {
+  if (!paged_databases(directory).contains(name)) return Status::ok();
+  return {
+      Code::kRefused,
+      name +
+          " is stored page by page: it is a plain file of --files, and no replicated database; use it without dqlite on the "
+          "active machine, or get a copy with 'dqlite-ctl files extract'"};
+}
+
+}  // namespace dqlite::vfs
