@@ -197,6 +197,7 @@ Status show_history(const Invocation& invocation) {
       invocation.option("limit", most.empty() ? std::to_string(kLargestAmount) : "10");
   const std::optional<int> limit = vfs::amount_of(typed_limit, 1, kLargestAmount, kRowUnits);
   if (!limit) return {Code::kInvalid, "invalid --limit '" + typed_limit + "': expected a number of rows"};
+  DQLITE_TRY(invocation.target.check_not_paged());
   const std::string since = resolved(invocation.option("since", "1h"));
   DQLITE_TRY_VALUE(
       const Table changes,
@@ -229,6 +230,7 @@ Status restore_moment(const Invocation& invocation) {
   if (path.empty() || invocation.option("at").empty() || !invocation.arguments.empty())
     return {Code::kInvalid,
             "a restore from the archive writes a new file; give --at MOMENT and --to FILE, and no argument"};
+  DQLITE_TRY(invocation.target.check_not_paged());
   DQLITE_TRY(new_file_path(path, "the past state", "old.db"));
   DQLITE_TRY_VALUE(const Table json, write_past_state(invocation.target, invocation.option("at"), path));
   DQLITE_TRY_VALUE(

@@ -59,15 +59,35 @@ Status back_up_all(const Invocation& invocation) {
   return Status::ok();
 }
 
+// Like `write_backup`, but also for a database that is stored page by page.
+Status write_any_backup(const Invocation& invocation, const std::string& path) {
+  Target& target = invocation.target;
+  const std::string store = target.store_of_paged_database();
+  if (store.empty()) return write_backup(target, path);
+
+  const Location location = target.location();
+  const Result<std::string> why_stale = target.why_stale();
+  DQLITE_TRY(extract_database(invocation, store, path));
+  target.set_database(location.database);
+  warn_if_stale(why_stale);
+  return Status::ok();
+}
+
 // The copy is complete and checked before its first byte is written, and a slow reader holds no snapshot of the node.
 Status back_up_to_output(const Invocation& invocation) {
   if (::isatty(STDOUT_FILENO) == 1)
     return {Code::kInvalid,
             "cannot write the backup: standard output is a terminal; redirect it to a file or a program"};
   SpoolFile spool;
-  DQLITE_TRY(spool.open_unnamed());
-  DQLITE_TRY(
-      write_backup(invocation.target, "in " + spool.parent() + " (TMPDIR chooses the directory)", &spool));
+  if (invocation.target.store_of_paged_database().empty()) {
+    DQLITE_TRY(spool.open_unnamed());
+    DQLITE_TRY(
+        write_backup(invocation.target, "in " + spool.parent() + " (TMPDIR chooses the directory)", &spool));
+  } else {
+    DQLITE_TRY(spool.prepare());
+    DQLITE_TRY(write_any_backup(invocation, spool.path()));
+    DQLITE_TRY(spool.open_unnamed());
+  }
   DQLITE_TRY(spool.copy_to(STDOUT_FILENO).in("the backup on standard output is incomplete"));
 
   const uint64_t size = spool.size_bytes();
@@ -117,7 +137,7 @@ Status back_up(const Invocation& invocation) {
   const std::string name = std::filesystem::path(invocation.target.location().database).filename();
   DQLITE_TRY_VALUE(const std::string path,
                    new_file_path(typed, "the backup", name.empty() ? "app.db" : name));
-  DQLITE_TRY(write_backup(invocation.target, path));
+  DQLITE_TRY(write_any_backup(invocation, path));
   note_omitted_files(invocation.target);
   invocation.report(file_result(path), "wrote " + path + " (" + size_text(size_of_file(path)) + ")");
   return Status::ok();

@@ -1,6 +1,7 @@
 // The subcommand for the files of `dqlite-run --files`: it lists and extracts them, and chooses their first content.
 #include <fcntl.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <filesystem>
 #include <iostream>
@@ -15,6 +16,8 @@
 #include "extension/programs/ctl/wording.h"
 #include "extension/programs/run/files/placement.h"
 #include "extension/programs/run/files/selection.h"
+#include "vfs/options/path_values.h"
+#include "vfs/os/database_path.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -183,6 +186,36 @@ Status check_files_arguments(const std::string& action, size_t count) {
 }
 
 }  // namespace
+
+// The key is absolute if the directory of --files is above the node's, and may then have symbolic links.
+Status extract_database(const Invocation& invocation, const std::string& store_name,
+                        const std::string& path) {
+  const Location location = invocation.target.location();
+  const auto is_chosen = [&location](const std::string& key) {
+    return vfs::without_links(location.directory / key) == location.directory / location.database;
+  };
+  const vfs::Path file = vfs::split_path(path);
+  DQLITE_TRY_VALUE(const files::Directory directory, files::Directory::open(file.directory));
+  DQLITE_TRY_VALUE(const files::Place place, directory.locate(file.name));
+
+  SpoolFile unused;
+  DQLITE_TRY_VALUE(files::SqlDatabase database, open_store(invocation, store_name, unused));
+  files::Store store(database);
+  DQLITE_TRY(database.read([&] {
+    DQLITE_TRY_VALUE(const StoredEntries entries, entries_below(store, ""));
+    for (auto [key, entry] : entries) {
+      if (!key.ends_with("/" + vfs::split_path(location.database).name) || !entry.is_file() ||
+          !is_chosen(key))
+        continue;
+      if (!entry.is_valid()) return Status(Code::kCorrupt, "the stored entry " + key + " is invalid");
+
+      entry.mtime_ns = files::file_clock_ns();  // backups are often pruned by their age
+      return files::create_entry(place, entry, store);
+    }
+    return Status(Code::kNotFound, "backup not written: " + location.database + " has not been stored yet");
+  }));
+  return ::fsync(place.parent.get()) == 0 ? Status::ok() : files::failed_to("sync", file.directory);
+}
 
 Status run_files(const Invocation& invocation) {
   const std::vector<std::string>& arguments = invocation.arguments;

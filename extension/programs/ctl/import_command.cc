@@ -67,7 +67,9 @@ Status import_files(const Invocation& invocation) {
   if (!invocation.arguments.empty()) {
     DQLITE_TRY_VALUE(const std::string name, name_to_import(location, invocation.arguments[0]));
     parameters = {location.directory, "name", name};
+    target.set_database(name);
   }
+  DQLITE_TRY(target.check_not_paged());
 
   SqlConnection& connection = target.connection();
   const Result<Table> result = with_progress(

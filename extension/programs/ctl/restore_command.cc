@@ -324,6 +324,7 @@ Status restore(const Invocation& invocation) {
     return {Code::kInvalid, "wrong number of arguments; give either FILE, or --at MOMENT and --to FILE"};
   Target& target = invocation.target;
   const std::string path = vfs::with_home(invocation.arguments[0]);
+  DQLITE_TRY(target.check_not_paged());
   target.lift_transaction_limit();  // the copy cannot be split, and the operator confirms its size
   Result<Backup> backup = prepare_restore(invocation, path);
   DQLITE_TRY(backup.status().in("cannot restore " + path));

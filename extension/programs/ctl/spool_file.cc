@@ -56,9 +56,9 @@ Status SpoolFile::prepare() {
 
 // Not all file systems support O_TMPFILE.
 Status SpoolFile::open_unnamed() {
-  DQLITE_TRY(prepare());
-  descriptor_ = base::above_standard_streams(
-      ::open(path().c_str(), O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, S_IRUSR | S_IWUSR));
+  if (directory_.empty()) DQLITE_TRY(prepare());
+  descriptor_ =
+      base::above_standard_streams(::open(path().c_str(), O_RDWR | O_CREAT | O_CLOEXEC, S_IRUSR | S_IWUSR));
   if (descriptor_ < 0)
     return {Code::kIo, "cannot create " + path() + ": " + base::file_error_text(errno, parent_)};
 

@@ -19,7 +19,7 @@ class SpoolFile {
   Status prepare();
   [[nodiscard]] std::string path() const { return directory_ + "/backup.db"; }
 
-  // Instead of `prepare`: creates a file without a name, so that even a kill leaves nothing behind.
+  // Opens the file and removes its name, so that even a kill leaves nothing behind. Without `prepare`, the file is new.
   Status open_unnamed();
   [[nodiscard]] int descriptor() const { return descriptor_; }
   [[nodiscard]] const std::string& parent() const { return parent_; }

@@ -36,6 +36,8 @@ constexpr Subcommand kSubcommands[] = {
          "  --forward PORT:PROGRAM_PORT\n"
          "                            with --single, accept the service's connections on every machine\n"
          "  --files DIR               with --single, replicate the ordinary files in this directory too\n"
+         "  --paged                   store the database page by page with those files; implied for a static or pure Go\n"
+         "                            program, unless a script starts it\n"
          "  --archive LOCATION        also copy the transactions to a directory or a bucket\n"
          "  --timeout TIME            how long the service's writes wait for the cluster, such as 30s\n"
          "  --json                    print the token as JSON\n"
@@ -143,7 +145,8 @@ constexpr Subcommand kSubcommands[] = {
          "  deleted                   show the deleted files that this machine keeps for a day\n"
          "  unprotected               show this machine's paths that are not protected, with cause and remedy\n\n"
          "Stored files come from the cluster, with --backup from a backup, and with --at from a past moment of the archive.\n"
-         "With --node or --at, all of them are first copied to TMPDIR or /var/tmp.",
+         "With --node or --at, all of them are first copied to TMPDIR or /var/tmp. A database that is stored page by page is\n"
+         "extracted as a plain SQLite file.",
      .example = "extract /tmp/recovered uploads --at 1h --database /var/lib/app",
      .run = run_files},
     {.name = "import",

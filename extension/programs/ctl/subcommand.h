@@ -99,6 +99,8 @@ Status create_key(const Invocation& invocation);
 
 // files_command.cc
 Status run_files(const Invocation& invocation);
+// Writes the local database that the store `store_name` has page by page to the new file `path`.
+Status extract_database(const Invocation& invocation, const std::string& store_name, const std::string& path);
 
 // import_command.cc
 Status import_files(const Invocation& invocation);

@@ -20,6 +20,7 @@
 #include "vfs/options/ctl_timeout.h"
 #include "vfs/options/parameter_names.h"
 #include "vfs/os/database_path.h"
+#include "vfs/os/paged_databases.h"
 #include "vfs/os/scratch_directory.h"
 
 namespace dqlite::ctl {
@@ -32,6 +33,8 @@ constexpr int kLongAnswerMs = 3600000;
 constexpr int kMostChoices = 10;
 // A client must open a database. One that it does not write to is never created.
 constexpr const char* kUnusedDatabase = "dqlite-ctl.unused";
+constexpr const char* kFileStoreAdvice =
+    "If --files stores it page by page, it is a plain file, which 'dqlite-ctl files extract' returns.";
 // Makes SQLite skip what it cannot parse of a schema, such as a call of a function that the application has redefined.
 constexpr const char* kIgnoreSchema = "PRAGMA writable_schema = ON;";
 
@@ -288,6 +291,19 @@ Result<bool> Target::has_database(const std::string& name) {
   return std::ranges::any_of(names, [&name](const std::string& each) { return is_listed_as(name, each); });
 }
 
+std::string Target::store_of_paged_database() {
+  if (!location_.is_local()) return "";
+
+  const std::string store = vfs::paged_databases(location_.directory)[location_.database];
+  const Result<bool> is_replicated = store.empty() ? Result<bool>(false) : has_database(location_.database);
+  return is_replicated.is_ok() && *is_replicated ? "" : store;
+}
+
+Status Target::check_not_paged() {
+  if (store_of_paged_database().empty()) return Status::ok();
+  return vfs::check_not_paged(location_.directory, location_.database);
+}
+
 bool Target::has_no_database() {
   const Result<Table> found =
       query_health("SELECT 1 FROM dqlite_ctl_health(?, ?) WHERE is_self AND is_ready AND databases = '[]'");
@@ -367,6 +383,7 @@ Status Target::check_name(Database which, bool& is_new) {
   std::string advice =
       names->empty() ? "it has no databases yet." : "its databases are " + listed(*names, "and") + ".";
   if (!nearest.empty()) advice = "did you mean " + base::shell_word(nearest) + "?";
+  if (std::ranges::any_of(*names, codec::is_file_store)) advice.append(" ").append(kFileStoreAdvice);
   return {
       Code::kNotFound,
       "the cluster has no database " + name + ": it was dropped, or the name is mistyped; " + advice +
@@ -375,6 +392,8 @@ Status Target::check_name(Database which, bool& is_new) {
 }
 
 Status Target::open_database(Database which) {
+  DQLITE_TRY(check_not_paged());
+
   bool is_new = false;
   DQLITE_TRY(location_.database.empty() ? choose_database(which) : check_name(which, is_new));
   return open_chosen(is_new);

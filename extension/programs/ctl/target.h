@@ -68,6 +68,11 @@ class Target {
   // True if `name` is among the `database_names`.
   Result<bool> has_database(const std::string& name);
 
+  // Returns the name of the store if the local launcher stores the chosen database page by page, and otherwise an empty text.
+  std::string store_of_paged_database();
+  // Fails, and says why, if that name is not empty.
+  Status check_not_paged();
+
   // Gives a local database that is opened later the highest max_transaction.
   void lift_transaction_limit() { limits_transactions_ = false; }
   // Makes a local database that is opened later report errors in its schema, as the operator's own SQL needs.

@@ -22,6 +22,11 @@
 #include "vfs/options/path_values.h"
 #include "vfs/os/database_path.h"
 
+extern "C" {
+#include "extension/programs/common/binaries/program_file.h"
+#include "extension/programs/common/binaries/reachability.h"
+}
+
 namespace dqlite::ctl {
 namespace {
 
@@ -47,6 +52,17 @@ Result<Token> read_token() {
   DQLITE_TRY(check_not_stopped());
   DQLITE_TRY(text);
   return decode_token(text->substr(0, text->find('\0')));
+}
+
+bool has_unreachable_program(const Service& service) {
+  const std::vector<UnitCommand>& commands = service.commands.at("ExecStart");
+  Reachability found{};
+  if (commands.empty() || find_command(commands.front().program.c_str(), kInPath, found.file) == 0 ||
+      follow_interpreters(found.file, kProgramOfEnv) == 0)
+    return false;
+
+  examine_program(&found, nullptr);
+  return found.reach == kUnreachable;
 }
 
 class ServiceSetup {
@@ -141,6 +157,12 @@ Status ServiceSetup::choose_options() {
     setup_.first_machine = token_->first_machine;
   }
   DQLITE_TRY_VALUE(setup_.options, complete_options(setup_.options.with(request_.options)));
+
+  // The node's unit and the other machines must know what dqlite-run would find out by itself. The trial checks the options further.
+  RunOptions& options = setup_.options;
+  const bool may_page =
+      !token_ && options.has("files") && options.has("forward") && !options.has("allow_unreplicated");
+  if (may_page && !options.has("paged") && has_unreachable_program(service_)) options.add("paged");
   return Status::ok();
 }
 
@@ -291,6 +313,15 @@ void ServiceSetup::show_plan(const ServiceData& data) const {
   if (!installed_ && !token_ && setup_.options.has("join"))
     std::cerr
         << "The service stays down until all machines are set up, so install it and dqlite on them first.\n";
+
+  if (setup_.options.has("paged")) {
+    std::cerr
+        << "The database will be stored page by page: responses through --forward wait for the cluster, but COMMITs do not.\n";
+    if (!service_.commands.at("ExecStartPre").empty())
+      std::cerr
+          << "warning: ExecStartPre= also runs on waiting machines, where its changes of the database are undone; "
+             "start a migration from ExecStart=\n";
+  }
 
   for (const std::string& warning : trial_warnings_) std::cerr << "warning: " << one_line(warning) << "\n";
 }

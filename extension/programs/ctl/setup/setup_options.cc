@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "codec/base/utf8.h"
+#include "codec/cluster_lock.h"
 #include "extension/programs/ctl/setup/token.h"
 #include "extension/programs/ctl/wording.h"
 #include "extension/programs/run/single/single_options.h"
@@ -15,8 +16,8 @@ namespace {
 using launcher::option_text;
 
 constexpr std::string_view kSetupFlags[] = {"undo", "token", "yes", "json"};
-constexpr std::string_view kRunFlags[] = {"serve", "single", "subdirectories", "import",
-                                          "allow_unreplicated"};
+constexpr std::string_view kRunFlags[] = {"serve", "single", "subdirectories", "import", "allow_unreplicated",
+                                          "paged"};
 constexpr std::string_view kConnectionOptions[] = {"database",  "subdirectories",  "timeout",
                                                    "read",      "commit_timeout",  "idle",
                                                    "page_size", "max_transaction", "allow_unreplicated"};
@@ -147,7 +148,7 @@ RunOptions RunOptions::with(const RunOptions& others) const {
 
 RunOptions RunOptions::for_node() const {
   return selected([](const std::string& name) {
-    return name != "allow_unreplicated" && !is_one_of(name, launcher::kSingleOptionNames);
+    return name != "allow_unreplicated" && name != "paged" && !is_one_of(name, launcher::kSingleOptionNames);
   });
 }
 
@@ -156,7 +157,9 @@ RunOptions RunOptions::for_connections() const {
 }
 
 RunOptions RunOptions::for_single() const {
-  return selected([](const std::string& name) { return is_one_of(name, launcher::kSingleOptionNames); });
+  return selected([](const std::string& name) {
+    return name == "paged" || is_one_of(name, launcher::kSingleOptionNames);
+  });
 }
 
 // An address without a host suits every machine.
@@ -180,6 +183,10 @@ std::vector<launcher::HostAndPort> RunOptions::machines() const {
         launcher::parse_host_and_port(item).value_or(launcher::HostAndPort{host, raft::net::kDefaultPort}));
   }
   return addresses;
+}
+
+std::string RunOptions::lock_name() const {
+  return value("single").empty() ? codec::kDefaultLockName : value("single");
 }
 
 RunOptions::Words RunOptions::words() const {

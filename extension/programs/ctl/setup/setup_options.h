@@ -39,6 +39,7 @@ class RunOptions {
   [[nodiscard]] bool needs_key() const { return has("join") && !has("tls"); }
   // Returns the addresses in `join`, each with a port.
   [[nodiscard]] std::vector<launcher::HostAndPort> machines() const;
+  [[nodiscard]] std::string lock_name() const;
   // Returns a word such as "--join=a,b,c" for each option.
   [[nodiscard]] Words words() const;
 

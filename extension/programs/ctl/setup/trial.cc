@@ -144,7 +144,7 @@ Result<std::string> run_trial_unit(const std::string& service, UnitSettings sett
 Status try_node(const Setup& setup, const Service& service, const Machine& machine, NodeStart start,
                 const RunOptions& scratch) {
   RunOptions options = setup.options;
-  if (start != NodeStart::kWithOwnData) options = options.with(scratch);
+  if (start != NodeStart::kWithOwnData) options = options.without({"paged"}).with(scratch);
   if (start == NodeStart::kAsBefore)
     options = options.without({"listen", "advertise", "http", "join", "role", "remove_after", "archive",
                                "restore", "restore_from"});
@@ -179,7 +179,7 @@ Status try_service(const Setup& setup, const Service& service, const Machine& ma
   std::vector<std::string> commands;
   for (const char* name : kCommandSettings) {
     for (const UnitCommand& command : service.commands.at(name)) {
-      if (!setup.options.has("allow_unreplicated"))
+      if (!setup.options.has("allow_unreplicated") && !setup.options.has("paged"))
         commands.push_back(command.wrapped_in({machine.launcher, "--check", "--"}));
     }
   }
@@ -200,7 +200,8 @@ Result<std::vector<std::string>> try_files(const Setup& setup, const Service& se
   std::vector<std::string> warnings;
   if (!setup.options.has("files")) return warnings;
 
-  std::vector<std::string> words = launcher_words(machine, setup.options.for_single().with(scratch));
+  std::vector<std::string> words =
+      launcher_words(machine, setup.options.for_single().without({"paged"}).with(scratch));
   words.insert(words.end(), {"--check", "--", ctl_path(machine)});
   DQLITE_TRY_VALUE(const std::string output, run_as_service(service, {command_value(words)}));
 

@@ -185,8 +185,7 @@ Status Undo::stop_node() {
 // The store of --files moves too, because a later setup would take it for the current files.
 Status Undo::retire_node_directory() {
   const std::string directory = data_->directory();
-  const std::string named = setup_.options.value("single");
-  const std::string lock = named.empty() ? codec::kDefaultLockName : named;
+  const std::string lock = setup_.options.lock_name();
   const std::string store = codec::file_store_name(lock);
   const bool has_store = setup_.options.has("files") && base::has_sqlite_header(directory + "/" + store);
   const bool has_files_aside = base::inode_at(directory + codec::kFilesAsideDirectory) != 0;

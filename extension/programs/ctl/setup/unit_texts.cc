@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "codec/file_store.h"
+
 namespace dqlite::ctl {
 namespace {
 
@@ -26,10 +28,17 @@ bool is_system_directory(const std::string& directory) {
   return path.starts_with("/etc/") || path.starts_with("/usr/") || path.starts_with("/boot/");
 }
 
-RunOptions node_options(const Setup& setup) {
+RunOptions node_options(const Setup& setup, const Machine& machine) {
   RunOptions options = setup.options.for_node();
   if (options.needs_key()) options.add("tls", setup.key_path());
   if (!options.has("log")) options.add("log", "stderr");
+
+  if (setup.options.has("paged")) {
+    // The node must not adopt the service's file.
+    options = options.without({"database"});
+    options.add("database", machine.directory + "/" + codec::file_store_name(setup.options.lock_name()));
+    return options;
+  }
 
   const bool selects_directory = options.value("database").ends_with('/') || options.has("subdirectories");
   if (selects_directory) options.add("import");
@@ -102,7 +111,7 @@ std::string node_unit_text(const Setup& setup, const Service& service, const Mac
   text += "\n[Service]\n# The unit has started when the node is ready, which may need the other machines.\n";
   text += settings_text({{"Type", "notify"},
                          {"TimeoutStartSec", "infinity"},
-                         {"ExecStart", command_value(launcher_words(machine, node_options(setup)))},
+                         {"ExecStart", command_value(launcher_words(machine, node_options(setup, machine)))},
                          {"Restart", "always"},
                          {"RestartSec", "1"}});
   text += settings_text(node_settings(service, machine));
@@ -117,6 +126,9 @@ std::string node_unit_text(const Setup& setup, const Service& service, const Mac
 std::string drop_in_text(const Setup& setup, const Service& service, const Machine& machine) {
   UnitSettings settings;
   for (const char* name : kCommandSettings) {
+    // The other commands use a database that is stored page by page as the plain file that it is.
+    if (setup.options.has("paged") && std::string_view(name) != "ExecStart") continue;
+
     std::vector<std::string> wrapper = launcher_words(machine, command_options(setup, service, name));
     wrapper.emplace_back("--");
 
