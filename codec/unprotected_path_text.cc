@@ -30,7 +30,7 @@ std::string unprotected_path_text(const UnprotectedPath& path) {
     case Cause::kLargeOpenDatabase:
       return unprotected(
           "it is an open database above 8 MiB, whose changes are stored only when it is closed",
-          "upgrade all nodes and launchers to 0.27 or later, which store it page by page");
+          "import it if --database names its directory; otherwise upgrade all nodes and launchers to 0.27 or later, and exclude neither its -wal nor its -journal file");
     case Cause::kRestless:
       return unprotected("it is an open file above 8 MiB that has changed during every read for two seconds",
                          "use PRAGMA journal_mode = WAL if it is a SQLite database");

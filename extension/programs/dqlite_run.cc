@@ -220,7 +220,7 @@ int run_single(const Options& options, const std::string& extension, const std::
     files = {*options.files, options.single->name,
              task.directory, options.database,
              extension,      std::chrono::milliseconds(options.single->takeover_ms),
-             paging};
+             paging,         vfs::means_on(vfs::lower_case(variable("DQLITE_SUBDIRECTORIES")))};
   }
 
   const auto execute = [&] {

@@ -164,6 +164,7 @@ class DatabaseFailoverRun {
       const Status updated = process.update(comparison);
       expect(updated.is_ok(), updated.message());
       is_clean_[&machine] = true;
+      move_local_databases_aside(process);
     } catch (const Crash&) {
     }
     before_step = {};
@@ -174,6 +175,19 @@ class DatabaseFailoverRun {
     unstored_[&machine].clear();
     fs::remove_all(machine.aside);
     return true;
+  }
+
+  // A database that was never stored stays in the node's directory, which may import it. A warning names it to the administrator.
+  static void move_local_databases_aside(const Process& process) {
+    const Machine& machine = process.machine;
+    for (const auto& [path, cause] : process.unprotected()) {
+      if (cause != Cause::kLocalDatabase) continue;
+
+      fs::create_directories((machine.aside / path).parent_path());
+      for (const std::string& member : database_files_of(path)) {
+        if (fs::exists(machine.files / member)) fs::rename(machine.files / member, machine.aside / member);
+      }
+    }
   }
 
   void let_waiter_follow(const Machine& holder) {
@@ -230,8 +244,11 @@ class DatabaseFailoverRun {
     return outcome;
   }
 
-  // A flush may time out while a writer is paused, or has left a hot journal.
+  // A flush may time out while a writer is paused, or has left a hot journal. The store may fail too.
   void flush(Process& process) {
+    std::optional<FailingCommit> failure;
+    if (const unsigned kind = random_() % 32; kind < 4) failure.emplace(kind / 3, kind % 2 == 0);
+
     const size_t moment = program_->now();
     const Status flushed = interleave([&] { return process.recorder->flush(Clock::now()); });
     expect(flushed.is_ok() || flushed.code() == Code::kTimeout || flushed.code() == Code::kBusy,

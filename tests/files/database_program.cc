@@ -90,7 +90,9 @@ std::string DatabaseProgram::describe(size_t since) const {
 
 void DatabaseProgram::finish(Database& database, Connection& connection, const Operation& operation,
                              const SqliteProcess::Answer& answer) {
-  const bool is_empty = answer.value.starts_with("no such table") && database.committed == 0;
+  // A connection that has seen the empty database keeps that schema while another one has the lock.
+  const bool is_empty =
+      answer.value.starts_with("no such table") && (database.committed == 0 || database.paused != nullptr);
   const bool is_locked = answer.code == SQLITE_BUSY || answer.code == SQLITE_PROTOCOL;
   CHECK_TEXT(answer.code == SQLITE_OK || is_empty || is_locked,
              (operation.name + ": " + answer.value + describe(now())).c_str());
@@ -290,7 +292,14 @@ void DatabaseProgram::close(Database& database, Connection& connection) {
 void DatabaseProgram::settle(Database& database) {
   if (database.paused != nullptr) resume(database);
   close(database, database.connections[1]);
-  start(database, database.connections[0], {"read", kSelectTransaction, 0, true});
+  Connection& connection = database.connections[0];
+  start(database, connection, {"read", kSelectTransaction, 0, true});
+
+  // If such a database has grown and shrunk unseen, only its next commit shows that it is between transactions.
+  if (connection.is_exclusive && fs::exists(path_of(database) += "-journal")) {
+    const int number = ++numbers_;
+    start(database, connection, {"empty transaction", transaction(number, ""), number, true});
+  }
 }
 
 void DatabaseProgram::settle() {

@@ -94,6 +94,28 @@ TEST(FilesDatabases, the_form_is_not_used_before_the_cluster_supports_it) {
   CHECK_FALSE(holder->unprotected(std::chrono::hours(1)).empty());
 }
 
+TEST(FilesDatabases, a_commit_is_stored_while_the_holder_finds_that_it_cannot_use_the_form) {
+  first.pages->enable = [] { return Status(Code::kUnsupported, "a member is too old"); };
+  start();
+  program->run("PRAGMA wal_checkpoint(TRUNCATE)");
+
+  bool has_committed = true;
+  for (int step = 0, number = 2; has_committed; step++, number++) {
+    must_work(holder->flush());
+    holder->recorder->read_again("./db");
+    has_committed = false;
+    before_step = [&, steps_left = step]() mutable {
+      if (steps_left-- == 0) has_committed = program->start(transaction(number, "")).has_value();
+    };
+    must_work(holder->flush());
+    before_step = {};
+
+    must_work(holder->flush());
+    LONGS_EQUAL(has_committed ? number : number - 1, stored_transaction());
+    program->run("PRAGMA wal_checkpoint(TRUNCATE)");
+  }
+}
+
 // --- following ---
 
 TEST(FilesDatabases, commits_and_a_restart_of_the_wal_need_no_comparison_of_all_pages) {
@@ -160,6 +182,54 @@ TEST(FilesDatabases, a_commit_after_a_spill_and_a_rollback_to_a_savepoint_is_sto
   LONGS_EQUAL(3, stored_transaction());
 }
 
+TEST(FilesDatabases, a_commit_without_checksums_and_without_a_shm_file_is_stored_or_blocks_the_barrier) {
+  start();
+  program->run(SqliteProcess::kClose);
+  program->run("PRAGMA locking_mode = EXCLUSIVE;" + large_transaction(2));
+  must_work(holder->flush());
+
+  program->run("PRAGMA cache_size = 2;" + transaction(3, kUndoneUpdates + replace_rows(3, 100, 40, 3000)));
+  const Status flushed = holder->recorder->flush(Clock::now());
+  LONGS_EQUAL(flushed.is_ok() ? 3 : 2, stored_transaction());
+
+  program->run("PRAGMA wal_checkpoint(TRUNCATE)");
+  must_work(holder->flush());
+  LONGS_EQUAL(3, stored_transaction());
+}
+
+TEST(FilesDatabases, the_barrier_also_waits_for_a_writer_that_has_turned_to_exclusive_locking) {
+  start();
+  program->run("PRAGMA locking_mode = EXCLUSIVE;" + transaction(2, ""));
+  CHECK_FALSE(program->start(transaction(3), {SqliteProcess::kSync, 0}));
+  must_work(holder->flush());
+  CHECK(holder->recorder->has_changes());
+
+  CHECK(program->resume().has_value());
+  must_work(holder->flush());
+  LONGS_EQUAL(3, stored_transaction());
+  CHECK_FALSE(holder->recorder->has_changes());
+}
+
+TEST(FilesDatabases, a_restart_of_the_wal_between_any_two_steps_leaves_the_store_intact) {
+  start();
+  int number = 1;
+  for (int first_step = 0; first_step < 12; first_step += 2) {
+    for (int distance = 1; distance < 24; distance++) {
+      program->run("PRAGMA wal_checkpoint(RESTART);" + transaction(++number, ""));
+      before_step = [&, step = -first_step]() mutable {
+        if (step == 0) program->run(transaction(++number));
+        if (step++ != distance) return;
+
+        number++;
+        program->run("PRAGMA wal_checkpoint(RESTART);" + large_transaction(number));
+      };
+      must_work(holder->flush());
+      before_step = {};
+      CHECK(stored_transaction() >= number - 2);
+    }
+  }
+}
+
 TEST(FilesDatabases, a_database_with_exclusive_locking_is_followed_in_each_journal_mode) {
   start();
   int number = 1;
@@ -170,6 +240,16 @@ TEST(FilesDatabases, a_database_with_exclusive_locking_is_followed_in_each_journ
     CHECK_FALSE(fs::exists(first.files / "db-shm"));
     LONGS_EQUAL(number, stored_transaction());
   }
+}
+
+TEST(FilesDatabases, a_commit_that_shrinks_a_database_with_exclusive_locking_is_stored) {
+  start("db", "DELETE");
+  program->run("PRAGMA locking_mode = EXCLUSIVE;" + large_transaction(2));
+  must_work(holder->flush());
+
+  program->run(transaction(3, "DELETE FROM item;") + "VACUUM;");
+  must_work(holder->recorder->flush(Clock::now()));
+  LONGS_EQUAL(3, stored_transaction());
 }
 
 TEST(FilesDatabases, a_transaction_that_has_written_to_the_main_file_is_not_stored_before_its_end) {

@@ -2,6 +2,7 @@
 
 #include <CppUTest/TestHarness.h>
 #include <poll.h>
+#include <sqlite3.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -44,6 +45,26 @@ void crash_after(unsigned steps) {
   before_step = [steps]() mutable {
     if (steps-- == 0) throw Crash();
   };
+}
+
+// A commit ends with the deletion of its journal. The next reader rolls back a journal that stays.
+FailingCommit::FailingCommit(unsigned commits_before, bool takes_effect) {
+  static std::pair<unsigned, bool> plan;
+  plan = {commits_before, takes_effect};
+  const auto fail_to_unlink = +[](const char* path) {
+    if (!std::string_view(path).ends_with("/store-journal") || plan.first-- != 0) return ::unlink(path);
+
+    if (plan.second) ::unlink(path);
+    errno = EIO;
+    return -1;
+  };
+  sqlite3_vfs* const vfs = sqlite3_vfs_find("unix");
+  vfs->xSetSystemCall(vfs, "unlink", reinterpret_cast<sqlite3_syscall_ptr>(fail_to_unlink));
+}
+
+FailingCommit::~FailingCommit() {
+  sqlite3_vfs* const vfs = sqlite3_vfs_find("unix");
+  vfs->xSetSystemCall(vfs, "unlink", nullptr);
 }
 
 bool AsUser::is_possible() {

@@ -47,6 +47,15 @@ struct Crash {};
 // Throws a Crash after so many steps.
 void crash_after(unsigned steps);
 
+// While the object exists, one COMMIT to the store fails, as when a cluster loses its leader. It may have taken effect.
+class FailingCommit {
+ public:
+  FailingCommit(unsigned commits_before, bool takes_effect);
+  ~FailingCommit();
+  FailingCommit(const FailingCommit&) = delete;
+  FailingCommit& operator=(const FailingCommit&) = delete;
+};
+
 // If the tests run as root, the process is this user until the object is destroyed.
 class AsUser {
  public:

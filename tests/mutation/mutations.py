@@ -851,3 +851,48 @@ mutation("files: a database is moved aside without its WAL", FILES + "planner.cc
 mutation("files: a waiter compares its directory only once", FILES + "keeper/waiter_process.cc", " || began >= compare_at_", "",
          process_test="test_a_waiter_finds_what_would_stop_a_takeover")
 mutation("files: a deleted file is not kept", FILES + "mirror.cc", "deleted_.keep(key, found.place, found.info)", "delete_file(found.place)")
+
+# --- databases that are stored page by page, and other large files ---
+READER = FILES + "database_reader.cc"
+FOLLOWED = FILES + "followed_databases.cc"
+mutation("pages: a restart of the WAL misses nothing", READER, "if (is_main_written_ && !(may_have_remainder && add_remainder())) forget_image();", "")
+mutation("pages: the last frames before a restart are not read", READER, "    mark_unread(frame->page);\n", "")
+mutation("pages: any new salt follows the old one", READER, "is_next_salt(commit->salt, run_.commit.salt)", "true")
+mutation("pages: overwritten frames are taken for the old ones", READER, "index) && has_last_frame();", "index);")
+mutation("pages: what was read during a restart counts", READER, "for (const auto& [page, frame] : run_.frame_of) mark_unread(page);", "")
+mutation("pages: a restart after the last look goes unnoticed", READER,
+         "return !has_lost_frames && has_last_frame() && wal_.salt() == run_.commit.salt;", "return true;")
+mutation("pages: the main file is read after the last look", READER, "if (!run_.frame_of.contains(next_unread())) return false;", "")
+mutation("pages: a write without a WAL changes nothing", READER, "if (!std::exchange(is_write_explained_, true)) forget_image();", "")
+mutation("pages: a replaced database is followed further", READER, "if (is_replaced) state_ = State::kLost;", "")
+mutation("pages: the checksums decide while the index is held", READER, "if (!is_held) return commit_without", "return commit_without")
+mutation("pages: the fast path ignores a writer", READER, "has_writer_ = is_held && index_.has_writer();", "")
+mutation("pages: an exclusive writer is ignored", READER, "commit && !has_writer_ && main_lock_of(main_) == MainLock::kExclusive", "false")
+mutation("pages: a commit without checksums is ignored", READER, "is_in_use && wal_.has_commit_without_checksums(commit.frames)", "false")
+mutation("pages: a stale index is trusted", READER, "if (!is_held) return commit_", "if (!is_held && !index_.last_commit()) return commit_")
+mutation("pages: a hot WAL is ignored", READER, "wal_.recover(has_last_frame() ? run_.commit : WalCommit())", "WalCommit()")
+mutation("pages: a hot journal is ignored", READER, "if (journal == Journal::kHot) return lock == MainLock::kReserved;", "")
+mutation("pages: a writer without a journal is ignored", READER, "return journal == Journal::kCold && is_journal_newer_;", "return true;")
+mutation("pages: databases and files are of different moments", FOLLOWED, "if (changed.size() == 1 && other_events_ == events) return {};", "return {};")
+mutation("pages: the form is used before the cluster supports it", FOLLOWED, "is_enabled_ = settings_.enable().is_ok();", "is_enabled_ = true;")
+mutation("pages: a database on trial loses its events", FOLLOWED, "return !found->second.is_on_trial;", "return true;")
+mutation("pages: the side files stay in the store", FILES + "recorder.cc", "if (main_file_of(key) != key) batch_[key] = std::nullopt;", "")
+mutation("pages: a database enters the form in two publications", FILES + "recorder.cc", "    read_again(member);\n", "")
+mutation("pages: a database leaves the form without its journal", FILES + "recorder.cc",
+         "for (const std::string& member : database_files_of(key)) changed_keys.insert(member);", "changed_keys.insert(key);")
+mutation("pages: a file that changes in place counts as an upload", FILES + "recorder.cc", "if (is_read) return false;", "")
+mutation("pages: a restless file blocks the others", FILES + "recorder.cc", "hold_back(key, Cause::kRestless, Scope::kFile);", ";")
+mutation("pages: a file is patched before its rename is durable", FILES + "mirror.cc", "if (!patched_.empty()) DQLITE_TRY(sync_directories());", "",
+         "::fsync(place.parent.get()) != 0", "false")
+mutation("pages: a patch is not synced", FILES + "patch.cc", "::fsync(file.get()) == 0", "true")
+mutation("pages: a half-patched file gets its name", FILES + "mirror.cc", "DQLITE_TRY(patch_file(", "if (!item.is_half_patched) DQLITE_TRY(patch_file(")
+mutation("pages: a tool's WAL stays beside a patched database", FILES + "planner.cc",
+         "if (tree_.selection().contains(member)) plan_.items.try_emplace(member);", "")
+mutation("pages: unstored pages are overwritten", FILES + "mirror.cc", "!save_differing_pages(file, place.path, *item.stored, store_, target).is_ok()",
+         "false")
+mutation("pages: a WAL with unstored commits is deleted", FILES + "planner.cc", " || (sides.has_commits && !main.local.needs_wal)", "")
+mutation("pages: a file with several links is patched", FILES + "patch.cc", " && info.st_nlink == 1", "")
+mutation("pages: a file that is open elsewhere is patched", FILES + "patch.cc", " && is_sole_user(file)", "")
+mutation("pages: a forged page is written", FILES + "store.cc", " && page_checksum(number, data) == chunk.checksum", "")
+mutation("pages: the list of changed pages is trusted", FILES + "patch.cc", "return sum == pages_.sum;", "return true;")
+mutation("pages: an edit in a WAL is undone", FILES + "own_changes.cc", " || has_changed_side_file(plan, is_changed, key)", "")

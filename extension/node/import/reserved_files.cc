@@ -125,26 +125,34 @@ bool ReservedFiles::has_just_failed(const std::string& name) {
   return known != requests_.end() && !known->second.failure.is_ok() && Clock::now() < known->second.retry_at;
 }
 
-// A member without a launcher does not know which files are stored page by page. A silent holder is about to lose its lock.
-Status ReservedFiles::check_with_lock_holders(raft::Node& node, const std::string& name, Deadline deadline) {
+// A member without a launcher does not know which files are stored page by page. The holders of locks know that best, and otherwise any
+// member may know it. An adoption may then complete a conversion, which the other members await. A silent holder is about to lose its lock.
+Status ReservedFiles::check_not_paged(raft::Node& node, const std::string& name, Deadline deadline) {
   const raft::NodeStatus status = node.recent_status();
   if (status.feature_level < raft::kFeatureLevelPages) return Status::ok();
 
   const auto question = std::make_shared<const Bytes>(write_fields(kPagedNameTag, name));
+  const bool has_holder =
+      std::ranges::any_of(status.locks, [](const raft::LockStatus& lock) { return lock.view.member != 0; });
+  Status refusal;
   for (const raft::MemberStatus& each : status.members) {
     const auto is_held = [&each](const raft::LockStatus& lock) { return lock.view.member == each.member.id; };
-    if (is_silent(each) || std::ranges::none_of(status.locks, is_held)) continue;
+    if (is_silent(each) || (has_holder && std::ranges::none_of(status.locks, is_held))) continue;
 
     const std::optional<Result<Bytes>> reply =
         node.inquire(each.member.id, question, kHolderSilence)->wait(part_of_time(deadline, 1, 2));
-    if (reply && reply->status().code() == Code::kRefused) return reply->status();
+    if (reply && reply->status().code() == Code::kRefused) refusal = reply->status();
+
+    bool is_adopting = false;
+    if (!has_holder && reply && reply->is_ok() && read_fields(**reply, is_adopting) && is_adopting)
+      return Status::ok();
   }
-  return Status::ok();
+  return refusal;
 }
 
 // The caller has the write lock of the database. So if a holder is committing, this is its transaction.
 Status ReservedFiles::check_creation(raft::Node& node, const std::string& name, Deadline deadline) {
-  Status refusal = check_with_lock_holders(node, name, deadline);
+  Status refusal = check_not_paged(node, name, deadline);
   for (bool has_learned = false; refusal.is_ok();) {
     const std::vector<Reservations::Machine> holders = reservations_.holders_of(name);
     if (holders.empty()) {
@@ -248,7 +256,8 @@ Result<Bytes> ReservedFiles::answer(ByteView question) {
   if (tag == kFileStateTag) return write_fields(own_state(name));
   if (tag == kPagedNameTag) {
     DQLITE_TRY(vfs::check_not_paged(databases_.paths().directory, name));
-    return Bytes();
+    vfs::Adopter* adopter = adopter_;
+    return write_fields(adopter != nullptr && adopter->is_committing(name));
   }
 
   const Progress progress = own_progress(name);

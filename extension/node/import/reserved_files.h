@@ -3,8 +3,8 @@
 // a file, a holder first compares them. Different files stay where they are until a user chooses one, or moves the others away.
 //
 // Members ask the holder with an inquiry: u16 tag, and the name as a text. The answer is a u8 `Progress`, or the error of its
-// last adoption. Holders ask each other with another tag, whose answer is a `FileState`. A leader asks the holders of
-// locks with a third tag whether they store the name page by page. They answer with a refusal, or with nothing.
+// last adoption. Holders ask each other with another tag, whose answer is a `FileState`. A leader asks
+// members with a third tag whether they store the name page by page. They answer with a refusal, or say whether they are adopting it.
 // Any thread, unless a function says otherwise.
 #pragma once
 
@@ -77,7 +77,7 @@ class ReservedFiles {
     Deadline until;
   };
 
-  Status check_with_lock_holders(raft::Node& node, const std::string& name, Deadline deadline);
+  Status check_not_paged(raft::Node& node, const std::string& name, Deadline deadline);
   Status request(const std::string& name, bool is_own_file);
   Result<FileState> ask_for_state(raft::Node& node, const Reservations::Machine& holder,
                                   const std::string& name);

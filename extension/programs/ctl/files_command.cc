@@ -185,6 +185,19 @@ Status check_files_arguments(const std::string& action, size_t count) {
   return Status::ok();
 }
 
+// After a crash of its writer, and beside older members, the database is stored as ordinary files.
+Status check_is_whole(files::Store& store, const std::string& key, const std::string& name) {
+  for (const char* ending : {"-wal", "-journal"}) {
+    DQLITE_TRY_VALUE(const std::optional<files::Entry> side, store.find(key + ending));
+    if (!side || side->size == 0) continue;
+
+    return {Code::kRefused,
+            "backup not written: " + name + " is stored with a " + ending +
+                " file now, which one file cannot hold; use 'dqlite-ctl files extract' or 'backup --all'"};
+  }
+  return Status::ok();
+}
+
 }  // namespace
 
 // The key is absolute if the directory of --files is above the node's, and may then have symbolic links.
@@ -208,6 +221,7 @@ Status extract_database(const Invocation& invocation, const std::string& store_n
           !is_chosen(key))
         continue;
       if (!entry.is_valid()) return Status(Code::kCorrupt, "the stored entry " + key + " is invalid");
+      DQLITE_TRY(check_is_whole(store, key, location.database));
 
       entry.mtime_ns = files::file_clock_ns();  // backups are often pruned by their age
       return files::create_entry(place, entry, store);

@@ -254,8 +254,12 @@ Status select_files(const vfs::Settings& inherited, Options& options) {
   options.files = selection;
 
   const std::vector<ForwardRule>& forward = options.single->forward;
-  options.suits_pages = vfs::without_links(options.database).has_filename() &&
-                        selection.contains_path(options.database) && !forward.empty() &&
+  const std::filesystem::path file = vfs::without_links(options.database);
+  const auto is_selected = [&](const char* ending) {
+    return selection.contains_path(file.string() + ending);
+  };
+  options.suits_pages = file.has_filename() && is_selected("") && is_selected("-wal") &&
+                        is_selected("-journal") && !forward.empty() &&
                         std::ranges::all_of(forward, &ForwardRule::is_mapped);
   return Status::ok();
 }

@@ -14,7 +14,8 @@
 namespace dqlite::launcher {
 
 inline constexpr const char* kPagedNeeds =
-    "--single, --files DIR with the file of --database in DIR, and --forward PORT:PROGRAM_PORT for each port";
+    "--single, --files DIR with the file of --database in DIR, and --forward PORT:PROGRAM_PORT for each port; "
+    "--files-exclude must not match that file, or its -wal or -journal file";
 
 struct Options {
   bool wants_help = false;

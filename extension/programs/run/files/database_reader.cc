@@ -24,7 +24,7 @@ void DatabaseReader::note_event(std::string_view ending, uint32_t mask) {
   if (is_replaced) state_ = State::kLost;
 
   if (ending == "-wal" && (mask & IN_DELETE) != 0) is_wal_deleted_ = true;
-  if (ending == "-journal") is_journal_newer_ = true;
+  if (ending == "-journal") is_journal_newer_ = is_journal_used_ = true;
   if (!ending.empty() || (mask & IN_MODIFY) == 0) return;
 
   is_main_written_ = true;
@@ -118,8 +118,24 @@ std::optional<WalCommit> DatabaseReader::last_commit() {
 
   // A commit becomes visible after its last event, but before its lock is released.
   has_writer_ = is_held && index_.has_writer();
-  if (!is_held) return wal_.recover(has_last_frame() ? run_.commit : WalCommit());
-  return index_.last_commit();
+  if (!is_held) return commit_without_index();
+
+  // With locking_mode=EXCLUSIVE, a writer does not take that lock.
+  const std::optional<WalCommit> commit = index_.last_commit();
+  if (commit && !has_writer_ && main_lock_of(main_) == MainLock::kExclusive) {
+    const WalCommit written = wal_.recover(*commit);
+    has_writer_ =
+        (written.frames != 0 && (written.salt != commit->salt || written.frames > commit->frames)) ||
+        wal_.has_commit_without_checksums(written.frames);
+  }
+  return commit;
+}
+
+// A commit without checksums cannot be told from one that is being written. So its database is busy until the WAL restarts.
+std::optional<WalCommit> DatabaseReader::commit_without_index() const {
+  const WalCommit commit = wal_.recover(has_last_frame() ? run_.commit : WalCommit());
+  const bool is_in_use = main_lock_of(main_) == MainLock::kExclusive;
+  return is_in_use && wal_.has_commit_without_checksums(commit.frames) ? std::nullopt : std::optional(commit);
 }
 
 bool DatabaseReader::has_last_frame() const {
@@ -196,6 +212,10 @@ bool DatabaseReader::examine_main_file() {
   }
 
   const std::optional<MainHeader> header = read_main_header(main_);
+  // A commit that shrinks the database truncates the file only after it has cleared the journal.
+  if (header && is_journal_used_ && !header->has_surplus && header->size.bytes() < size_.bytes())
+    is_journal_newer_ = true;
+
   const bool is_at_commit = header && is_between_transactions(*header);
   drain_();
   changes_++;
@@ -205,6 +225,7 @@ bool DatabaseReader::examine_main_file() {
   state_ = is_at_commit ? State::kAtCommit : header ? State::kBusy : State::kNoDatabase;
   if (!header || !is_at_commit) return true;
 
+  is_journal_used_ &= header->has_surplus;
   has_rollback_journal_ = !header->uses_wal;
   resize(header->size);
   return true;

@@ -69,6 +69,7 @@ class DatabaseReader {
   bool try_look();
   bool open_side_files();
   std::optional<WalCommit> last_commit();
+  [[nodiscard]] std::optional<WalCommit> commit_without_index() const;
   [[nodiscard]] bool has_last_frame() const;
   bool add_frames(const WalCommit& commit);
   void begin_run(uint64_t salt, bool may_have_remainder);
@@ -105,6 +106,7 @@ class DatabaseReader {
       true;  // true if the last write to the main file was a checkpoint of frames that are known
   bool is_main_examined_ = false;  // true if the main file was between transactions after that write
   bool is_journal_newer_ = true;   // true if the journal has changed after that write
+  bool is_journal_used_ = false;   // true if it has changed since the main file was last at a commit
   bool has_rollback_journal_ = false;
 };
 

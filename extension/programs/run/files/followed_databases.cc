@@ -27,7 +27,11 @@ DatabaseReader::TakePage passing_pages_to(PageChanges& changes) {
 
 std::unique_ptr<DatabaseReader> FollowedDatabases::open_reader(const std::string& key,
                                                                const DatabaseSize& stored) const {
-  std::optional<Tree::Found> found = tree_.is_tracked(key) ? tree_.find(key) : std::nullopt;
+  // Other machines would keep an excluded WAL or journal, and SQLite would apply it to a newer main file.
+  const bool is_selected =
+      tree_.is_tracked(key) && tree_.is_tracked(key + "-wal") && tree_.is_tracked(key + "-journal");
+  std::optional<Tree::Found> found =
+      is_selected && !settings_.is_for_node(key) ? tree_.find(key) : std::nullopt;
   if (!found || !S_ISREG(found->info.st_mode)) return nullptr;
 
   Result<Descriptor> main = found->place.open_file(found->info);
@@ -74,7 +78,9 @@ Result<bool> FollowedDatabases::maybe_follow(const std::string& key, bool is_lar
 
   // An upload of a database has no lock, nor has a database with the hot journal of a killed writer. Both stay ordinary files.
   const bool is_in_use = main_lock_of(reader.main_file()) != MainLock::kNone;
+  followed_.at(key).is_on_trial = true;
   reader.look();
+  followed_.at(key).is_on_trial = false;
   const bool is_usable =
       reader.state() == State::kAtCommit ||
       (reader.state() == State::kBusy && (is_in_use || main_lock_of(reader.main_file()) != MainLock::kNone));
@@ -111,7 +117,7 @@ bool FollowedDatabases::note_event(const std::string& key, uint32_t mask) {
 
   found->second.reader->note_event(std::string_view(key).substr(found->first.size()), mask);
   found->second.is_changed |= key == found->first;  // for its attributes
-  return true;
+  return !found->second.is_on_trial;
 }
 
 // Returns the keys of the databases that have changed.

@@ -21,8 +21,10 @@ struct PageSettings {
   std::string program_database{};
   // Called before a database first takes that form. After a failure it is called again later.
   std::function<Status()> enable{};
-  uint64_t large_bytes =
-      kLargeFileBytes;  // other databases take that form when they are open above this size
+  // True for a database that the node is to adopt. It never takes that form, which would prevent the adoption.
+  std::function<bool(const std::string& key)> is_for_node = [](const std::string&) { return false; };
+  // Other databases take that form when they are open above this size.
+  uint64_t large_bytes = kLargeFileBytes;
   // Any other large file is held back if it gives no consistent read for this long.
   Clock::duration patience = std::chrono::seconds(2);
 };
@@ -78,6 +80,8 @@ class FollowedDatabases {
     PageChanges* changes = nullptr;
     bool is_changed = false;  // since its entry was last put into a batch
     Deadline compare_at{};
+    // True while it may still be read as ordinary files, which then need their events.
+    bool is_on_trial = false;
   };
 
   std::unique_ptr<DatabaseReader> open_reader(const std::string& key, const DatabaseSize& stored) const;

@@ -48,7 +48,9 @@ bool is_only_appended(const FileInfo& file, pid_t ancestor) {
     const std::string directory = process + "/fd/";
     for (const std::string& descriptor : base::names_in(directory, ignored)) {
       FileInfo open{};
-      if (::stat((directory + descriptor).c_str(), &open) != 0 || open.st_ino != file.st_ino || open.st_dev != file.st_dev) continue;
+      if (::stat((directory + descriptor).c_str(), &open) != 0 || open.st_ino != file.st_ino ||
+          open.st_dev != file.st_dev)
+        continue;
 
       const int flags = flags_of(process, descriptor);
       if ((flags & O_ACCMODE) == O_RDONLY) continue;

@@ -131,7 +131,7 @@ Status Recorder::flush(Deadline deadline) {
           Code::kTimeout,
           "cannot store " + tree_.path_of(restless_key_) +
               ": it is in a transaction, awaits its recovery after a crash, or changes faster than it can be read; "
-              "open it with SQLite to recover it, and prefer PRAGMA journal_mode = WAL"};
+              "open it with SQLite to recover it, and prefer PRAGMA journal_mode = WAL without locking_mode = EXCLUSIVE"};
     return {
         Code::kTimeout,
         "cannot store " + tree_.path_of(restless_key_) +
@@ -162,7 +162,7 @@ Result<bool> Recorder::read_round(bool wants_silence) {
 
   notice_changes();
   const bool has_consistent_files = is_consistent(taken, wants_silence);
-  if (has_consistent_files && restless.empty() && !has_new_database_) return true;
+  if (has_consistent_files && restless.empty()) return true;
 
   if (!restless.empty()) restless_key_ = *restless.begin();
   for (const std::string& key : changes_.keys) {

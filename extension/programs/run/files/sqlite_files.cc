@@ -124,8 +124,10 @@ std::optional<MainHeader> read_main_header(const Descriptor& main) {
   const uint64_t file_bytes = size_of(main);
   const bool is_count_valid = get_big_endian(&bytes[24]) == get_big_endian(&bytes[92]);
   const uint64_t pages = is_count_valid ? std::max(get_big_endian(&bytes[28]), 1U) : 1;
-  return MainHeader{
-      {page_size, (file_bytes + page_size - 1) / page_size}, bytes[19] == 2, pages * page_size <= file_bytes};
+  return MainHeader{{page_size, (file_bytes + page_size - 1) / page_size},
+                    bytes[19] == 2,
+                    pages * page_size <= file_bytes,
+                    pages * page_size < file_bytes};
 }
 
 Status read_main_page(const Descriptor& main, const std::string& path, uint64_t number,
@@ -210,6 +212,20 @@ WalCommit WalFile::recover(const WalCommit& known) const {
     if (next.commit_pages != 0) commit = {header->salt, index + 1, {page_size, next.commit_pages}};
   }
   return commit;
+}
+
+// A frame without a checksum has no salt either.
+bool WalFile::has_commit_without_checksums(uint32_t count) const {
+  const std::optional<WalHeader> header = read_wal_header(file_);
+  bool lacks_checksum = false;
+  for (uint32_t index = count; header; index++) {
+    const std::optional<FrameHeader> next = frame(header->page_size, index);
+    if (!next || next->page == 0 || (next->salt != header->salt && next->salt != 0)) break;
+
+    lacks_checksum |= next->salt == 0;
+    if (lacks_checksum && next->commit_pages != 0) return true;
+  }
+  return false;
 }
 
 // --- its index ---

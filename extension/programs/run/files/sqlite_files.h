@@ -21,6 +21,7 @@ struct MainHeader {
   DatabaseSize size;  // of the file
   bool uses_wal = false;
   bool is_complete = false;  // false if the file has fewer pages than its header says
+  bool has_surplus = false;  // true if it has more
 };
 
 // Returns nothing if the file is no database.
@@ -69,6 +70,8 @@ class WalFile {
   [[nodiscard]] bool ends_within(uint32_t page_size, uint32_t index) const;
   // Follows the checksums, as SQLite's recovery does. Takes the frames of `known` for valid if it has the present salt.
   [[nodiscard]] WalCommit recover(const WalCommit& known = {}) const;
+  // True if the frames after the first `count` have a commit that such a recovery would miss for lack of checksums.
+  [[nodiscard]] bool has_commit_without_checksums(uint32_t count) const;
 
  private:
   Descriptor file_;

@@ -62,7 +62,8 @@ class Holder {
         deleted_(task.deleted_files()) {
     recorder_.set_append_test([](const FileInfo& file) { return is_only_appended(file, ::getppid()); });
     recorder_.use_pages({.program_database = session.program_database_key(),
-                         .enable = [&session] { return session.enable_pages(); }});
+                         .enable = [&session] { return session.enable_pages(); },
+                         .is_for_node = std::bind_front(&Session::is_for_node, &session)});
   }
 
   // Without a `plan`, this machine's files replace the stored ones.
@@ -70,7 +71,7 @@ class Holder {
     DQLITE_TRY(plan ? recorder_.begin(plan->kept) : recorder_.begin_with_own_files());
     DQLITE_TRY(review_secrets());
     DQLITE_TRY(flush_with_retries());
-    DQLITE_TRY(session_.list_paged_databases(Session::Role::kHolder));
+    DQLITE_TRY(session_.list_paged_databases());
     session_.forget_choice();
     mounts_of_tree_ = mounts_of(session_.tree());
     return Status::ok();
@@ -240,7 +241,7 @@ class Holder {
           LOG_WARNING,
           "warning: the queue of inotify has overflowed, so all files are read again; raise the sysctl fs.inotify.max_queued_events");
 
-    (void)session_.list_paged_databases(Session::Role::kHolder);  // the next check retries
+    (void)session_.list_paged_databases();  // the next check retries
     status_.set_head(writer_.head());
     status_.set_behind(failing_since_ != Deadline::max());
     status_.set_problem(problem_, true);

@@ -207,7 +207,7 @@ void Session::announce(const Plan& plan) const {
 
 Result<Plan> Session::update_files(Comparison comparison, const std::function<void()>& before_long_work) {
   if (comparison == Comparison::kAll) DQLITE_TRY(classify_reserved_names());
-  DQLITE_TRY(list_paged_databases(Role::kWaiter));
+  DQLITE_TRY(list_paged_databases());
 
   Mirror mirror(
       *tree_, store_, applied_,

@@ -25,6 +25,7 @@ struct FilesTask {
   std::string extension;
   std::chrono::milliseconds takeover{};
   Paging paging = Paging::kOff;
+  bool selects_subdirectories = false;
 
   [[nodiscard]] std::string state_path(const char* ending) const {
     return codec::files_state_path(directory, lock, ending);
@@ -54,8 +55,6 @@ Status load_extension_for_files(const FilesTask& task, const codec::Fence& fence
 
 class Session {
  public:
-  enum class Role : uint8_t { kWaiter, kHolder };
-
   // Returns kPoisoned if the cluster replicates a database that must be stored page by page.
   static Result<std::unique_ptr<Session>> open(const FilesTask& task);
 
@@ -89,10 +88,14 @@ class Session {
 
   // Returns the key of --database if that file is stored in this form at any size, and otherwise an empty text.
   [[nodiscard]] std::string program_database_key() const;
+  // True if --database selects a directory, and the node would adopt this file in it.
+  [[nodiscard]] bool is_for_node(const std::string& key) const;
   // Returns the key of --database if that file has been written since `open`, but is neither replicated nor stored.
   std::string unreached_database();
   // Tells the node their names (vfs/os/paged_databases.h). Needs a head.
-  Status list_paged_databases(Role role);
+  Status list_paged_databases();
+  // Called by a waiter. Fails while the program's database has left this form, and another machine has not adopted it yet.
+  Status check_adopted();
   // Fails if the operator has begun to convert the program's database, and has not chosen the files yet.
   [[nodiscard]] Status check_conversion() const;
   // Called by a waiter after each start of a holder.

@@ -14,6 +14,7 @@
 #include "extension/programs/run/files/keeper/session.h"
 #include "extension/programs/run/messages.h"
 #include "vfs/options/path_values.h"
+#include "vfs/os/database_path.h"
 #include "vfs/os/paged_databases.h"
 
 namespace dqlite::launcher::files {
@@ -22,8 +23,10 @@ namespace {
 // After the holder's start, waiters get this long to register. Responses may wait meanwhile.
 constexpr std::chrono::seconds kRegistrationTime{3};
 constexpr int kRegistrationPollMs = 50;
-// An attempt may wait for a silent member, so a failure is repeated for this long.
+// A failure is repeated for this long.
 constexpr std::chrono::seconds kEnablePause{5};
+// An attempt may wait for a silent member, and responses wait meanwhile. So the pause is also this many times as long as the attempt.
+constexpr int kEnablePauseFactor = 50;
 
 }  // namespace
 
@@ -50,7 +53,7 @@ Status Session::list_as_paged(std::set<std::string> names) {
   return Status::ok();
 }
 
-Status Session::list_paged_databases(Role role) {
+Status Session::list_paged_databases() {
   std::set<std::string> names;
   const std::string prefix = task_.directory + "/";
   DQLITE_TRY_VALUE(const std::set<std::string> keys, store_.paged_keys());
@@ -59,11 +62,6 @@ Status Session::list_paged_databases(Role role) {
     if (path.starts_with(prefix)) names.insert(path.substr(prefix.size()));
   }
 
-  // After a conversion, only the holder's file may be adopted, because a waiter's may be older.
-  if (role == Role::kWaiter && !has_program_database_ && paged_names_.contains(named_database_)) {
-    DQLITE_TRY_VALUE(const bool is_replicated, replicates_named_database());
-    if (!is_replicated) names.insert(named_database_);
-  }
   if (has_program_database_) names.insert(named_database_);
   return list_as_paged(std::move(names));
 }
@@ -74,6 +72,19 @@ Result<bool> Session::replicates_named_database() {
   DQLITE_TRY_VALUE(const codec::FilesFacts known, facts());
   const auto first = std::ranges::find(known.databases, codec::FilesFacts::kEndOfReserved);
   return std::find(first, known.databases.end(), named_database_) != known.databases.end();
+}
+
+// This machine's file may be older than that of the machine on which the files were chosen.
+Status Session::check_adopted() {
+  if (has_program_database_ || !paged_names_.contains(named_database_) || is_chosen()) return Status::ok();
+
+  DQLITE_TRY_VALUE(const bool is_replicated, replicates_named_database());
+  if (is_replicated) return Status::ok();
+  return {Code::kBusy,
+          "the conversion of " + named_database_ +
+              " is incomplete; start the program on the machine whose files were chosen, so that it opens "
+              "the database, or, to use this machine's copy, which may be older, run: " +
+              choose_command()};
 }
 
 // The name is listed first, so that the node cannot adopt the file after the check.
@@ -101,7 +112,8 @@ Status Session::refuse_replicated_database() const {
   const Descriptor marker(base::create_node_file(task_.state_path(".converting"), O_WRONLY));
 
   const std::string file = base::shell_word(task_.directory + "/" + named_database_);
-  const std::string copy = base::shell_word(task_.directory + "/dqlite-node.converted");
+  const std::string copy =
+      base::shell_word("/var/tmp/" + vfs::split_path(named_database_).name + ".converted");
   return {
       Code::kPoisoned,
       "the cluster already replicates " + named_database_ +
@@ -128,6 +140,14 @@ std::string Session::named_database_key() const {
 
 std::string Session::program_database_key() const {
   return has_program_database_ ? named_database_key() : "";
+}
+
+bool Session::is_for_node(const std::string& key) const {
+  if (key == program_database_key()) return false;
+
+  const std::string path = vfs::without_links(tree_->path_of(key));
+  if (task_.selects_subdirectories) return path.starts_with(task_.directory + "/");
+  return named_database_.empty() && vfs::split_path(path).directory == task_.directory;
 }
 
 std::string Session::paged_selection_text() const {
@@ -191,6 +211,8 @@ Status Session::await_page_readers() {
 Status Session::enable_pages() {
   if (Clock::now() < enable_at_) return enabled_;
 
+  // The wait for the launchers occurs only once.
+  const Deadline began = std::max(Clock::now(), registration_ends_at_);
   const auto attempt = [this] {
     DQLITE_TRY(await_page_readers());
     DQLITE_TRY_VALUE(const codec::PagesAnswer answer,
@@ -200,7 +222,10 @@ Status Session::enable_pages() {
   const Status before = std::exchange(enabled_, attempt().in("cannot store a database page by page"));
   if (task_.paging != Paging::kRequired && !enabled_.is_ok() && enabled_.message() != before.message())
     print_problem(LOG_WARNING, "warning: " + enabled_.message());
-  enable_at_ = enabled_.is_ok() ? Deadline::max() : Clock::now() + kEnablePause;
+
+  const Deadline now = Clock::now();
+  const auto pause = std::max<Clock::duration>(kEnablePause, kEnablePauseFactor * (now - began));
+  enable_at_ = enabled_.is_ok() ? Deadline::max() : now + pause;
   return enabled_;
 }
 

@@ -95,6 +95,7 @@ class Waiter {
   }
 
   Status follow(const Head& head) {
+    DQLITE_TRY(session_->check_adopted());
     session_->forget_choice();  // so that it cannot apply to later options
     first_content_.reset();
     const bool may_have_record = is_last_holder_ || !followed_;
