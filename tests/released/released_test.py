@@ -5,7 +5,8 @@ import socket
 import tempfile
 
 from processes import EXTENSION, ScratchTest
-from states import COUNT_ROWS, DATABASES, HERE, MEMBERS, OPEN_PARAMETERS, ROW, TENANTS, databases, facts, run_with_files, start, unpack, wait_until
+from states import (COUNT_ROWS, DATABASES, HERE, MEMBERS, OPEN_PARAMETERS, ROW, STATIC_ROWS, TENANTS, databases, facts, run_static_program, run_with_files,
+                    start, unpack, wait_until)
 
 
 class ReleasedTest(ScratchTest):
@@ -51,6 +52,10 @@ class ReleasedTest(ScratchTest):
                 cluster.wait_answer(node, f".open file:{node}/{tenant}?vfs=dqlite\n{COUNT_ROWS}\n.open file:{node}/app.db?vfs=dqlite", [str(rows)])
         for node in nodes if name.endswith("with_files") else ():
             self.assertEqual("2026\nlink\n", run_with_files(cluster, node, "seq 30000 | cmp - link; ls"))
+            self.assertFalse((cluster.root / node / "dqlite-node" / "files-aside").exists())
+        for node in nodes if name.endswith("with_pages") else ():
+            self.assertEqual([str(STATIC_ROWS)], run_static_program(cluster, node, COUNT_ROWS))
+            self.assertEqual(["ok"], self.stock(f"{cluster.root}/{node}/static.db", "PRAGMA integrity_check"))
             self.assertFalse((cluster.root / node / "dqlite-node" / "files-aside").exists())
         self.check_it_accepts_writes(cluster, nodes, leader, rows + 1)
 

@@ -13,10 +13,13 @@ import tarfile
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "lib"))
-from cluster import Cluster, wait_until  # noqa: E402, F401
+sys.path.insert(0, str(HERE.parent / "process" / "support"))
+from cluster import Cluster, free_port, wait_until  # noqa: E402, F401
+from static_program import static_server  # noqa: E402
 
 DATABASES = ("app.db", "second.db")
 TENANTS = ("acme/main.db", "eu/apex/main.db")  # only in the states with subdirectories
+STATIC_ROWS = 3000  # in static.db, which only the state with pages has
 TABLE = "t(id INTEGER PRIMARY KEY, word TEXT UNIQUE, square INT)"
 ROW = "{id}, 'word ' || {id}, {id} * {id}"
 # Of a table with these rows 1 to N, without a gap, this gives N; else NULL.
@@ -44,6 +47,14 @@ def run_with_files(cluster, name, script):
     return subprocess.run([cluster.extension.with_name("dqlite-run"), "--database", f"{uploads.parent}/", "--single", "--files", uploads,
                            "--", "sh", "-ec", script], cwd=uploads, env=os.environ | cluster.environment, check=True, timeout=100,
                           stdout=subprocess.PIPE, text=True).stdout
+
+
+def run_static_program(cluster, name, sql):
+    """Returns the columns of the last row of SQL that a static program runs on `static.db`, which --files stores page by page."""
+    database = cluster.root / name / "static.db"
+    return subprocess.run([cluster.extension.with_name("dqlite-run"), "--database", database, "--single", "--files", database.parent,
+                           "--forward", f"127.0.0.1:{free_port()}:{free_port()}", "--", static_server(), database, sql],
+                          env=os.environ | cluster.environment, check=True, timeout=100, stdout=subprocess.PIPE, text=True).stdout.split()[1:]
 
 
 def pack(root, names, archive):

@@ -16,7 +16,8 @@ import sys
 import tempfile
 import time
 
-from states import HERE, MEMBERS, OPEN_PARAMETERS, ROW, TABLE, TENANTS, databases, facts, pack, run_with_files, start, unpack, wait_until
+from states import (HERE, MEMBERS, OPEN_PARAMETERS, ROW, STATIC_ROWS, TABLE, TENANTS, databases, facts, pack, run_static_program, run_with_files, start,
+                    unpack, wait_until)
 
 NAMES = ("n1", "n2", "n3")
 # A page for each row: less than a transaction may have in memory, and several entries of the log. The same bytes in each,
@@ -237,6 +238,22 @@ def three_stale_with_files(cluster, addresses):
     return [40]
 
 
+def three_with_pages(cluster, addresses):
+    """At feature level 6, with a store of format 2. A static program ran on n1 and then on n2, so n1 has a stale database and n3 has none."""
+    def insert(first, last):
+        return f"WITH s(i) AS (VALUES({first}) UNION ALL SELECT i + 1 FROM s WHERE i < {last}) INSERT INTO t SELECT {ROW.format(id='i')} FROM s"
+
+    begin_three(cluster, addresses)
+    choice = cluster.root / "n1/dqlite-node/files/default.chosen"  # as by `dqlite-ctl files choose`, because one launcher runs at a time
+    choice.parent.mkdir()
+    choice.touch()
+    run_static_program(cluster, "n1", f"PRAGMA journal_mode = WAL; CREATE TABLE {TABLE}; {insert(1, STATIC_ROWS // 2)}")
+    run_static_program(cluster, "n2", insert(STATIC_ROWS // 2 + 1, STATIC_ROWS))
+    write_rows(cluster, "n1", 21, 40)
+    kill_all(cluster)
+    return [40]
+
+
 def archive_and_lose(cluster):
     """Returns the archive of another cluster, which has 20 rows."""
     store = cluster.root / "store"
@@ -268,7 +285,7 @@ def alone_provisional(cluster, _):
 
 STATES = (alone_ended, alone_killed, alone_adopted, alone_in_large, alone_in_checkpoint, three_ended, three_killed,
           three_in_large, three_dropped, three_with_subdirectories, three_with_replica, alone_restored, alone_provisional, three_with_locks,
-          three_with_files, three_stale_with_files)
+          three_with_files, three_stale_with_files, three_with_pages)
 
 
 def describe(archive, addresses, extension, scratch):

@@ -4,10 +4,12 @@ import os
 import pty
 import re
 import select
+import shutil
 import subprocess
 
 from machines import ENVIRONMENT, JOIN, TIMEOUT_S, MachinesTest
 from manual import blocks
+from static_program import WAL, insert_rows, static_server
 
 INSTALL, FIRST, OTHERS, CHECK = blocks("deploy.md", "Three machines")
 UNDO = blocks("migrate.md", "Back to plain SQLite")[0]
@@ -291,3 +293,47 @@ class UploadsTest(MachinesTest):
             self.assertEqual(["600 uploads:uploads", "750 uploads:uploads", *["640 uploads:uploads"] * len(names)],
                              machine.run("stat -c '%a %U:%G' /var/lib/uploads/key /srv/uploads/2026 /srv/uploads/2026/*").splitlines())
             self.upload(machine, 8000, "plain")
+
+
+class StaticProgramTest(MachinesTest):
+    """No library reaches its SQLite, so its database is stored page by page."""
+
+    OPTIONS = f"static --database /var/lib/static/app.db --join {JOIN} --single --takeover 4s"
+    VALUES = "SELECT group_concat(x) FROM t WHERE typeof(x) = 'text'"
+
+    def install(self, machine):
+        shutil.copy(static_server(), machine.root / "usr/local/bin/server")
+        machine.write("/etc/systemd/system/static.service", f"""[Service]
+            User=www-data
+            StateDirectory=static
+            ExecStart=/usr/local/bin/server /var/lib/static/app.db "{WAL}; CREATE TABLE IF NOT EXISTS t(x)" 8000
+            [Install]
+            WantedBy=multi-user.target
+            """)
+        machine.run("systemctl enable --now static")
+
+    def ask(self, machine, port, sql):
+        return machine.wait_for(f'exec 3<>/dev/tcp/127.0.0.1/{port}; echo "{sql}" >&3; head -1 <&3 | grep ^ok').split()[1:]
+
+    def test_existing_data_a_killed_machine_and_an_undo(self):
+        first, second, third = self.boot(3)
+        for machine in self.machines:
+            self.install(machine)
+            self.ask(machine, 8000, f"INSERT INTO t VALUES('{'old' if machine is first else 'fresh'}')")
+        self.ask(first, 8000, insert_rows(2500, 4000))
+
+        self.assertIn("--files DIR", self.refusal(first, f"dqlite-ctl setup {self.OPTIONS} --yes", "static"))
+        self.set_up_all(f"{self.OPTIONS} --files /var/lib/static --forward 8080:8000")
+        self.ask(third, 8080, "INSERT INTO t VALUES('answered')")
+        self.assertNotIn("app.db", third.run("dqlite-ctl databases"))
+        first.kill()
+        self.assertEqual(["old,answered"], self.ask(second, 8080, self.VALUES))
+        self.ask(second, 8080, "INSERT INTO t VALUES('killed')")
+        first.boot()
+        self.wait_for_health()
+
+        for machine in self.machines:
+            machine.wait_for("dqlite-ctl status | grep 'files.*current'")
+            machine.run("dqlite-ctl setup --undo --yes")
+            self.assertEqual(["old,answered,killed"], self.ask(machine, 8000, self.VALUES))
+            self.assertEqual(["ok"], self.ask(machine, 8000, "PRAGMA integrity_check"))

@@ -65,10 +65,11 @@ class SingleTest(SupervisingTest):
         self.wait_for_voters(active)
         return active
 
-    def sidecar(self, name, *options):
+    def sidecar(self, name, *options, database="", alone=False):
         """Starts a node in a process of its own."""
         with open(self.directory / f"{name}-node.err", "a") as errors:
-            process = subprocess.Popen([RUN, *self.node_options(name, ""), *options], cwd=self.directory, stdin=subprocess.DEVNULL, stderr=errors)
+            node = self.node_options(name, database)[:4 if alone else None]
+            process = subprocess.Popen([RUN, *node, *options], cwd=self.directory, stdin=subprocess.DEVNULL, stderr=errors)
         self.addCleanup(lambda: (process.kill(), process.wait()))
         return process
 

@@ -24,10 +24,10 @@ class StaticMachinesTest(FilesTest):
         super().setUp()
         self.port = free_port()
 
-    def launch_server(self, name, *options, setup=WAL, takeover=None, alone=False, server=None, wrapper=(), launcher=RUN):
+    def launch_server(self, name, *options, setup=WAL, takeover=None, alone=False, server=None, wrapper=(), launcher=RUN, database="app.db"):
         """`wrapper` is a command prefix for the server."""
         program_port = free_port()
-        command = [launcher, "--single", "--takeover", takeover or self.TAKEOVER, *self.node_options(name)[:4 if alone else None],
+        command = [launcher, "--single", "--takeover", takeover or self.TAKEOVER, *self.node_options(name, database)[:4 if alone else None],
                    "--files", name, "--forward", f"{self.port}:{program_port}", *options,
                    "--", *wrapper, server or static_server(), f"{name}/app.db", setup, str(program_port)]
         with open(self.directory / f"{name}.err", "a") as errors:
