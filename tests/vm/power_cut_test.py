@@ -1,4 +1,4 @@
-"""Power cuts under a single node on each of ext4, xfs and btrfs, and under a cluster with one member on each, also with --files.
+"""Power cuts under a single node on each of ext4, xfs and btrfs, and under a cluster with one member on each, also with --files and a static program.
 
 Every node has its own disk. DQLITE_SEED chooses the writes, the moments of the cuts and the lost sectors. The timing of the guest still
 varies between runs.
@@ -16,6 +16,7 @@ import tempfile
 import time
 import unittest
 
+from static_program import static_server
 from virtual_machine import SHELL_ONLY, TIMEOUT_S, VirtualMachine, call, package_of
 from volatile_disk import PowerSupply, VolatileDisk
 
@@ -23,6 +24,8 @@ SEED = os.environ.get("DQLITE_SEED", "1")
 IS_LONG = os.environ.get("DQLITE_LONG") == "1"
 MOMENTS = ("start", "writes", "writes", "start", "writes") * (12 if IS_LONG else 1)
 CUTS_OF_FILES = 8 if IS_LONG else 2
+# The static program's setting before each cut. Without syncs, a cut can corrupt the active machine's own file.
+STATIC_MODES = (("WAL", "OFF"), ("WAL", "NORMAL"), ("DELETE", "OFF")) * (4 if IS_LONG else 1)
 # With checksums, Linux 6.1 does not mount ext4 if the last commit block of its journal is torn.
 MKFS = {"ext4": "mkfs.ext4 -qF -O ^metadata_csum", "xfs": "mkfs.xfs -qf", "btrfs": "mkfs.btrfs -qf"}
 SECTOR_BYTES = {"ext4": 512, "xfs": 4096, "btrfs": 512}  # xfs does not mount if one of its directory blocks is torn
@@ -73,8 +76,9 @@ class VolatileDisksTest(unittest.TestCase):
         directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="dqlite-vm-")))
         call("dpkg-deb", "--extract", package_of("power"), directory / "package")
         (directory / "kit").mkdir()
-        for file in ("lib/**/dqlite.so", "lib/**/dqlite-preload.so", "bin/dqlite-run"):
+        for file in ("lib/**/dqlite.so", "lib/**/dqlite-preload.so", "bin/dqlite-run", "bin/dqlite-ctl"):
             shutil.copy(next(directory.glob(f"package/usr/{file}")), directory / "kit")
+        shutil.copy(static_server(), directory / "kit" / "sql_server")
 
         self.disks = [VolatileDisk(directory / node, SECTOR_BYTES[file_system_of(node)], loses_everything=node == CONTROL) for node in self.nodes]
         for node, disk in zip(self.nodes, self.disks):
@@ -220,3 +224,98 @@ class FilesTest(VolatileDisksTest):
             self.launch(number, [node for node in MEMBERS if number % 2 or node != self.active])
             self.assertEqual("recovered", self.take_report())
         self.assertTrue(lost, "no cut has damaged a file, so the test shows nothing")
+
+
+class StaticProgramTest(VolatileDisksTest):
+    """The launchers store the database of a static program page by page. Each cut stops the holder and both waiters, which patch their copies."""
+
+    nodes = MEMBERS
+    HOSTS = {node: f"127.0.0.{number}" for number, node in enumerate(MEMBERS, 1)}  # each forwarder needs an address of its own
+
+    def setUp(self):
+        super().setUp()
+        self.answered = 0  # the number of the newest transaction
+
+    def launch(self, nodes, mode):
+        setup = "PRAGMA journal_mode = {}; PRAGMA synchronous = {}".format(*mode)
+        for node in nodes:
+            self.vm.run(f"""(
+                cd /mnt/{node}/data
+                /kit/dqlite-run --single --database $PWD/app.db --files $PWD --forward 8080:8000 --log stderr \\
+                  --listen {self.HOSTS[node]} --join {','.join(self.HOSTS.values())} -- /kit/sql_server $PWD/app.db '{setup}' 8000 || true
+                echo '!["failed", "the launcher of {node} has exited"]'
+            ) 2>>/tmp/events &""")
+
+    def take_report(self):
+        try:
+            event, value = json.loads(self.reports.get(timeout=TIMEOUT_S))
+        except queue.Empty:
+            self.fail_with_events("timed out waiting for the client")
+        if event == "failed":
+            self.fail_with_events(value)
+        if value <= self.answered:
+            self.fail_with_events(f"transaction {value} was answered twice")
+        self.answered = value
+
+    def active_node(self):
+        """Waits until the program listens, and returns its node."""
+        try:
+            self.vm.wait_for("ss -Hltn sport = 8000 | grep -q .")
+        except AssertionError as error:
+            self.fail_with_events(f"the program has not started: {error}")
+        return self.vm.run("readlink /proc/$(pgrep -xn sql_server)/cwd").split("/")[2]
+
+    def check(self, node):
+        """Checks the database that the program has found on the disk of the active `node`."""
+        status, output = self.vm.attempt(f"python3 /kit/sql_client.py check {self.HOSTS[node]}")
+        if status != 0 or int(output) < self.answered:
+            self.fail_with_events(f"{self.answered} transactions were answered, but {node} has: {output}")
+        self.answered = int(output)
+
+    def switch_over(self, node):
+        self.vm.wait_for(f"/kit/dqlite-ctl switchover {self.HOSTS[node]} --database /mnt/{node}/data/app.db")
+        self.assertEqual(node, self.active_node())
+
+    def newest_on_disk(self, node):
+        """Returns the last transaction in a copy of the files as the cut has left them, or -1 if the database is missing or corrupt."""
+        _, output = self.vm.attempt(f"""
+            rm -f /tmp/app.db*
+            cp /mnt/{node}/data/app.db* /tmp
+            sqlite3 /tmp/app.db 'PRAGMA quick_check' 'SELECT max(number) FROM change'
+        """)
+        result, _, newest = output.partition("\n")
+        return int(newest) if result == "ok" else -1
+
+    def test_every_disk_serves_an_intact_database_with_all_answered_transactions(self):
+        has_lost = False
+        self.boot(0)
+        self.vm.run("cd /mnt/member_ext4/data; python3 /kit/sql_client.py create app.db; touch numbers; sync")
+        self.launch(MEMBERS, STATIC_MODES[0])
+        active = self.active_node()
+        self.check(active)
+
+        for number, next_mode in enumerate([*STATIC_MODES[1:], STATIC_MODES[0]], 1):
+            dice = random.Random(f"{SEED}.{number}")
+            self.vm.run(f"python3 /kit/sql_client.py write {self.HOSTS[active]} {SEED}.{number} &")
+            for _ in range(20):
+                self.take_report()
+            self.cut_power(dice.randrange(50, 200), dice)
+
+            self.boot(number)
+            on_disks = {node: self.newest_on_disk(node) for node in MEMBERS}
+            has_lost |= min(on_disks.values()) < self.answered
+            print(f"seed {SEED}, cut {number} under {active}: {self.answered} transactions answered, on the disks: {on_disks}", flush=True)
+
+            # After every second cut the active machine starts late, so that the program first gets the disk of a waiter.
+            late = [] if number % 2 else [active]
+            self.launch([node for node in MEMBERS if node not in late], next_mode)
+            first = self.active_node()
+            self.check(first)
+            self.launch(late, next_mode)
+
+            # The program visits the other disks too. The last of them is the holder's at the next cut, and differs from cut to cut.
+            next_holder = list(MEMBERS)[number % len(MEMBERS)]
+            for active in [*(node for node in MEMBERS if node not in (first, next_holder)), next_holder]:
+                self.switch_over(active)
+                self.check(active)
+        self.assertTrue(has_lost, "no cut has left an outdated or damaged database, so the test shows nothing")
