@@ -249,7 +249,7 @@ step versions release repeats "the oldest supported and the newest SQLite" tests
 step languages release tests "nodes in PHP, Go, Ruby, Perl, Node.js and Bun" with_product tests/integration/languages/run -n 2
 step servers release tests "gunicorn, PHP-FPM, Puma and Node.js under load and faults" with_product tests/integration/servers/run
 step apps-single release tests "Buildbot under --single, behind HAProxy" with_product tests/integration/applications/run --buildbot
-step apps-files release tests "Gitea, MediaWiki and MLflow under --single --files" with_product tests/integration/applications/run --files
+step apps-files release tests "Gitea, MediaWiki, MLflow, Temporal and Mailpit under --single --files" with_product tests/integration/applications/run --files
 # These steps need only the product, so they run while the tests are compiled.
 step released full tests "what released nodes stored, say and offer to programs" released_tests
 step sql quick tests "scripts for the sqlite3 shell" tests/pytest sql-tests/scripts_test.py::test_script -n 3
