@@ -8,6 +8,7 @@ import os
 import pathlib
 import re
 import signal
+import socket
 import subprocess
 import sys
 import time
@@ -137,6 +138,13 @@ class Machines:
                 with contextlib.suppress(ProcessLookupError):
                     os.kill(pid, number)
         launcher.forget()
+
+        # Until then, the kernel would accept a connection for the dying forwarder, and reset it.
+        def is_closed() -> bool:
+            with socket.socket() as probe:
+                return probe.connect_ex((self._hosts[machine], self._port)) != 0
+
+        wait_until(is_closed, "the forwarder's exit", LONGEST_WAIT_S)
 
     def takeover_ms(self) -> float:
         """Kills the active machine, and returns the time from the next grant of the lock to the answer to a write."""
