@@ -188,7 +188,10 @@ TEST(FilesDatabases, a_commit_without_checksums_and_without_a_shm_file_is_stored
   program->run("PRAGMA locking_mode = EXCLUSIVE;" + large_transaction(2));
   must_work(holder->flush());
 
-  program->run("PRAGMA cache_size = 2;" + transaction(3, kUndoneUpdates + replace_rows(3, 100, 40, 3000)));
+  // The frames of the ballast are undone, but precede the first frame that SQLite overwrites.
+  program->run("PRAGMA cache_size = 2;" +
+               transaction(3, std::string("SAVEPOINT b; INSERT INTO ballast VALUES(1, zeroblob(99999));") +
+                                  kUndoneUpdates + "ROLLBACK TO b;"));
   const Status flushed = holder->recorder->flush(Clock::now());
   LONGS_EQUAL(flushed.is_ok() ? 3 : 2, stored_transaction());
 
@@ -213,8 +216,8 @@ TEST(FilesDatabases, the_barrier_also_waits_for_a_writer_that_has_turned_to_excl
 TEST(FilesDatabases, a_restart_of_the_wal_between_any_two_steps_leaves_the_store_intact) {
   start();
   int number = 1;
-  for (int first_step = 0; first_step < 12; first_step += 2) {
-    for (int distance = 1; distance < 24; distance++) {
+  for (int first_step = 0; first_step < 70; first_step += 3) {
+    for (int distance = 6; distance < 36; distance += 3) {
       program->run("PRAGMA wal_checkpoint(RESTART);" + transaction(++number, ""));
       before_step = [&, step = -first_step]() mutable {
         if (step == 0) program->run(transaction(++number));
