@@ -2,7 +2,7 @@
 // its node to the leader. `fields` gives the order of the bytes (codec/fields.h). Plain data.
 //
 // The *details* are fields at the end of a message that versions up to 0.20 would refuse. A request has them only if its receiver
-// knows them, and a reply only if its request had them.
+// knows them, and a reply only if its request had them. The *report* follows them in the same way, from version 0.28 on.
 #pragma once
 
 #include <algorithm>
@@ -26,8 +26,9 @@ inline constexpr std::chrono::milliseconds kClaimInterval{200};
 inline constexpr std::chrono::milliseconds kIdleClaimInterval{500};
 inline constexpr uint32_t kMinTakeoverMs = 1000;
 inline constexpr uint32_t kMaxTakeoverMs = 3600 * 1000;
-// A longer text is cut off, because each reply repeats it for each lock.
-inline constexpr size_t kMaxForwardProblemBytes = 500;
+// Longer texts and lists are cut off, because each reply repeats them for each lock.
+inline constexpr size_t kMaxProblemBytes = 500;
+inline constexpr size_t kMaxReturnedConnections = 6000;
 
 inline bool is_lock_name(std::string_view name) {
   constexpr size_t kMaxLength = 64;
@@ -51,6 +52,33 @@ bool details_follow(auto& message, auto& each) {
   if constexpr (requires { each.remaining(); }) message.has_details = each.remaining() != 0;
   return message.has_details;
 }
+
+// The same for the report. Must be called after the details.
+bool report_follows(auto& message, auto& each) {
+  if constexpr (requires { each.remaining(); }) message.has_report = each.remaining() != 0;
+  return message.has_report;
+}
+
+// What a launcher says about its program and its files.
+struct RunReport {
+  enum class Service : uint8_t {
+    kUnknown,   // the launcher has neither --forward nor --health-check, or runs no program
+    kStarting,  // no check has succeeded yet
+    kServing,
+    kFailing,
+  };
+
+  bool is_known = false;  // false if the launcher, its node or the leader is older than 0.28
+  Service service = Service::kUnknown;
+  bool has_health_check = false;
+  uint32_t failed_runs = 0;  // how many runs in a row, on any machine, have ended because they did not serve
+  std::string problem{};     // with kFailing: the cause, and what happens next
+  std::string files_problem{};  // set by the node: why the successor would lack some of the holder's files
+
+  static void fields(auto& m, auto& each) {
+    each(m.is_known, m.service, m.has_health_check, m.failed_runs, m.problem, m.files_problem);
+  }
+};
 
 // The newest run of a lock's program that a node knows (raft/locks/lock_history.h).
 struct LastRun {
@@ -94,12 +122,18 @@ struct LockRequest {
   bool is_forced = false;         // true in a switchover that kills the program
   LastRun last_run{};             // set by the node
 
+  bool has_report = false;
+  RunReport report{};
+  std::vector<uint64_t> returned{};  // in a release; see LockView
+
   static void fields(auto& m, auto& each) {
     each(m.action, m.name, m.fence, m.successor, m.takeover_ms, m.waited_ms, m.unix_time_ms, m.forward,
          m.is_ready, m.member, m.weight);
-    if (details_follow(m, each))
+    if (details_follow(m, each)) {
       each(m.is_stopping, m.has_finished, m.forward_problem, m.comes_last, m.obeys_force, m.is_forced,
            m.last_run);
+      if (report_follows(m, each)) each(m.report, m.returned);
+    }
 
     each.require(m.action >= Action::kList && m.action <= Action::kSwitchover);
     each.require(m.action == Action::kList || is_lock_name(m.name));
@@ -134,6 +168,14 @@ struct LockView {
   std::string forward_problem{};  // of the holder, or else of the first waiter that has one
   bool is_forced = false;         // true if the holder will kill its program for the switchover
 
+  // The report.
+  RunReport report{};  // of the holder
+  // The connections that exiting launchers have lately reset without passing them on (extension/programs/run/single/relay_connection.h).
+  // The list is sorted.
+  std::vector<uint64_t> returned{};
+  bool knows_returned = false;  // true if the leader and all waiting launchers know that list
+
+  [[nodiscard]] bool is_failing() const { return report.service == RunReport::Service::kFailing; }
   // True if the holder has been asked to stop its program. An older launcher does not report `is_stopping`.
   [[nodiscard]] bool is_program_stopping() const { return is_stopping || is_switching; }
   [[nodiscard]] size_t ready_waiters() const {
@@ -144,6 +186,7 @@ struct LockView {
          m.is_switching, m.successor, m.waiters);
   }
   static void details(auto& m, auto& each) { each(m.is_stopping, m.forward_problem, m.is_forced); }
+  static void report_fields(auto& m, auto& each) { each(m.report, m.returned, m.knows_returned); }
 };
 
 // Returns a free lock if `locks` has none of that name.
@@ -163,6 +206,7 @@ struct LockAnswer {
   bool has_details = false;
   // The numeric address at which this node is connected to the holder's node, or else `lock.address`.
   std::string holder_endpoint{};
+  bool has_report = false;
 
   static void fields(auto& m, auto& each) {
     each(m.status, m.lock, m.is_ready, m.applied_index, m.own_address);
@@ -170,6 +214,7 @@ struct LockAnswer {
 
     LockView::details(m.lock, each);
     each(m.holder_endpoint);
+    if (report_follows(m, each)) LockView::report_fields(m.lock, each);
   }
 };
 

@@ -142,6 +142,8 @@ struct MemberStatus {
   bool misses_large_packets = false;  // true if only small packets of this node reach it
   std::optional<bool> has_archive{};  // unset if this node has not heard, or the member is older
   net::CopyProgress copy{};
+  bool has_trouble =
+      false;  // true if it has told the leader lately that a commit could not rely on it, as with a full disk
 };
 
 // What the only member of a cluster has found at the addresses of Node::set_discovery_addresses.

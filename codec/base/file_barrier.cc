@@ -46,9 +46,13 @@ FileBarrier::~FileBarrier() {
   delete watcher;
 }
 
-Status FileBarrier::wait(Clock::duration timeout) {
+bool FileBarrier::is_clear() const {
   const Watcher* watcher = watcher_.load();
-  if (watcher != nullptr && watcher->has_stored_all()) return Status::ok();
+  return watcher != nullptr && watcher->has_stored_all();
+}
+
+Status FileBarrier::wait(Clock::duration timeout) {
+  if (is_clear()) return Status::ok();
 
   const int socket = open_with_reserve([] { return ::socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0); });
   if (socket < 0) return watcher_is_gone(std::strerror(errno));
@@ -60,8 +64,22 @@ Status FileBarrier::wait(Clock::duration timeout) {
   close_file(socket);
 
   // The watcher may have finished meanwhile.
-  if (!outcome.is_ok() && watcher != nullptr && watcher->has_stored_all()) return Status::ok();
-  return outcome;
+  return outcome.is_ok() || is_clear() ? Status::ok() : outcome;
+}
+
+Result<int> FileBarrier::begin_request() {
+  const int socket = ::socket(AF_UNIX, SOCK_SEQPACKET | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+  if (socket >= 0 && address_socket(socket, socket_path_, ::connect) == 0) return socket;
+
+  Status failure = watcher_is_gone(std::strerror(errno));
+  if (socket >= 0) ::close(socket);
+  return failure;
+}
+
+Status FileBarrier::end_request(int socket) {
+  const Status outcome = read_answer(socket);
+  ::close(socket);
+  return outcome.is_ok() || is_clear() ? Status::ok() : outcome;
 }
 
 Status FileBarrier::receive_answer(int socket, Deadline deadline) {
@@ -71,7 +89,10 @@ Status FileBarrier::receive_answer(int socket, Deadline deadline) {
       return {Code::kTimeout, "timed out storing the files of --files; see dqlite-ctl status"};
     ::poll(&answer, 1, static_cast<int>(left.count()));
   }
+  return read_answer(socket);
+}
 
+Status FileBarrier::read_answer(int socket) {
   std::array<uint8_t, 4096> packet{};
   PassedDescriptors descriptors{};
   const ssize_t size = receive_with_descriptors(socket, packet, descriptors);

@@ -33,6 +33,13 @@ class FileBarrier {
 
   Status wait(Clock::duration timeout);
 
+  // These three are the steps of `wait`, and do not block. The first returns true if no request is needed.
+  [[nodiscard]] bool is_clear() const;
+  // Returns a socket that becomes readable when the answer has arrived.
+  Result<int> begin_request();
+  // Takes that socket.
+  Status end_request(int socket);
+
  private:
   struct Watcher {
     int events;
@@ -45,6 +52,7 @@ class FileBarrier {
   };
 
   Status receive_answer(int socket, Deadline deadline);
+  Status read_answer(int socket);
   void adopt(int events, int memory);
 
   const std::string socket_path_;

@@ -20,12 +20,13 @@ std::string bytes_of_value(sqlite3_value* value) {
   return bytes == nullptr ? "" : std::string(bytes, static_cast<size_t>(sqlite3_value_bytes(value)));
 }
 
-// Returns a malformed request unchanged.
-std::string without_details(const std::string& encoded) {
+// Returns the request as an older host reads it. A malformed request stays unchanged.
+std::string without_report(const std::string& encoded, bool keeps_details) {
   codec::LockRequest request;
   if (!read_fields(Bytes(encoded.begin(), encoded.end()), request)) return encoded;
 
-  request.has_details = false;
+  request.has_details &= keeps_details;
+  request.has_report = false;
   const Bytes bytes = write_fields(request);
   return {bytes.begin(), bytes.end()};
 }
@@ -40,10 +41,10 @@ Result<SqlRows> run_in_directory(sqlite3_value* value, const AdminCommand& comma
 Result<SqlRows> run_claim(int count, sqlite3_value** values) {
   const std::string request = bytes_of_value(values[3]);
   const int64_t readiness = count > 4 ? sqlite3_value_int64(values[4]) : 0;
-  return run_in_directory(
-      values[0], kClaimCommand,
-      {.arguments = {without_details(request), bytes_of_value(values[1]), request, readiness},
-       .timeout_ms = sqlite3_value_int(values[2])});
+  return run_in_directory(values[0], kClaimCommand,
+                          {.arguments = {without_report(request, false), bytes_of_value(values[1]),
+                                         without_report(request, true), readiness, request},
+                           .timeout_ms = sqlite3_value_int(values[2])});
 }
 
 // True if the host answers, but refuses `command`, as it does with any command that it does not know.

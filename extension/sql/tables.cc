@@ -152,7 +152,8 @@ constexpr RowTable kTables[] = {
      rows_of_databases},
     {"dqlite_single",
      "CREATE TABLE dqlite_single(name TEXT, holder INTEGER, address TEXT, is_self INTEGER, since TEXT, epoch INTEGER, "
-     "takeover_ms INTEGER, waiting INTEGER, waiting_on TEXT, state TEXT, forward_problem TEXT)",
+     "takeover_ms INTEGER, waiting INTEGER, waiting_on TEXT, state TEXT, forward_problem TEXT, "
+     "service TEXT, service_problem TEXT, failed_runs INTEGER)",
      rows_of_locks},
     {"dqlite_status", "CREATE TABLE dqlite_status(name TEXT, value)", rows_of_status},
     {"dqlite_verify",
@@ -252,7 +253,9 @@ struct HealthTable : ReadOnlyTable {
   int declare() const {
     const std::string declaration =
         std::string(kHealthHead) + (kIsForCtl ? "timeout_ms HIDDEN, " : "") + kHealthTail +
-        (kIsForCtl ? ", is_current INTEGER, copy_progress TEXT, copy_obstacle TEXT, files TEXT)" : ")");
+        (kIsForCtl
+             ? ", is_current INTEGER, copy_progress TEXT, copy_obstacle TEXT, files TEXT, failover TEXT)"
+             : ")");
     if (int rc = sqlite3_declare_vtab(handle, declaration.c_str()); rc != SQLITE_OK) return rc;
     return sqlite3_vtab_config(handle, SQLITE_VTAB_DIRECTONLY);
   }

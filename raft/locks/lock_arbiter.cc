@@ -71,6 +71,7 @@ void LockArbiter::observe(const Configuration& configuration, Deadline now) {
 
   for (auto& [name, lock] : locks_) {
     if (configuration.find_lock(name) == nullptr) lock.holder.reset();
+    std::erase_if(lock.returned, [now](const auto& each) { return now >= each.second; });
     std::erase_if(lock.waiters, [&](const auto& each) {
       const Waiter& waiter = each.second;
       return now > waiter.heard_at + kWaiterTimeout || configuration.find(waiter.request.member) == nullptr;
@@ -125,6 +126,7 @@ Status LockArbiter::claim(const codec::LockRequest& request, Deadline now) {
     lock.tenure.is_running |= has_started;
     if (has_started) lock.tenure.forward = request.forward;
     lock.tenure.forward_problem = request.forward_problem;
+    lock.tenure.report = request.report;
     lock.tenure.is_stopping = request.is_stopping;
     lock.tenure.obeys_force = request.obeys_force;
     return Status::ok();
@@ -158,6 +160,10 @@ void LockArbiter::release(const codec::LockRequest& request, Deadline now) {
   Lock& lock = found->second;
   note_run(lock, request);
   lock.waiters[request.fence.claim] = {request, now, now, true};
+  for (const uint64_t connection : request.returned) {
+    if (lock.returned.size() < codec::kMaxReturnedConnections)
+      lock.returned.emplace(connection, now + kReturnTime);
+  }
   if (!is_from_holder(request, lock.holder)) return;
 
   lock.tenure.is_released = true;
@@ -279,14 +285,18 @@ std::vector<codec::LockView> LockArbiter::views(const Configuration& configurati
       view.is_running = lock.tenure.is_running;
       view.forward = lock.tenure.forward;
       view.forward_problem = lock.tenure.forward_problem;
+      view.report = lock.tenure.report;
       view.is_stopping = lock.tenure.is_stopping;
       view.is_switching = lock.tenure.is_switching;
       view.is_forced = lock.tenure.is_forced && lock.tenure.obeys_force;
       view.successor = lock.successor;
     }
 
+    for (const auto& [connection, forgotten_at] : lock.returned) view.returned.push_back(connection);
+    view.knows_returned = true;
     for (const Waiter* waiter : queue_of(lock)) {
       const codec::LockRequest& request = waiter->request;
+      view.knows_returned &= request.report.is_known;
       view.waiters.push_back({request.member, address_in(configuration, request.member), request.is_ready});
       if (view.forward_problem.empty()) view.forward_problem = request.forward_problem;
     }

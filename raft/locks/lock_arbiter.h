@@ -44,6 +44,9 @@ class LockArbiter {
   // A first claim that comes this long after the election is not part of a restart.
   static constexpr std::chrono::seconds kRestartTime{60};
 
+  // Waiters must hear of a returned connection within this time. Its addresses may be used again later.
+  static constexpr std::chrono::seconds kReturnTime{5};
+
   // Returns 0 for a member whose weight is unknown.
   using WeightOf = std::function<uint64_t(NodeId)>;
 
@@ -73,6 +76,7 @@ class LockArbiter {
     bool is_running = false;
     std::string forward{};
     std::string forward_problem{};
+    codec::RunReport report{};
     bool is_stopping = false;
     bool is_switching = false;
     bool is_forced = false;
@@ -87,7 +91,8 @@ class LockArbiter {
     bool is_witnessed = false;  // true if a node has seen any run since it started
     std::optional<Deadline> first_ready_at;
     NodeId successor = 0;
-    std::map<uint64_t, Waiter> waiters;  // by claim
+    std::map<uint64_t, Waiter> waiters;     // by claim
+    std::map<uint64_t, Deadline> returned;  // each connection with the time at which it is forgotten
   };
 
   struct FirstStart {

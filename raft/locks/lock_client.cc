@@ -22,8 +22,8 @@ Status lock_call_timed_out(const Status& last_refusal) {
 }
 
 // Never cuts inside a UTF-8 sequence.
-void limit_forward_problem(std::string& text) {
-  size_t size = std::min(text.size(), codec::kMaxForwardProblemBytes);
+void limit_problem(std::string& text) {
+  size_t size = std::min(text.size(), codec::kMaxProblemBytes);
   while (size > 0 && (static_cast<uint8_t>(text[size]) & 0xc0) == 0x80) size--;
   text.resize(size);
 }
@@ -37,7 +37,8 @@ void LockClient::begin(codec::LockRequest request, Deadline deadline, LocksCompl
         Status(Code::kBusy, "this node has not reached the feature level of locks yet"));
 
   request.member = core_.self();
-  limit_forward_problem(request.forward_problem);
+  for (std::string* text : {&request.forward_problem, &request.report.problem, &request.report.files_problem})
+    limit_problem(*text);
   const auto run = local_runs_.find(request.name);
   const bool is_release = request.action == codec::LockRequest::Action::kRelease;
   if (is_release && run != local_runs_.end() && run->second.fence == request.fence) local_runs_.erase(run);
@@ -54,6 +55,7 @@ void LockClient::send(uint64_t id) {
   if (leader == 0 || (call.asked == leader && call.asked_in == core_.term())) return;
 
   call.request.has_details = handshake_.features_of(leader).knows_leaving;
+  call.request.has_report = handshake_.features_of(leader).takes_run_reports;
   if (leader != core_.self() && !network_.send_lock_call(leader, {id, call.request})) return;
 
   call.asked = leader;

@@ -91,6 +91,7 @@ net::Hello HandshakePolicy::make_hello(NodeId to) const {
                       .takes_endpoints = true,
                       .takes_copy_reports = true,
                       .knows_leaving = true,
+                      .takes_run_reports = true,
                       .has_archive = has_archive_};
     hello.release = DQLITE_VERSION;
   }

@@ -19,6 +19,7 @@ constexpr uint64_t kFeatureArchive = 512;
 constexpr uint64_t kFeatureNoArchive = 1024;
 constexpr uint64_t kFeatureCopyReports = 2048;
 constexpr uint64_t kFeatureLeaving = 4096;
+constexpr uint64_t kFeatureRunReports = 8192;
 
 void peer_record_fields(auto& m, auto& each) {
   each(m.term, m.last, m.committed.entry, m.committed.in, m.promised.term, m.promised.index);
@@ -41,6 +42,7 @@ Bytes hello_frame(FrameType type, const Hello& hello) {
                (hello.features.takes_endpoints ? kFeatureEndpoints : 0) |
                (hello.features.takes_copy_reports ? kFeatureCopyReports : 0) |
                (hello.features.knows_leaving ? kFeatureLeaving : 0) |
+               (hello.features.takes_run_reports ? kFeatureRunReports : 0) |
                (hello.features.has_archive == true ? kFeatureArchive : 0) |
                (hello.features.has_archive == false ? kFeatureNoArchive : 0) |
                (hello.peer_record->knows_former_end ? kFeatureFormerEnd : 0) |
@@ -75,6 +77,7 @@ Result<Hello> read_hello(ByteView body, const char* name) {
     hello.features.takes_endpoints = (features & kFeatureEndpoints) != 0;
     hello.features.takes_copy_reports = (features & kFeatureCopyReports) != 0;
     hello.features.knows_leaving = (features & kFeatureLeaving) != 0;
+    hello.features.takes_run_reports = (features & kFeatureRunReports) != 0;
     if ((features & (kFeatureArchive | kFeatureNoArchive)) != 0)
       hello.features.has_archive = (features & kFeatureArchive) != 0;
     hello.peer_record->takes_entries_back = (features & kFeatureTakesEntriesBack) != 0;
@@ -112,12 +115,14 @@ Result<HelloAck> decode_hello_ack(ByteView body) {
 }
 
 std::optional<LagReport> decode_lag_report(ByteView body) {
-  codec::Reader reader(body);
+  FieldReader reader(body);
   const uint64_t bytes = reader.u64();
   if (reader.failed()) return std::nullopt;
   LagReport report{bytes, reader.u64(), reader.u8() != 0};
   if (reader.failed()) return LagReport{bytes};
   if (reader.remaining() >= sizeof(uint64_t)) report.sent_us = reader.u64();
+  if (reader.remaining() != 0) reader(report.troubled);
+  if (reader.failed()) report.troubled.clear();
   return report;
 }
 

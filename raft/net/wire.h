@@ -42,6 +42,7 @@ struct PeerFeatures {
   bool takes_endpoints = false;          // it reads EndpointReport
   bool takes_copy_reports = false;       // it reads CopyReport
   bool knows_leaving = false;            // it takes kYieldVote from any member (raft/node/leaving.h)
+  bool takes_run_reports = false;        // it reads codec::LockRequest::report
   std::optional<bool> has_archive{};     // see NodeOptions; unset if its version does not tell
 };
 
@@ -50,7 +51,7 @@ struct PeerFeatures {
 // if there is none; u64 features (1: `grants_leases`, 2: `takes_entries_back` of the peer record,
 // 4: `takes_partial_snapshots`, 8: `knows_replicas`, 16: `fetches_snapshots`, 32: `takes_yielded_votes`,
 // 64: `readmits`, 128: `knows_former_end` of the peer record, 256: `takes_endpoints`, 512: `has_archive` is true,
-// 1024: it is false, 2048: `takes_copy_reports`, 4096: `knows_leaving`);
+// 1024: it is false, 2048: `takes_copy_reports`, 4096: `knows_leaving`, 8192: `takes_run_reports`);
 // and `url` and `release`, unless both are empty and nothing follows. Every node ends with u32 `feature_level`, unless it
 // is 1 and nothing follows, and a node with role=standby or remove_after= adds `replica`. Older versions end before the
 // peer record, the features, the release or the level, and ignore the rest.
@@ -96,7 +97,12 @@ struct LagReport {
   Index commit = 0;    // the leader's commit index
   bool is_leader_unfit = false;
   uint64_t sent_us = 0;  // by the leader's clock; 0: the leader expects no LagReply
-  static void fields(auto& m, auto& each) { each(m.bytes, m.commit, m.is_leader_unfit, m.sent_us); }
+  std::vector<NodeId>
+      troubled{};  // the followers with LagReply::has_trouble; left out if it is empty, as before version 0.28
+  static void fields(auto& m, auto& each) {
+    each(m.bytes, m.commit, m.is_leader_unfit, m.sent_us);
+    if (!m.troubled.empty()) each(m.troubled);
+  }
 };
 
 // A follower's answer to a LagReport, from which the leader learns whether that follower should lead. It travels as the
@@ -106,7 +112,11 @@ struct LagReply {
   uint64_t sent_us = 0;  // copied from the report
   uint64_t weight = 0;   // may have changed since the hello
   bool is_ready_to_lead = false;
-  static void fields(auto& m, auto& each) { each(m.sent_us, m.weight, m.is_ready_to_lead); }
+  bool has_trouble = false;  // true if a commit could not rely on this follower
+  static void fields(auto& m, auto& each) {
+    each(m.sent_us, m.weight, m.is_ready_to_lead);
+    each.appended(m.has_trouble, false);
+  }
 };
 
 // The answer to a plain ping. Versions up to 0.18 send no body, and ignore this one because it is shorter than a LagReply.
@@ -335,11 +345,14 @@ struct LockReply {
   uint64_t id = 0;
   Status status;
   std::vector<codec::LockView> locks{};
-  bool has_details = false;  // see codec/cluster_lock.h
+  bool has_details = false;  // for these two, see codec/cluster_lock.h
+  bool has_report = false;
   static void fields(auto& m, auto& each) {
     each(m.id, StatusCode(m.status), m.locks, StatusText(m.status));
     if (!codec::details_follow(m, each)) return;
     for (auto& lock : m.locks) codec::LockView::details(lock, each);
+    if (!codec::report_follows(m, each)) return;
+    for (auto& lock : m.locks) codec::LockView::report_fields(lock, each);
   }
 };
 

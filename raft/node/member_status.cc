@@ -136,7 +136,8 @@ void LagReports::add_report(const net::LagReport& report) {
 
 bool LagReports::add_reply(NodeId from, const net::LagReply& reply, uint64_t now_us) {
   if (reply.sent_us > now_us) return false;
-  replies_[from] = {std::chrono::microseconds(now_us - reply.sent_us), reply.is_ready_to_lead, ticks_};
+  replies_[from] = {std::chrono::microseconds(now_us - reply.sent_us), reply.is_ready_to_lead,
+                    reply.has_trouble, ticks_};
   return true;
 }
 
@@ -257,27 +258,44 @@ Index MemberRuntime::report_at() const {
 
 void MemberRuntime::tell_lags() {
   const bool is_unfit = fitness_.is_long_blocked();
+  const std::vector<NodeId> troubled = troubled_followers();
   for (const PeerStatus& peer : core_.peers()) {
     if (const std::optional<uint64_t> lag = lag_of(peer))
-      services_.network.send_lag_report(
-          peer.member.id, {*lag, core_.commit_index(), is_unfit, microseconds_of(services_.loop.now())});
+      services_.network.send_lag_report(peer.member.id, {*lag, core_.commit_index(), is_unfit,
+                                                         microseconds_of(services_.loop.now()), troubled});
   }
+}
+
+// A follower learns them from its leader.
+std::vector<NodeId> MemberRuntime::troubled_followers() const {
+  if (const std::optional<net::LagReport> report = lag_report()) return report->troubled;
+
+  std::vector<NodeId> troubled;
+  for (const Member& member : core_.configuration().members) {
+    if (lags_.reply_of(member.id).value_or(LagReports::Reply{}).has_trouble) troubled.push_back(member.id);
+  }
+  return troubled;
 }
 
 std::optional<net::LagReply> MemberRuntime::handle_lag_report(NodeId from, const net::LagReport& report) {
   if (from == 0 || from != core_.leader()) return std::nullopt;
   lags_.add_report(report);
   const uint64_t weight = services_.handshake.placement_of(core_.self()).value_or(Placement{}).weight;
-  return net::LagReply{report.sent_us, weight, is_ready_to_lead()};
+  return net::LagReply{report.sent_us, weight, is_ready_to_lead(), has_trouble()};
 }
 
 // True if this follower would commit at once as the leader, and would have no reason to hand over again.
 bool MemberRuntime::is_ready_to_lead() const {
   const Member* self = core_.configuration().find(core_.self());
   if (self != nullptr && is_becoming_replica(*self, services_.options.replica)) return false;
-  return !removed_ && !leaving_ && services_.shared.caught_up.load() && !fitness_.is_blocked() &&
-         !slow_disk_.is_slow() && own_trouble().empty() &&
-         std::cmp_less(progress_.behind_ticks(), kLongestLagToLead * services_.options.election_ticks);
+  return !has_trouble() && !slow_disk_.is_slow();
+}
+
+bool MemberRuntime::has_trouble() const {
+  return removed_ || leaving_ || !services_.shared.caught_up.load() || fitness_.is_blocked() ||
+         !own_trouble().empty() ||
+         std::cmp_greater_equal(progress_.behind_ticks(),
+                                kLongestLagToLead * services_.options.election_ticks);
 }
 
 void MemberRuntime::handle_lag_reply(NodeId from, const net::LagReply& reply) {
@@ -421,6 +439,7 @@ void MemberRuntime::fill(NodeStatus& status) const {
   if (copy_sample().progress.is_copying) status.copy = copies_.own();
   if (!removed_) status.locks = lock_client_.status();
   status.members.clear();
+  const std::vector<NodeId> troubled = troubled_followers();
   for (const PeerStatus& peer : core_.peers()) {
     MemberStatus member;
     member.member = peer.member;
@@ -448,6 +467,7 @@ void MemberRuntime::fill(NodeStatus& status) const {
                                    : silence_.silent_ticks(peer.member.id) * tick_ms;
     member.silent_ms = member.is_self || removed_ ? 0 : static_cast<int64_t>(silent_ms);
     member.lag_bytes = lag_of(peer);
+    member.has_trouble = std::ranges::count(troubled, peer.member.id) != 0;
     member.copy = member.is_self ? status.copy : copy_of(peer);
     if (const std::optional<LagReports::Reply> reply = lags_.reply_of(peer.member.id)) {
       member.round_trip = reply->round_trip;

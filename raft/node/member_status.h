@@ -72,6 +72,7 @@ class LagReports {
   struct Reply {
     Clock::duration round_trip{};
     bool is_ready_to_lead = false;
+    bool has_trouble = false;
     int at_tick = 0;
   };
 

@@ -57,6 +57,7 @@ TEST(Claimant, table_has_exactly_these_rows) {
       {{State::kWaiting, Event::kGranted}, {State::kRunning, Action::kStartProgram}},
       {{State::kWaiting, Event::kWithdrawn}, {State::kReleasing}},
       {{State::kRunning, Event::kSwitchover}, {State::kSwitching, Action::kTerminateProgram}},
+      {{State::kRunning, Event::kUnhealthy}, {State::kSwitching, Action::kTerminateProgram}},
       {{State::kRunning, Event::kExpiring}, {State::kExpiring, Action::kTerminateProgram}},
       {{State::kRunning, Event::kLost}, {State::kKilled, Action::kKillProgram}},
       {{State::kRunning, Event::kOverdue}, {State::kKilled, Action::kKillProgram}},
@@ -73,7 +74,7 @@ TEST(Claimant, table_has_exactly_these_rows) {
   };
 
   for (int from = 0; from <= static_cast<int>(State::kDone); from++) {
-    for (int by = 0; by <= static_cast<int>(Event::kReleased); by++) {
+    for (int by = 0; by <= static_cast<int>(Event::kUnhealthy); by++) {
       const auto state = static_cast<State>(from);
       const auto event = static_cast<Event>(by);
       const auto row = rows.find({state, event});

@@ -91,6 +91,7 @@ const char* Counters::name(Count count) {
       "programs started",
       "programs stopped without a renewal",
       "programs killed",
+      "programs replaced for their health",
       "programs started beside an unsupervised one",
       "switchovers",
       "fenced writes committed",

@@ -95,6 +95,7 @@ enum class Count : uint8_t {
   kProgramsStarted,
   kProgramsExpired,
   kProgramsKilled,
+  kProgramsUnhealthy,
   kProgramsOverlapped,
   kSwitchovers,
   kFencedCommitted,

@@ -59,7 +59,7 @@ enum class Fault : uint8_t {
   kChangeVersion,  // some hosts begin with an older version; a host is upgraded or downgraded
   kLoseFile,       // one file is deleted, emptied, flipped, reverted or made unreadable
   kReplica,        // hosts have weights and failure domains; a replica joins, or stands still
-  kSingle,  // the hosts have launchers; one is paused, killed, stopped, cut off or switched over, or its program exits
+  kSingle,  // the hosts have launchers; one is paused, killed, stopped, cut off or switched over, or its program exits or hangs
   kEnd,
 };
 

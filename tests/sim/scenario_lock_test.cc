@@ -469,3 +469,37 @@ TEST(SimLocks, forced_recovery_frees_the_locks) {
   cluster.run_for(kSecond);
   LONGS_EQUAL(1, counters[Count::kFencedRefused]);
 }
+
+// --- health checks ---
+
+TEST(SimLocks, hung_program_moves_only_with_a_health_check) {
+  SimLauncher& unchecked = holder_on(leader, {.write_interval = 0});
+  SimLauncher& checked =
+      waiter_on(followers[0], {.write_interval = 0, .health = dqlite::launcher::HealthLimits()});
+  unchecked.hang_program();
+  cluster.run_for(200 * kSecond);
+  CHECK(unchecked.runs_program());
+
+  unchecked.exit_program();
+  await_start(checked);
+  cluster.run_for(kSecond);
+  checked.hang_program();
+  cluster.run_for(29 * kSecond);
+  CHECK(checked.runs_program());
+  cluster.run_for(3 * kSecond);
+  CHECK(unchecked.serves());
+}
+
+TEST(SimLocks, program_that_fails_everywhere_visits_the_machines_ever_more_slowly) {
+  const LauncherPlan plan{.write_interval = 0,
+                          .health = {{std::chrono::seconds(2), std::chrono::seconds(0)}}};
+  SimLauncher& holder = holder_on(leader, plan);
+  for (SimHost* follower : followers) waiter_on(follower, plan);
+  for (const auto& launcher : launchers) launcher->is_program_broken = true;
+  holder.hang_program();
+
+  // The runs take 2, 4, 8, 16, 32 and 64 seconds.
+  cluster.run_for(120 * kSecond);
+  LONGS_EQUAL(5, counters[Count::kProgramsUnhealthy]);
+  for (const auto& launcher : launchers) CHECK(launcher->fence().is_set());
+}

@@ -20,11 +20,13 @@ SimLauncher::SimLauncher(SimHost& host, LauncherPlan the_plan, uint64_t seed)
 
 void SimLauncher::start() {
   is_stopping_ = false;
-  if (claimant_) return;
+  if (!claimant_) begin_claim({plan.health, false});
+}
 
+void SimLauncher::begin_claim(const launcher::ServiceRecord& service) {
   const codec::Fence fence{0, random_.next() | 1};
   claimant_.emplace(codec::LockRequest{.name = plan.name, .fence = fence, .takeover_ms = plan.takeover_ms},
-                    now());
+                    now(), std::nullopt, service);
   schedule(0, [] {});
 }
 
@@ -60,6 +62,10 @@ void SimLauncher::exit_program() {
   end_program(0);
 }
 
+void SimLauncher::hang_program() {
+  if (program_) program_->is_hung = true;
+}
+
 // --- the launcher's loop ---
 
 Deadline SimLauncher::now() const {
@@ -76,14 +82,16 @@ void SimLauncher::run(uint64_t claim_number, const std::function<void()>& event)
   if (is_paused_) return deferred_.push_back(event);
 
   perform(claimant_->advance(now()));
+  if (program_) claimant_->note_check(serves() ? "" : "no answer", now());
   event();
   step();
 }
 
 void SimLauncher::step() {
   if (claimant_->state() == Claimant::State::kDone) {
+    const launcher::ServiceRecord service = claimant_->service().for_next_claim();
     end_claim();
-    if (!is_stopping_) start();
+    if (!is_stopping_) begin_claim(service);
     return;
   }
   if (const std::optional<codec::LockRequest> request = claimant_->take_request(now())) send(*request);
@@ -137,6 +145,10 @@ void SimLauncher::perform(Claimant::Action action) {
     world_.counters[Count::kProgramsKilled]++;
     return end_program(kLocalDelay);
   }
+  if (claimant_->service().must_replace()) {
+    if (serves()) world_.checker.fail("a program that passes its health check is replaced");
+    world_.counters[Count::kProgramsUnhealthy]++;
+  }
   const bool is_switchover = claimant_->state() == Claimant::State::kSwitching;
   world_.counters[is_switchover ? Count::kSwitchovers : Count::kProgramsExpired]++;
   end_program(plan.shutdown_time);
@@ -147,7 +159,8 @@ void SimLauncher::perform(Claimant::Action action) {
 void SimLauncher::start_program() {
   newest_fence_ = claimant_->fence();
   world_.locks.started(plan.name, newest_fence_, applied_index_);
-  program_ = std::make_shared<Program>(Program{newest_fence_});
+  program_ = std::make_shared<Program>(Program{newest_fence_, true, is_program_broken});
+  claimant_->program_started(now());
   keep_writing(program_);
 }
 

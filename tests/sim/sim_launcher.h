@@ -19,6 +19,7 @@ struct LauncherPlan {
   Micros write_interval = 50 * kMillisecond;  // of the program; 0: it is idle
   Micros shutdown_time = 50 * kMillisecond;   // from SIGTERM until the program exits
   bool resends = false;  // true if some writes are proposed much later, as a COMMIT that is sent again
+  std::optional<launcher::HealthLimits> health{};
 };
 
 class SimLauncher {
@@ -34,21 +35,26 @@ class SimLauncher {
   void pause();
   void resume();
   void exit_program();
+  // The present run fails its health checks from now on.
+  void hang_program();
 
   [[nodiscard]] SimHost& host() const { return host_; }
   [[nodiscard]] bool runs_program() const { return program_ != nullptr && program_->is_alive; }
+  [[nodiscard]] bool serves() const { return runs_program() && !program_->is_hung; }
   // Returns the fence of the newest run, which may have ended.
   [[nodiscard]] const codec::Fence& fence() const { return newest_fence_; }
   [[nodiscard]] bool awaits_answer() const { return open_request_ != 0; }
   [[nodiscard]] bool has_exited() const { return !claimant_; }
 
   LauncherPlan plan;
+  bool is_program_broken = false;  // true if each new run hangs from its start
 
  private:
   using Claimant = launcher::Claimant;
   struct Program {
     codec::Fence fence;
     bool is_alive = true;
+    bool is_hung = false;
   };
 
   [[nodiscard]] Deadline now() const;
@@ -60,6 +66,7 @@ class SimLauncher {
   void send(const codec::LockRequest& request);
   void handle_answer(uint64_t request, const codec::LockAnswer& answer);
   void perform(Claimant::Action action);
+  void begin_claim(const launcher::ServiceRecord& service);
   void start_program();
   void end_program(Micros delay);
   void keep_writing(const std::shared_ptr<Program>& program);

@@ -26,6 +26,7 @@ void Simulation::add_launcher(SimHost& host) {
   plan.write_interval = (20 + random.below(100)) * kMillisecond;
   plan.shutdown_time = random.below(random.below(3) == 0 ? 4 * kSecond : 100 * kMillisecond);
   plan.resends = true;
+  if (plan.takeover_ms % 2 == 0) plan.health = {std::chrono::seconds(1), std::chrono::seconds(1)};
 
   launchers_.push_back(std::make_unique<SimLauncher>(host, plan, random.next()));
   launchers_.back()->start();
@@ -65,6 +66,7 @@ void Simulation::disturb_launcher(SimHost& host, Random& random) {
       cluster_.isolate(launcher.host());
       return timeline.after(duration, [this] { cluster_.world.network.heal(); });
     case 6:
+      return launcher.plan.health ? launcher.hang_program() : launcher.exit_program();
     case 7:
     case 8:
       return launcher.exit_program();
@@ -78,7 +80,7 @@ void Simulation::disturb_launcher(SimHost& host, Random& random) {
   if (host.is_running()) host.process()->ask_about_lock(order, kSecond, [](const codec::LockAnswer&) {});
 }
 
-// True if a program runs for each name that has a launcher on a usable member.
+// True if a program serves for each name that has a launcher on a usable member.
 bool Simulation::programs_run() {
   SimHost* leads = cluster_.leader();
   if (leads == nullptr) return false;
@@ -100,7 +102,7 @@ bool Simulation::programs_run() {
       wanted.insert(each->plan.name);
   }
   for (const auto& each : launchers_) {
-    if (each->runs_program()) wanted.erase(each->plan.name);
+    if (each->serves()) wanted.erase(each->plan.name);
   }
   return wanted.empty();
 }

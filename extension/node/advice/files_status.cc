@@ -37,7 +37,8 @@ LeftBehind when_left_behind(UnprotectedPath::Cause cause) {
 Advice unprotected_warning(const std::string& text, const std::string& lock, LeftBehind when) {
   return {.text = base::one_line(text),
           .left_by_lock = when == LeftBehind::kNever ? "" : lock,
-          .is_stored_at_exit = when == LeftBehind::kIfKilled};
+          .is_stored_at_exit = when == LeftBehind::kIfKilled,
+          .lost_with_lock = when == LeftBehind::kNever ? "" : lock};
 }
 
 // Names the first path of every cause, and further paths up to kMaxWarnedPaths in total.
@@ -154,7 +155,8 @@ std::vector<Advice> files_warnings(const std::string& directory) {
     const codec::FilesRisks risks = read_files_risks(directory, status.lock);
     if (!status.problem.empty()) {
       warnings.push_back({.text = "the files of the lock '" + status.lock + "': " + status.problem,
-                          .is_failure = risks.is_blocked});
+                          .is_failure = risks.is_blocked,
+                          .lost_with_lock = status.lock});
     }
     warn_of_unprotected_paths(risks, status.lock, warnings);
   }

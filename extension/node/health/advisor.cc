@@ -261,6 +261,19 @@ void advise_on_data(const HealthFacts& facts, AdviceList& all) {
   }
 }
 
+void advise_on_programs(const raft::NodeStatus& status, AdviceList& all) {
+  for (const raft::LockStatus& lock : status.locks) {
+    const codec::LockView& view = lock.view;
+    if (!view.is_failing()) continue;
+
+    const std::string place = view.address.empty() ? "" : " on " + view.address;
+    all.push_back({.text = "the program of the lock '" + view.name + "'" + place +
+                           " does not serve: " + view.report.problem,
+                   .is_about_other_member = view.member != status.identity.node_id,
+                   .is_failure = true});
+  }
+}
+
 }  // namespace
 
 std::vector<Advice> advise(const HealthFacts& facts, const std::vector<Advice>& findings) {
@@ -274,6 +287,7 @@ std::vector<Advice> advise(const HealthFacts& facts, const std::vector<Advice>& 
   advise_on_own_role(facts.status, all);
   advise_on_archive(facts, all);
   advise_on_data(facts, all);
+  advise_on_programs(facts.status, all);
   std::stable_partition(all.begin(), all.end(), [](const Advice& each) { return each.command.empty(); });
   return all;
 }

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "extension/node/health/advisor.h"
+#include "extension/node/health/failover.h"
 #include "extension/node/health/node_condition.h"
 
 namespace dqlite::extension {
@@ -206,6 +207,7 @@ Health assess_health(const HealthFacts& facts) {
   add_notices(all, {cause.text.empty() ? normal_condition(facts) : ""});
   add_notices(all, facts.notices);
   health.advice = advise(facts, all);
+  health.failover_obstacle = failover_obstacle(facts);
   health.context = context_on_machine(status.address, facts.directory);
   for (const Advice& each : health.advice) {
     if (each.is_warning) health.warnings.push_back(advice_text(each, health.context));

@@ -65,6 +65,7 @@ struct Health {
   // The texts of the advice that needs attention. They name the cause whenever the node is not ready, unless that is
   // normal: while it starts, as a spare, and after dqlite_stop().
   std::vector<std::string> warnings;
+  std::string failover_obstacle;  // see failover.h
 };
 
 Health assess_health(const HealthFacts& facts);

@@ -173,6 +173,14 @@ std::string mapped_option(const ForwardRule& rule, uint16_t port, uint16_t progr
   return "--forward " + listen + ":" + std::to_string(program_port);
 }
 
+std::string loopback_notice(const std::vector<ForwardRule>& rules) {
+  if (std::ranges::none_of(rules,
+                           [](const ForwardRule& rule) { return rule.is_mapped() && !rule.is_remote; }))
+    return "";
+  return "the program sees every forwarded client as 127.0.0.1; if it trusts local clients, add --forward-as-remote, and if it "
+         "limits each client, put a proxy in front that sets X-Forwarded-For";
+}
+
 std::string explain_forward_failure(const ForwardRule& rule, const ForwardTarget& target,
                                     const ForwardFailure& failure) {
   const std::string failed = "cannot forward to " + failure.address + ": ";
@@ -181,8 +189,18 @@ std::string explain_forward_failure(const ForwardRule& rule, const ForwardTarget
            "that address leads back to this launcher; on each machine, give --forward an address of that machine only";
   if (failure.error == ForwardFailure::kUnresolved)
     return failed + "the name does not resolve; check the name server, or use an IP address";
+  if (failure.error == ForwardFailure::kNoSource)
+    return failed +
+           "--forward-as-remote finds no address of this machine that is not loopback; give one in --listen";
 
   const std::string cause = failed + std::strerror(failure.error) + "; ";
+  if (failure.error == EADDRNOTAVAIL || failure.error == EADDRINUSE)
+    return cause +
+           "this machine has no free source port for that address; widen the sysctl net.ipv4.ip_local_port_range, or "
+           "let clients keep their connections open";
+  if (failure.error == EMFILE || failure.error == ENFILE || failure.error == ENOBUFS ||
+      failure.error == ENOMEM)
+    return cause + "this machine lacks descriptors or memory for another connection; raise its limits";
   if (failure.error == ECONNREFUSED) return cause + remedy_for_refusal(rule, target);
   if (target.is_local)
     return cause + "check that the program accepts connections, and that the firewall allows local ones";
@@ -219,6 +237,7 @@ void ForwardRouter::follow(const codec::LockAnswer& answer, uint64_t claim, bool
     // The target of an epoch is kept, because a new leader does not know at once that the program runs.
     ForwardRoute& route = routes_[index];
     if (holder_.epoch != route.epoch) route = {};
+    route.has_older_launchers = !lock.knows_returned || (lock.is_running && !lock.report.is_known);
     route.listen = rule.shares_port() && is_other_launcher_here ? HostAndPort{} : listen_address(rule);
     if (!lock.is_running || (is_own && rule.shares_port())) continue;
 
@@ -248,7 +267,8 @@ HostAndPort ForwardRouter::listen_address(const ForwardRule& rule) const {
 }
 
 ForwardTarget ForwardRouter::local_target(const ForwardRule& rule) const {
-  ForwardTarget target{.port = rule.program.port, .is_local = true};
+  ForwardTarget target{.port = rule.program.port, .is_local = true, .needs_source = rule.is_remote};
+  if (rule.is_remote) target.source = own_host_;
 
   // A program on a shared port may trust loopback clients, so it is reached at the member's address if possible.
   if (rule.shares_port()) add_target_host(target, rule.listen.host);

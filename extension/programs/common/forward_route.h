@@ -43,6 +43,7 @@ struct ForwardRule {
   Form form = Form::kMapped;
   HostAndPort listen{};
   HostAndPort program{};
+  bool is_remote = false;  // true if a mapped port is reached from an address that is not loopback
 
   [[nodiscard]] bool is_mapped() const { return form == Form::kMapped; }
   [[nodiscard]] bool shares_port() const { return form == Form::kShared; }
@@ -60,12 +61,16 @@ struct ForwardTarget {
   uint16_t port = 0;
   bool is_local = false;      // true if it is the program on this machine
   bool may_be_relay = false;  // true if it may accept a connection before the program does
+  bool needs_source = false;  // true if it must be reached from an address that is not loopback
+  std::string source{};       // the preferred host for that; may be empty
 
   [[nodiscard]] bool is_set() const { return !hosts.empty(); }
   // Returns the first address. The target must be set.
   [[nodiscard]] std::string text() const { return HostAndPort{hosts.front(), port}.text(); }
   bool operator==(const ForwardTarget&) const = default;
-  static void fields(auto& m, auto& each) { each(m.hosts, m.port, m.is_local, m.may_be_relay); }
+  static void fields(auto& m, auto& each) {
+    each(m.hosts, m.port, m.is_local, m.may_be_relay, m.needs_source, m.source);
+  }
 };
 
 struct ForwardRoute {
@@ -73,13 +78,17 @@ struct ForwardRoute {
   ForwardTarget target{};            // unset if new connections must be held
   uint64_t epoch = 0;                // of the target
   bool is_program_stopping = false;  // true if a closed target is expected
+  bool has_older_launchers = false;  // true if connections may be returned as before version 0.28
 
-  static void fields(auto& m, auto& each) { each(m.listen, m.target, m.epoch, m.is_program_stopping); }
+  static void fields(auto& m, auto& each) {
+    each(m.listen, m.target, m.epoch, m.is_program_stopping, m.has_older_launchers);
+  }
 };
 
 struct ForwardFailure {
   static constexpr int kUnresolved = -1;
   static constexpr int kLoop = -2;
+  static constexpr int kNoSource = -3;
 
   std::string address{};
   int error = 0;  // one of the above, or a value of errno
@@ -87,6 +96,8 @@ struct ForwardFailure {
 
 // Returns the option that maps the ports, with the host of `rule`.
 std::string mapped_option(const ForwardRule& rule, uint16_t port, uint16_t program_port);
+// Returns the line that tells how the program sees the clients of mapped ports, or an empty text if they do not come from loopback.
+std::string loopback_notice(const std::vector<ForwardRule>& rules);
 // Returns a message with the address, the error and the remedy.
 std::string explain_forward_failure(const ForwardRule& rule, const ForwardTarget& target,
                                     const ForwardFailure& failure);

@@ -113,6 +113,19 @@ struct LeftPaths {
   std::vector<std::string> warnings{};
 };
 
+// Returns the row of the lock that a switchover moves, if it is known. Without --single, that is refused unless only one lock is held.
+Table held_lock(const Invocation& invocation) {
+  const Result<Table> locks = invocation.target.locks();
+  if (!locks.is_ok()) return {};
+
+  for (size_t row = 0; row < locks->rows.size(); row++) {
+    const std::string name = locks->at(row, "name").text;
+    if (locks->at(row, "holder").type != Cell::Type::kNull && invocation.option("single", name) == name)
+      return {locks->columns, {locks->rows[row]}};
+  }
+  return {};
+}
+
 // Must precede the switchover, because the holder's warnings end with its run. Returns no warnings after an error.
 LeftPaths find_left_paths(const Invocation& invocation) {
   Target& target = invocation.target;
@@ -120,18 +133,12 @@ LeftPaths find_left_paths(const Invocation& invocation) {
   const Result<Table> paths = target.paths_left_by_switchover();
   if (!paths.is_ok() || paths->rows.empty()) return {};
 
-  // Without --single, a switchover is refused unless only one lock is held.
-  const Result<Table> locks = target.locks();
-  LeftPaths left;
-  std::string lock;
-  for (size_t row = 0; locks.is_ok() && row < locks->rows.size(); row++) {
-    const std::string name = locks->at(row, "name").text;
-    if (locks->at(row, "holder").type == Cell::Type::kNull || invocation.option("single", name) != name)
-      continue;
-    lock = name;
-    left.holder = locks->at(row, "address").text;
-  }
+  const Table held = held_lock(invocation);
+  if (held.rows.empty()) return {};
 
+  const std::string lock = held.at(0, "name").text;
+  LeftPaths left;
+  left.holder = held.at(0, "address").text;
   for (size_t row = 0; row < paths->rows.size(); row++) {
     const auto value = [&](const char* column) { return paths->at(row, column).text; };
     if (value("lock") != lock || value("address") != left.holder) continue;
@@ -279,6 +286,45 @@ static Result<Table> order_switchover(const Invocation& invocation, const std::s
   return change_cluster(target, "dqlite_switchover", "address", arguments);
 }
 
+// With a health check, waits until the program passes it. Otherwise waits only briefly for its ports, and warns.
+static Status await_service(const Invocation& invocation, const std::string& address, Deadline deadline) {
+  constexpr std::chrono::seconds kPortWait{2};
+  constexpr std::chrono::milliseconds kServiceInterval{50};
+  const std::string program = "the program" + (address.empty() ? "" : " on " + address);
+  const Deadline began = Clock::now();
+
+  std::string epoch;
+  bool has_check = false;
+  for (; stop_signal() == 0; std::this_thread::sleep_for(kServiceInterval)) {
+    const Table lock = held_lock(invocation);
+    const auto value = [&lock](const char* column) {
+      return lock.rows.empty() ? "" : lock.at(0, column).text;
+    };
+    if (epoch.empty()) epoch = value("epoch");
+    has_check |= !value("failed_runs").empty();
+
+    const bool has_ended = !value("epoch").empty() && value("epoch") != epoch;
+    if (has_ended && has_check)
+      return {Code::kRefused, "switchover failed: " + program + " has ended before it served; see its log"};
+    if (has_ended || value("service") == "serving") break;
+
+    // A new leader knows nothing of the program before the next renewal.
+    if (!has_check && value("service").empty() && !value("state").empty()) break;
+    if (has_check && Clock::now() >= deadline)
+      return {
+          Code::kTimeout,
+          "timed out: " + program +
+              " has started, but does not pass its health check yet; see its log, and 'dqlite-ctl status'"};
+    if (has_check || (!lock.rows.empty() && Clock::now() < began + kPortWait)) continue;
+
+    if (!value("service").empty())
+      std::cerr << "warning: " << program
+                << " has not opened a port of --forward yet; unless it is still starting, see its log\n";
+    break;
+  }
+  return Status::ok();
+}
+
 // The wait lasts as long as the program's shutdown, so it can be interrupted. The switchover then continues.
 Status switch_over(const Invocation& invocation) {
   Target& target = invocation.target;
@@ -295,6 +341,7 @@ Status switch_over(const Invocation& invocation) {
   DQLITE_TRY(check_not_stopped());
 
   target.set_default_timeout(kDefaultWaitMs);
+  const Deadline deadline = Clock::now() + std::chrono::milliseconds(target.wait_ms());
   const Result<Table> result = order_switchover(invocation, lock);
   if (!result && stop_signal() != 0)
     return {Code::kRefused,
@@ -303,6 +350,7 @@ Status switch_over(const Invocation& invocation) {
   if (!result) return with_advice_on_lock_name(result.status(), invocation);
 
   const std::string address = result->at(0, "address").text;
+  DQLITE_TRY(await_service(invocation, address, deadline));
   invocation.report(*result, "the program runs on " + (address.empty() ? "this machine" : address));
   if (address != left.holder) warn_of_left_paths(left);
   if (!address.empty()) warn_of_only_vote(invocation, address);

@@ -4,6 +4,7 @@
 #include <iostream>
 
 #include "extension/node/advice/advice.h"
+#include "extension/node/json_text.h"
 #include "extension/programs/ctl/subcommand.h"
 #include "extension/programs/ctl/terminal.h"
 
@@ -95,8 +96,14 @@ void print_locks(const Table& locks) {
   std::cout << "\n" << aligned_text(lock_table(locks));
   for (size_t row = 0; row < locks.rows.size(); row++) {
     const std::string problem = locks.at(row, "forward_problem").text;
-    if (!problem.empty())
-      std::cout << base::one_line("lock " + locks.at(row, "name").text + ": " + problem) << "\n";
+    const std::string lock = "lock " + locks.at(row, "name").text + ": ";
+    if (!problem.empty()) std::cout << base::one_line(lock + problem) << "\n";
+
+    const std::string failed_runs = locks.at(row, "failed_runs").text;
+    if (locks.at(row, "service").text == "serving" && !failed_runs.empty() && failed_runs != "0")
+      std::cout << lock
+                << "the program serves again; recent runs that failed their health check: " << failed_runs
+                << "\n";
   }
 }
 
@@ -109,6 +116,18 @@ void print_files(const Table& health) {
     std::cout << "files" << (address.empty() ? "" : " on ") << base::one_line(address) << ", "
               << base::one_line(files) << "\n";
   }
+}
+
+// Returns the leader's answer, or else that of another member. The text is empty if all of them are older.
+std::string failover_of(const Table& health) {
+  std::string answer;
+  for (size_t row = 0; row < health.rows.size(); row++) {
+    const std::string own = health.at(row, "failover").text;
+    const std::string state = health.at(row, "state").text;
+    if (state == "leader" && !own.empty()) return own;
+    if (!own.empty() && (answer.empty() || state == "follower")) answer = own;
+  }
+  return answer;
 }
 
 // Returns no rows if the node cannot tell, because it is older. The members are shown in any case.
@@ -212,15 +231,19 @@ Status show_status(const Invocation& invocation) {
   const Table locks = known_locks(target);
   DQLITE_TRY(check_not_stopped());
   DQLITE_TRY_VALUE(const bool is_healthy, judge_health(target, *health));
+  const std::string failover = failover_of(*health);
 
   if (invocation.wants_json()) {
+    std::string failover_json;
+    if (!failover.empty()) extension::append_json_text(failover_json, failover);
     std::cout << "{\"healthy\": " << (is_healthy ? "true" : "false") << ", \"members\":\n"
               << json_array(*health) << (locks.rows.empty() ? "" : ",\n\"single\":\n" + json_array(locks))
-              << "}\n";
+              << (failover.empty() ? "" : ",\n\"failover\": " + failover_json) << "}\n";
   } else {
     std::cout << aligned_text(status_table(*health));
     if (!locks.rows.empty()) print_locks(locks);
     print_files(*health);
+    if (!failover.empty()) std::cout << "failover: " << base::one_line(failover) << "\n";
     DQLITE_TRY(print_warnings(invocation, *health));
     if (has_member_in_state(*health, "leaderless") && !has_member_in_state(*health, "leader"))
       std::cout << "note: without a leader, these are the last known roles; votes may have moved since\n";

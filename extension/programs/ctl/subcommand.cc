@@ -35,6 +35,7 @@ constexpr Subcommand kSubcommands[] = {
          "  --single                  run the service on one machine at a time\n"
          "  --forward PORT:PROGRAM_PORT\n"
          "                            with --single, accept the service's connections on every machine\n"
+         "  --health-check PORT|URL   with --single, move or restart the service if it does not answer there\n"
          "  --files DIR               with --single, replicate the ordinary files in this directory too\n"
          "  --paged                   store the database page by page with those files; implied for a static or pure Go\n"
          "                            program, unless a script starts it\n"
@@ -80,7 +81,8 @@ constexpr Subcommand kSubcommands[] = {
          "The program gets SIGTERM, and starts on MEMBER when it has exited. MEMBER is an id or an address. Without it,\n"
          "the first waiting launcher takes over. The switchover is refused if no launcher waits there.\n"
          "The program is killed after the --stop-timeout of its launcher, or at once with --force.\n\n"
-         "Waits until the program has started, for 60s by default. With --node, the leader's own timeout applies\n"
+         "Waits until the program has started, and has passed any --health-check, for 60s by default. Warns if it opens no\n"
+         "port of --forward within two seconds. With --node, the leader's own timeout applies to the start\n"
          "instead, and the answer can be lost if leadership follows the program. After a timeout, a lost answer or\n"
          "Ctrl-C the switchover continues, and 'dqlite-ctl status' shows its outcome.",
      .example = "10.0.0.2:9001 --single scheduler --database /var/lib/app/app.db",

@@ -5,6 +5,7 @@
 
 #include "extension/node/advice/files_status.h"
 #include "extension/node/health/advisor.h"
+#include "extension/node/health/failover.h"
 #include "extension/node/health/node_condition.h"
 #include "extension/node/json_text.h"
 #include "extension/server/admin/lock_commands.h"
@@ -29,9 +30,10 @@ enum HealthColumn : uint8_t {
   kIsReplica,
   kAdvice,
   kIsCurrent,     // only in the node's own row, and shown only by dqlite_ctl_health
-  kCopyProgress,  // these three are shown only by dqlite_ctl_health
+  kCopyProgress,  // these four are shown only by dqlite_ctl_health
   kCopyObstacle,
   kFiles,
+  kFailover,
   kHealthColumnCount,
 };
 
@@ -139,6 +141,7 @@ SqlRows own_view(LocalNode& node, const HealthFacts& facts) {
   own[kIsCurrent] = flag(health.is_current);
   own[kDatabases] = written_databases(node);
   own[kFiles] = text_or_null(files_summary(node.directory()));
+  own[kFailover] = failover_text(health.failover_obstacle);
   if (!health.is_ready && !is_spare(facts.status)) add_problem(own, health.summary);
   for (const Advice& each : health.advice) {
     if (each.is_warning && !each.is_about_other_member) add_problem(own, advice_text(each, health.context));
@@ -234,7 +237,7 @@ SqlRows ask_member(LocalNode& node, SqlRow& member, const Cancel& is_cancelled) 
                                     : "another node is running at this member's address";
     return {};
   }
-  for (const HealthColumn column : {kMemberState, kVersion, kIsReady, kDatabases, kAdvice, kFiles})
+  for (const HealthColumn column : {kMemberState, kVersion, kIsReady, kDatabases, kAdvice, kFiles, kFailover})
     member[column] = (*own)[column];
   if ((*own)[kCopyProgress] != SqlValue() || (*own)[kIsReady] == flag(true)) {
     for (const HealthColumn column : {kCopyProgress, kCopyObstacle}) member[column] = (*own)[column];

@@ -3,8 +3,8 @@
 
 namespace dqlite::extension {
 
-inline constexpr const char* kLockColumns[] = {"name",       "holder", "address",        "is_self",
-                                               "since",      "epoch",  "takeover_ms",    "waiting",
-                                               "waiting_on", "state",  "forward_problem"};
+inline constexpr const char* kLockColumns[] = {
+    "name",    "holder",     "address", "is_self",         "since",   "epoch",           "takeover_ms",
+    "waiting", "waiting_on", "state",   "forward_problem", "service", "service_problem", "failed_runs"};
 
 }  // namespace dqlite::extension

@@ -6,6 +6,7 @@
 #include "codec/fields.h"
 #include "codec/file_store.h"
 #include "extension/archive/settings/utc_time.h"
+#include "extension/node/health/failover.h"
 #include "extension/node/json_text.h"
 #include "extension/node/start/backoff.h"
 #include "extension/server/admin/files_commands.h"
@@ -31,8 +32,8 @@ Status become_member(LocalNode& node, Deadline deadline) {
 }
 
 // A program would take a database that is still a plain file on another machine for its first start.
-bool is_ready_for_program(LocalNode& node, const std::string& database) {
-  if (!assess_health(node.health().facts(NodeHealth::Use::kPeriodic)).is_ready) return false;
+bool is_ready_for_program(LocalNode& node, const HealthFacts& facts, const std::string& database) {
+  if (!assess_health(facts).is_ready) return false;
   return database.empty() || node.existing_data().reserved_files().check(database).is_ok();
 }
 
@@ -91,9 +92,12 @@ Status ask_for_launcher(LocalNode& node, LockRequest request, const std::string&
     return Status::ok();  // no claim has reached a leader
   }
 
-  if (request.action == LockRequest::Action::kClaim)
+  if (request.action == LockRequest::Action::kClaim) {
+    const HealthFacts facts = node.health().facts(NodeHealth::Use::kPeriodic);
     answer.is_ready = request.is_ready =
-        files != codec::FilesReadiness::kNotReady && is_ready_for_program(node, database);
+        files != codec::FilesReadiness::kNotReady && is_ready_for_program(node, facts, database);
+    request.report.files_problem = files_problem_of(facts, request.name);
+  }
 
   const raft::NodeStatus status = consensus.recent_status();
   node.stored_facts().lock_history().handle_request(request, status.identity.node_id);
@@ -121,12 +125,14 @@ Status ask_for_launcher(LocalNode& node, LockRequest request, const std::string&
 }
 
 Result<SqlRows> answer_launcher(LocalNode& node, const CommandCall& call) {
-  const std::string encoded = text_at(call.arguments, call.arguments.size() > 2 ? 2 : 0);
+  // Each version of the launcher's library has appended a longer form of the request.
+  const size_t count = call.arguments.size();
+  const std::string encoded = text_at(call.arguments, count > 4 ? 4 : count > 2 ? 2 : 0);
   LockRequest request;
   if (!read_fields(Bytes(encoded.begin(), encoded.end()), request))
     return Status(Code::kInvalid, "malformed lock request: dqlite-run and the node have different versions");
 
-  codec::LockAnswer answer{.has_details = request.has_details};
+  codec::LockAnswer answer{.has_details = request.has_details, .has_report = request.has_report};
   const auto* readiness = value_at<int64_t>(call.arguments, 3);
   const auto files = static_cast<codec::FilesReadiness>(readiness != nullptr ? *readiness : 0);
   const Status asked =
@@ -160,6 +166,14 @@ Result<SqlRows> list_locks(LocalNode& node, const CommandCall&) {
 SqlValue program_state(const LockView& lock) {
   if (lock.is_program_stopping()) return "stopping";
   if (lock.is_running) return "running";
+  return nullptr;
+}
+
+SqlValue service_state(const codec::RunReport& report) {
+  using Service = codec::RunReport::Service;
+  if (report.service == Service::kStarting) return "starting";
+  if (report.service == Service::kServing) return "serving";
+  if (report.service == Service::kFailing) return "failing";
   return nullptr;
 }
 
@@ -310,7 +324,10 @@ SqlRow lock_row(const raft::LockStatus& lock) {
           number_if(lock.is_from_leader, view.ready_waiters()),
           text_or_null(waiting_on),
           program_state(view),
-          text_or_null(view.forward_problem)};
+          text_or_null(view.forward_problem),
+          service_state(view.report),
+          text_or_null(view.report.problem),
+          number_if(view.report.has_health_check, view.report.failed_runs)};
 }
 
 std::string lock_rows_json(const SqlRows& rows) {

@@ -7,6 +7,7 @@
 
 #include "extension/archive/archiver.h"
 #include "extension/node/advice/files_status.h"
+#include "extension/node/health/failover.h"
 #include "extension/node/health/node_condition.h"
 #include "raft/core/configuration.h"
 #include "vfs/replica/checkpointer.h"
@@ -277,6 +278,7 @@ SqlRows status_rows(LocalNode& node, const raft::NodeStatus& status, const Healt
   add_archive(rows, node);
   rows.number("last_term", status.last_term);
   rows.text("files", files_summary(node.directory()));
+  rows.text("failover", failover_text(health.failover_obstacle));
   return std::move(rows.all);
 }
 

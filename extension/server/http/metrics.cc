@@ -107,6 +107,10 @@ void write_node(Exposition& out, LocalNode& node, const raft::NodeStatus& status
   out.sample(is_live_spare ? 1 : 0, {{"state", "spare"}});
   out.gauge("ready", "1 if this node can serve up-to-date reads and accept writes, as reported by /ready.",
             health.is_ready ? 1 : 0);
+  out.gauge(
+      "failover_ready",
+      "1 if the cluster would survive the loss of its active machine. The cause of a 0 is in the failover field of /status.",
+      health.failover_obstacle.empty() ? 1 : 0);
   out.gauge("has_leader", "1 if this node knows the current leader.", status.leader != 0 ? 1 : 0);
   out.gauge("term", "The current Raft term.", status.term);
   out.counter("leader_changes", "Number of leaders that this node has seen since it started.",
@@ -157,6 +161,11 @@ void write_locks(Exposition& out, const raft::NodeStatus& status) {
   for (const raft::LockStatus& lock : status.locks) {
     if (lock.is_from_leader) out.sample(lock.view.ready_waiters(), {{"name", lock.view.name}});
   }
+
+  out.family("single_failing", Type::kGauge,
+             "1 if the program of a lock fails its --health-check, or has no port of --forward open.");
+  for (const raft::LockStatus& lock : status.locks)
+    out.sample(lock.view.is_failing() ? 1 : 0, {{"name", lock.view.name}});
 }
 
 void write_files(Exposition& out, const std::string& directory) {

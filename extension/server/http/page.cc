@@ -5,6 +5,7 @@
 #include "codec/base/utf8.h"
 #include "extension/archive/archiver.h"
 #include "extension/node/advice/files_status.h"
+#include "extension/node/health/failover.h"
 #include "extension/node/health/node_condition.h"
 #include "extension/server/admin/table_rows.h"
 #include "extension/server/http/reports.h"
@@ -79,6 +80,12 @@ std::string summary_html(const raft::NodeStatus& status, const Health& health) {
     if (advice.text != headline) html += advice_html(advice, health.context);
   }
   return html;
+}
+
+std::string failover_html(const Health& health) {
+  const std::string text = escaped(failover_text(health.failover_obstacle));
+  return "<p>Failover: " + (health.failover_obstacle.empty() ? text : "<strong>" + text + "</strong>") +
+         "</p>\n";
 }
 
 std::string progress_html(const raft::NodeStatus& status, const raft::MemberStatus& member) {
@@ -264,7 +271,7 @@ Response page(LocalNode& node, const raft::NodeStatus& status, const Health& hea
                ? " &middot; address detected automatically; set advertise= to override it"
                : "") +
           "</small>\n";
-  html += summary_html(status, health) + members_html(status) + locks_html(status) +
+  html += summary_html(status, health) + failover_html(health) + members_html(status) + locks_html(status) +
           files_html(node.directory()) + commits_html(node) + archive_html(node) +
           databases_html(node, health.context);
   html +=

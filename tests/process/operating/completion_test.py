@@ -64,6 +64,7 @@ class CompletionTest(unittest.TestCase):
     def test_the_launcher_offers_every_parameter_and_then_a_program(self):
         options = {"--" + name.replace("_", "-") for name in parameters()} | {"--database", "--serve", "--check", "--allow-unreplicated"}
         options |= {"--single", "--takeover", "--stop-timeout", "--forward", "--forward-to", "--files", "--files-exclude", "--paged"}
+        options |= {"--forward-as-remote", "--health-check", "--health-timeout", "--health-start-period"}
         self.assertLessEqual(options, offered("--", command="dqlite-run"))
         self.assertIn("bash", offered("--database", "app.db", "--", "bas", command="dqlite-run"))
         self.assertEqual(set(), offered("--", "bash", "--", command="dqlite-run"))

@@ -89,9 +89,10 @@ class StaticMachinesTest(FilesTest):
         return self.holder(survivor), client
 
     def switch_over(self, name):
-        """Moves the program to this machine, which must cause no warning, and returns a client."""
+        """Moves the program to this machine, which must leave no data behind, and returns a client."""
         done = self.ctl(name, "switchover", self.addresses[name])
-        self.assertEqual((0, ""), (done.returncode, done.stderr))
+        self.assertEqual(0, done.returncode, done.stderr)
+        self.assertNotIn("left behind", done.stderr)
         return self.connect(name)
 
     def tool(self, name, sql):

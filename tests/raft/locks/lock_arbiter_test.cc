@@ -391,6 +391,23 @@ TEST(LockArbiter, view_has_the_forward_problem_of_the_holder_or_else_of_a_waiter
   STRCMP_EQUAL("waiter", view().forward_problem.c_str());
 }
 
+TEST(LockArbiter, returned_connections_are_listed_briefly_and_only_newer_waiters_know_the_list) {
+  Request release = release_of(start_on(1));
+  Request waiter = claim_of(2);
+  accept(waiter);
+  CHECK_FALSE(view().knows_returned);
+  waiter.report.is_known = true;
+  accept(waiter);
+  CHECK(view().knows_returned);
+
+  release.returned = {7, 8};
+  accept(release);
+  LONGS_EQUAL(2, settle());
+  CHECK(view().returned == release.returned);
+  now += LockArbiter::kReturnTime;
+  CHECK(view().returned.empty());
+}
+
 // --- switchover ---
 
 TEST(LockArbiter, switchover_prefers_the_successor_after_the_release) {

@@ -486,6 +486,13 @@ TEST(Wire, a_lag_report_begins_as_that_of_version_0_1) {
   CHECK(!decode_lag_report({}));
 }
 
+TEST(Wire, the_trouble_of_followers_is_appended_to_lag_reports_and_replies) {
+  const Bytes body = body_of(encode(LagReport{4096, 77, true, 5, {2, 3}}));
+  CHECK(decode_lag_report(body).value_or(LagReport{}).troubled == std::vector<NodeId>({2, 3}));
+  CHECK(decode_lag_report(ByteView(body).first(25)).value_or(LagReport{.troubled = {1}}).troubled.empty());
+  CHECK(decode_lag_reply(body_of(encode(LagReply{5, 0, false, true}))).value_or(LagReply{}).has_trouble);
+}
+
 TEST(Wire, a_lag_report_of_version_0_3_expects_no_reply) {
   const Bytes body = body_of(encode(LagReport{4096, 77, true, 5}));
   CHECK(decode_lag_report(body).value_or(LagReport{}).sent_us == 5);

@@ -314,6 +314,8 @@ void ServiceSetup::show_plan(const ServiceData& data) const {
     std::cerr
         << "The service stays down until all machines are set up, so install it and dqlite on them first.\n";
 
+  if (const std::string notice = launcher::loopback_notice(setup_.options.forward_rules()); !notice.empty())
+    std::cerr << "note: " << notice << "\n";
   if (setup_.options.has("paged")) {
     std::cerr
         << "The database will be stored page by page: responses through --forward wait for the cluster, but COMMITs do not.\n";

@@ -16,8 +16,8 @@ namespace {
 using launcher::option_text;
 
 constexpr std::string_view kSetupFlags[] = {"undo", "token", "yes", "json"};
-constexpr std::string_view kRunFlags[] = {"serve", "single", "subdirectories", "import", "allow_unreplicated",
-                                          "paged"};
+constexpr std::string_view kRunFlags[] = {"serve", "single", "subdirectories", "import",
+                                          "allow_unreplicated"};
 constexpr std::string_view kConnectionOptions[] = {"database",  "subdirectories",  "timeout",
                                                    "read",      "commit_timeout",  "idle",
                                                    "page_size", "max_transaction", "allow_unreplicated"};
@@ -28,6 +28,10 @@ bool is_one_of(const std::string& name, const auto& names) {
   return std::ranges::count(names, name) != 0;
 }
 
+bool belongs_to_single(const std::string& name) {
+  return is_one_of(name, launcher::kSingleOptionNames) || is_one_of(name, launcher::kSingleFlagNames);
+}
+
 launcher::CommandSyntax setup_syntax() {
   launcher::CommandSyntax syntax{.flags = {},
                                  .options = {"database"},
@@ -35,6 +39,7 @@ launcher::CommandSyntax setup_syntax() {
                                                 std::end(launcher::kRepeatableOptionNames)}};
   std::ranges::copy(kSetupFlags, std::back_inserter(syntax.flags));
   std::ranges::copy(kRunFlags, std::back_inserter(syntax.flags));
+  std::ranges::copy(launcher::kSingleFlagNames, std::back_inserter(syntax.flags));
   std::ranges::copy(vfs::kParameterNames, std::back_inserter(syntax.options));
   std::ranges::copy(launcher::kSingleOptionNames, std::back_inserter(syntax.options));
 
@@ -147,9 +152,8 @@ RunOptions RunOptions::with(const RunOptions& others) const {
 }
 
 RunOptions RunOptions::for_node() const {
-  return selected([](const std::string& name) {
-    return name != "allow_unreplicated" && name != "paged" && !is_one_of(name, launcher::kSingleOptionNames);
-  });
+  return selected(
+      [](const std::string& name) { return name != "allow_unreplicated" && !belongs_to_single(name); });
 }
 
 RunOptions RunOptions::for_connections() const {
@@ -157,9 +161,7 @@ RunOptions RunOptions::for_connections() const {
 }
 
 RunOptions RunOptions::for_single() const {
-  return selected([](const std::string& name) {
-    return name == "paged" || is_one_of(name, launcher::kSingleOptionNames);
-  });
+  return selected(belongs_to_single);
 }
 
 // An address without a host suits every machine.
@@ -183,6 +185,16 @@ std::vector<launcher::HostAndPort> RunOptions::machines() const {
         launcher::parse_host_and_port(item).value_or(launcher::HostAndPort{host, raft::net::kDefaultPort}));
   }
   return addresses;
+}
+
+std::vector<launcher::ForwardRule> RunOptions::forward_rules() const {
+  std::vector<launcher::ForwardRule> rules;
+  for (const auto& [name, value] : values_) {
+    const std::optional<launcher::ForwardRule> rule =
+        name == "forward" ? launcher::parse_forward_rule(value) : std::nullopt;
+    if (rule) rules.emplace_back(*rule).is_remote = has("forward_as_remote");
+  }
+  return rules;
 }
 
 std::string RunOptions::lock_name() const {
@@ -217,7 +229,7 @@ Result<SetupRequest> read_setup_request(const RunOptions::Words& arguments) {
 
   // Every setup has a separate node, which imports the selected files.
   for (const std::string& flag : line.flags) {
-    if (is_one_of(flag, kRunFlags) && flag != "serve" && flag != "import") request.options.add(flag);
+    if (!is_one_of(flag, kSetupFlags) && flag != "serve" && flag != "import") request.options.add(flag);
   }
   for (const auto& [name, first] : line.values) {
     for (const std::string& value : line.lists.contains(name) ? line.lists.at(name) : std::vector{first})

@@ -39,6 +39,8 @@ class RunOptions {
   [[nodiscard]] bool needs_key() const { return has("join") && !has("tls"); }
   // Returns the addresses in `join`, each with a port.
   [[nodiscard]] std::vector<launcher::HostAndPort> machines() const;
+  // Returns the values of `forward` that are valid.
+  [[nodiscard]] std::vector<launcher::ForwardRule> forward_rules() const;
   [[nodiscard]] std::string lock_name() const;
   // Returns a word such as "--join=a,b,c" for each option.
   [[nodiscard]] Words words() const;

@@ -25,6 +25,7 @@ Claimant::Transition Claimant::transition(State state, Event event) {
       {State::kWaiting, Event::kGranted, {State::kRunning, Action::kStartProgram}},
       {State::kWaiting, Event::kWithdrawn, {State::kReleasing}},
       {State::kRunning, Event::kSwitchover, {State::kSwitching, Action::kTerminateProgram}},
+      {State::kRunning, Event::kUnhealthy, {State::kSwitching, Action::kTerminateProgram}},
       {State::kRunning, Event::kExpiring, {State::kExpiring, Action::kTerminateProgram}},
       {State::kRunning, Event::kLost, {State::kKilled, Action::kKillProgram}},
       {State::kRunning, Event::kOverdue, {State::kKilled, Action::kKillProgram}},
@@ -47,8 +48,12 @@ Claimant::Transition Claimant::transition(State state, Event event) {
 }
 
 Claimant::Claimant(codec::LockRequest claim, Deadline now,
-                   std::optional<std::chrono::milliseconds> stop_timeout)
-    : claim_(std::move(claim)), waits_since_(now), stop_timeout_(stop_timeout), next_request_at_(now) {}
+                   std::optional<std::chrono::milliseconds> stop_timeout, ServiceRecord service)
+    : claim_(std::move(claim)),
+      waits_since_(now),
+      stop_timeout_(stop_timeout),
+      service_(std::move(service)),
+      next_request_at_(now) {}
 
 Claimant::Action Claimant::handle(Event event, Deadline now) {
   const Transition next = transition(state_, event);
@@ -116,6 +121,8 @@ std::optional<codec::LockRequest> Claimant::take_request(Deadline now) {
       is_release_open_ ? codec::LockRequest::Action::kRelease : codec::LockRequest::Action::kClaim;
   request.waited_ms = static_cast<uint64_t>((now - waits_since_) / std::chrono::milliseconds(1));
   request.has_details = true;
+  request.has_report = true;
+  request.report = service_.report();
   request.obeys_force = true;
   request.is_stopping = now < stopping_until_;
   request.has_finished = is_release_open_ && has_finished_;
@@ -130,11 +137,20 @@ Claimant::Action Claimant::handle_answer(const codec::LockAnswer& answer, Deadli
   if (is_release_open_) return handle(Event::kReleased, now);
   if (answer.is_ready) ready_at_ = now;
   if (is_idle(answer, now)) next_request_at_ = *sent_at + codec::kIdleClaimInterval;
+  if (state_ == State::kWaiting) service_.follow(answer.lock.report);
   if (state_ == State::kWaiting) return handle_grant(answer, *sent_at, now);
   if (answer.lock.fence != claim_.fence) return handle(Event::kLost, now);
 
   if (renews()) confirmed_at_ = *sent_at;
+  if (state_ == State::kRunning && now >= stopping_until_) judge_service(now);
   return maybe_move(answer.lock, now);
+}
+
+// A change is reported at once, because a switchover waits for it.
+void Claimant::judge_service(Deadline now) {
+  const codec::RunReport::Service before = service_.report().service;
+  service_.judge(now);
+  if (service_.report().service != before) next_request_at_ = now;
 }
 
 // True if the lock is not expected to change hands soon.
@@ -142,19 +158,23 @@ bool Claimant::is_idle(const codec::LockAnswer& answer, Deadline now) const {
   if (state_ > State::kRunning || now < stopping_until_ || !answer.is_ready) return false;
 
   const codec::LockView& lock = answer.lock;
+  if (has_program() && service_.report().service == codec::RunReport::Service::kStarting) return false;
   return lock.is_running && !lock.is_program_stopping() && lock.takeover_ms >= kMinIdleTakeoverMs;
 }
 
 Claimant::Action Claimant::maybe_move(const codec::LockView& lock, Deadline now) {
-  const bool is_automatic = should_yield(lock, now);
+  const bool is_unhealthy = service_.must_replace();
+  const bool is_automatic = is_unhealthy || should_yield(lock, now);
   if (!lock.is_switching && !is_automatic) return Action::kNone;
 
   claim_.successor = lock.successor;
   comes_last_ = true;
   if (lock.is_forced) return handle(Event::kOverdue, now);
 
-  if (is_automatic && !stop_timeout_) overdue_at_ = std::min(overdue_at_, now + kAutomaticStopTimeout);
-  return handle(Event::kSwitchover, now);
+  // A program is not checked while it stops, so it could hang then.
+  if ((is_automatic || service_.report().has_health_check) && !stop_timeout_)
+    overdue_at_ = std::min(overdue_at_, now + kAutomaticStopTimeout);
+  return handle(is_unhealthy ? Event::kUnhealthy : Event::kSwitchover, now);
 }
 
 // A node with a full or hung disk still renews. Without a successor, the program is better left running.

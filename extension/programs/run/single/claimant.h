@@ -8,6 +8,7 @@
 
 #include "codec/base/clock.h"
 #include "codec/cluster_lock.h"
+#include "extension/programs/run/single/service_record.h"
 
 namespace dqlite::launcher {
 
@@ -16,8 +17,8 @@ class Claimant {
   enum class State : uint8_t {
     kWaiting,
     kRunning,
-    kSwitching,  // the program has got SIGTERM for a switchover, and keeps the lock until it exits
-    kExpiring,   // it has got SIGTERM because renewals fail, and is killed before the lock expires
+    kSwitching,  // the program has got SIGTERM for a switchover or its health check, and keeps the lock until it exits
+    kExpiring,  // it has got SIGTERM because renewals fail, and is killed before the lock expires
     kKilled,
     kReleasing,
     kDone,
@@ -30,7 +31,8 @@ class Claimant {
     kOverdue,  // the program has not stopped in time, or the switchover is forced
     kWithdrawn,
     kProgramEnded,
-    kReleased
+    kReleased,
+    kUnhealthy,  // the program has failed its health check for too long
   };
   enum class Action : uint8_t { kNone, kStartProgram, kTerminateProgram, kKillProgram };
   struct Transition {
@@ -45,8 +47,8 @@ class Claimant {
   static Transition transition(State state, Event event);
 
   // `claim` has the name, a random `fence.claim`, `takeover_ms` and `forward`.
-  Claimant(codec::LockRequest claim, Deadline now,
-           std::optional<std::chrono::milliseconds> stop_timeout = {});
+  Claimant(codec::LockRequest claim, Deadline now, std::optional<std::chrono::milliseconds> stop_timeout = {},
+           ServiceRecord service = {});
 
   // Must be called at `next_deadline`, and before the other inputs whenever time has passed.
   Action advance(Deadline now);
@@ -55,6 +57,10 @@ class Claimant {
   Action handle_answer(const codec::LockAnswer& answer, Deadline now);
   // Gives up the wait. Has no effect after the program has started.
   void withdraw(Deadline now) { (void)handle(Event::kWithdrawn, now); }
+  // These three tell whether the program serves. The first is called when its process starts, which may be long after the grant.
+  void program_started(Deadline now) { service_.begin_run(now); }
+  void note_check(const std::string& failure, Deadline now) { service_.note_check(failure, now); }
+  void note_open_port(Deadline now) { service_.note_open_port(now); }
   // Called when somebody else has asked the program to stop. It is killed after --stop-timeout, if that is set.
   void program_stopping(Deadline now);
   // Called after a signal that not every program takes for that request, as Java does not with SIGQUIT. The program counts as
@@ -72,6 +78,7 @@ class Claimant {
 
   [[nodiscard]] State state() const { return state_; }
   [[nodiscard]] const codec::Fence& fence() const { return claim_.fence; }
+  [[nodiscard]] const ServiceRecord& service() const { return service_; }
   // True if this object has ended the program, so that the launcher should wait again.
   [[nodiscard]] bool has_ended_program() const { return has_ended_program_; }
   // True if the program was killed although the lock was still held.
@@ -83,6 +90,7 @@ class Claimant {
  private:
   Action handle(Event event, Deadline now);
   Action handle_grant(const codec::LockAnswer& answer, Deadline sent_at, Deadline now);
+  void judge_service(Deadline now);
   Action maybe_move(const codec::LockView& lock, Deadline now);
   [[nodiscard]] bool should_yield(const codec::LockView& lock, Deadline now) const;
   [[nodiscard]] bool is_idle(const codec::LockAnswer& answer, Deadline now) const;
@@ -97,6 +105,7 @@ class Claimant {
   codec::LockRequest claim_;
   const Deadline waits_since_;
   const std::optional<std::chrono::milliseconds> stop_timeout_;
+  ServiceRecord service_;
   State state_ = State::kWaiting;
   bool has_ended_program_ = false;
   bool comes_last_ = false;

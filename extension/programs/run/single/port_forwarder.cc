@@ -22,6 +22,10 @@ namespace {
 // The launcher does not renew its lock meanwhile, so this time must be short.
 constexpr std::chrono::milliseconds kYieldPortTimeout{1000};
 constexpr int kPortProbeIntervalMs = 10;
+// The waiters need this long to get the returned connections from the leader, which may be the node of this launcher.
+constexpr auto kListTime = 3 * codec::kIdleClaimInterval;
+// The release of the lock waits for this long at most.
+constexpr std::chrono::milliseconds kStopReportTimeout{1000};
 
 // For a name, all addresses are probed, because a lookup could block.
 bool is_port_taken(const HostAndPort& address) {
@@ -38,10 +42,15 @@ bool is_port_taken(const HostAndPort& address) {
 
 void PortForwarder::follow(const codec::LockAnswer& answer, uint64_t claim, bool is_waiting) {
   const std::vector<ForwardRule>& rules = router_.rules();
-  if (rules.empty()) return;
+  if (rules.empty() || drain_until_) return;
 
+  const auto is_elsewhere = [&answer](const codec::LockView::Waiter& each) {
+    return each.address != answer.own_address;
+  };
+  has_older_waiters_ = !answer.lock.knows_returned && std::ranges::any_of(answer.lock.waiters, is_elsewhere);
   read_reports(Clock::now());
-  if (!is_waiting && std::ranges::all_of(rules, &ForwardRule::shares_port)) return;
+  const bool may_take_back = pid_ != 0 && !answer.lock.returned.empty();
+  if (!is_waiting && !may_take_back && std::ranges::all_of(rules, &ForwardRule::shares_port)) return;
 
   if (pid_ == 0) start_relay();
   router_.follow(answer, claim, is_waiting);
@@ -53,7 +62,7 @@ void PortForwarder::follow(const codec::LockAnswer& answer, uint64_t claim, bool
   }
 
   // If this command is lost, the next one replaces it.
-  (void)send_command({RelayCommand::Action::kFollow, router_.routes()});
+  (void)send_command({RelayCommand::Action::kFollow, router_.routes(), answer.lock.returned});
 }
 
 void PortForwarder::yield_port() {
@@ -75,12 +84,32 @@ void PortForwarder::end_run() {
   (void)send_command({RelayCommand::Action::kFollow, router_.routes()});
 }
 
-void PortForwarder::stop() {
-  if (send_command({RelayCommand::Action::kStop})) read_reports(Clock::now() + kRelayDrainTime);
-  kill_relay();
+void PortForwarder::stop(Deadline deadline) {
+  if (drain_until_) return;
+
+  drain_until_ = deadline;
+  if (!send_command({.action = RelayCommand::Action::kStop, .sends_urgent_byte = has_older_waiters_}))
+    return kill_relay();
+  read_reports(Clock::now() + kStopReportTimeout);
 }
 
-// Returns true when the relay confirms kYield, and false when it exits or the deadline passes.
+bool PortForwarder::has_drained() {
+  if (pid_ != 0 && Clock::now() >= drain_until_) {
+    print_problem(
+        LOG_NOTICE,
+        "resetting the forwarded connections that are still open; --stop-timeout sets how long they may take");
+    kill_relay();
+  }
+
+  if (!listed_until_) listed_until_ = Clock::now() + kListTime;
+  return pid_ == 0 && (returned_.empty() || Clock::now() >= listed_until_);
+}
+
+void PortForwarder::end_drain() {
+  if (drain_until_) drain_until_ = Clock::now();
+}
+
+// Returns true when the relay confirms a command, and false when it exits or the deadline passes.
 bool PortForwarder::read_reports(Deadline deadline) {
   while (pid_ != 0) {
     const auto left = std::chrono::ceil<std::chrono::milliseconds>(deadline - Clock::now());
@@ -90,7 +119,8 @@ bool PortForwarder::read_reports(Deadline deadline) {
     if (!read_fields(receive_packet(socket_), report)) return false;
 
     problem_ = report.problem;
-    if (report.has_yielded) return true;
+    if (!report.returned.empty()) returned_ = std::move(report.returned);
+    if (report.is_confirmation) return true;
   }
   return false;
 }
@@ -101,8 +131,9 @@ bool PortForwarder::handle_exit(pid_t child, int status) {
 
   std::string end = "has failed";
   if (WIFSIGNALED(status)) end = "was killed by signal " + std::to_string(WTERMSIG(status));
-  print_problem(LOG_WARNING, "warning: the relay process of --forward " + end +
-                                 ": its connections are lost; it is restarted when it is needed");
+  if (!drain_until_ || status != 0)
+    print_problem(LOG_WARNING, "warning: the relay process of --forward " + end +
+                                   ": its connections are lost; it is restarted when it is needed");
   forget_relay();
   return true;
 }

@@ -4,6 +4,7 @@
 
 #include <sys/types.h>
 
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -36,8 +37,15 @@ class PortForwarder {
   void yield_port();
   // Called when the program has ended, so that its closed port is not reported.
   void end_run();
-  // Called before the launcher exits. Returns when the child process has exited.
-  void stop();
+  // Called before the launcher's last release. Closes the ports, and lets the open connections finish until `deadline`. Waits briefly
+  // for the relay. Further calls, also of `follow`, have no effect.
+  void stop(Deadline deadline);
+  // Returns the connections that `stop` has returned (relay_connection.h).
+  [[nodiscard]] const std::vector<uint64_t>& returned() const { return returned_; }
+  // Called after the last release. Returns true if the launcher may exit. Kills the child process if its time is over.
+  bool has_drained();
+  // Makes the deadline of `stop` pass, if there is one.
+  void end_drain();
   // Returns true if `child`, which has exited with `status`, was the child process.
   bool handle_exit(pid_t child, int status);
 
@@ -53,6 +61,10 @@ class PortForwarder {
   pid_t pid_ = 0;
   int socket_ = -1;
   std::string problem_;
+  bool has_older_waiters_ = false;
+  std::optional<Deadline> drain_until_;
+  std::vector<uint64_t> returned_;
+  std::optional<Deadline> listed_until_;
   bool has_warned_of_fork_ = false;
   bool has_warned_of_loopback_ = false;
 };

@@ -10,17 +10,28 @@
 #include <cerrno>
 #include <utility>
 
+#include "codec/checksum.h"
+#include "codec/fields.h"
+
 namespace dqlite::launcher {
 namespace {
 
-constexpr std::chrono::minutes kRelayHoldTimeout{2};
+constexpr std::chrono::milliseconds kRelayHoldTimeout = std::chrono::minutes(2);
 // The machine of a former holder may be dead, and would then never close its connections.
 constexpr std::chrono::milliseconds kFormerHolderTimeout{3000};
 constexpr int kFormerHolderKeepAlives = 3;
 // If this were shorter, the exit of a launcher would cut off more responses that pause.
 constexpr std::chrono::seconds kPauseBetweenRequests{1};
+// The release that lists a returned connection may take three seconds, and then reaches this relay with its next route.
+constexpr std::chrono::milliseconds kReturnListTimeout{4000};
+// The reset follows an urgent byte within this time.
+constexpr std::chrono::milliseconds kUrgentByteTimeout{300};
 // After this many system calls, the other connections have their turn.
 constexpr int kRelayCallsPerTurn = 16;
+
+uint64_t connection_id(const TcpAddress& client, const TcpAddress& server) {
+  return codec::checksum(write_fields(client.numeric(), server.numeric()));
+}
 
 }  // namespace
 
@@ -31,7 +42,6 @@ RelayConnection::RelayConnection(int epoll, int client, Deadline now)
 }
 
 RelayConnection::~RelayConnection() {
-  if (is_held()) ::send(client_, "", 1, MSG_OOB | MSG_NOSIGNAL);
   ::close(client_);
 }
 
@@ -39,12 +49,16 @@ void RelayConnection::watch(int socket) const {
   watch_socket(epoll_, socket, EPOLLIN | EPOLLOUT | EPOLLET, client_);
 }
 
-void RelayConnection::connect(OutgoingSocket attempt, bool may_be_relay,
-                              std::shared_ptr<base::FileBarrier> barrier) {
+// --- reaching the program ---
+
+void RelayConnection::connect(OutgoingSocket attempt, const ForwardRoute& route,
+                              std::shared_ptr<RelayBarrier> barrier) {
   barrier_ = std::move(barrier);
-  may_be_held_by_target_ = may_be_relay;
-  request_.is_repeatable = may_be_relay;
-  if (may_be_relay) set_socket_option(attempt.descriptor(), SOL_SOCKET, SO_OOBINLINE, 1);
+  // After a switchover, the former holder's relay takes a shared port back from its program.
+  may_be_held_by_target_ = route.target.may_be_relay || route.is_program_stopping;
+  may_get_urgent_byte_ = route.has_older_launchers && !route.target.is_local;
+  request_.is_repeatable = may_be_held_by_target_;
+  if (may_be_held_by_target_) set_socket_option(attempt.descriptor(), SOL_SOCKET, SO_OOBINLINE, 1);
 
   watch(attempt.descriptor());
   target_.emplace(std::move(attempt));
@@ -63,17 +77,31 @@ std::optional<Deadline> RelayConnection::finish_attempt(Deadline now) {
 }
 
 // Returns false if the connection has ended.
-bool RelayConnection::check_first_response(int target) {
-  char byte = 0;
-  const ssize_t size = ::recv(target, &byte, 1, MSG_PEEK);
-  if (size < 0) return errno == EAGAIN;
+bool RelayConnection::check_first_response(int target, Deadline now) {
+  if (is_reset_) return request_.is_repeatable && now < in_doubt_until_;
+
+  std::array<char, 2> first{};
+  const ssize_t size = ::recv(target, first.data(), first.size(), MSG_PEEK);
+  if (size < 0 && errno == EAGAIN) return true;
   if (size > 0 && ::sockatmark(target) == 1) return hold_again();
+
+  // A send may have taken the error of the reset.
+  const bool may_be_urgent = may_get_urgent_byte_ && size == 1 && first[0] == 0;
+  is_reset_ = size < 0 || (size == 0 && request_.state == Flow::State::kSinkFailed) ||
+              (may_be_urgent && has_peer_closed(target));
+  if (is_reset_) {
+    in_doubt_until_ = now + kReturnListTimeout;
+    return request_.is_repeatable;
+  }
+  if (may_be_urgent && !in_doubt_until_) in_doubt_until_ = now + kUrgentByteTimeout;
+  if (may_be_urgent && now < in_doubt_until_) return true;
 
   // After a change of the holder, this response comes from the successor.
   if (std::exchange(holder_changed_at_, Deadline::max()) != Deadline::max()) {
     set_socket_option(target, IPPROTO_TCP, TCP_USER_TIMEOUT, 0);
     configure_relayed_socket(target);
   }
+  in_doubt_until_.reset();
   may_be_held_by_target_ = false;
   request_.is_repeatable = false;
   set_socket_option(target, SOL_SOCKET, SO_OOBINLINE, 0);
@@ -85,34 +113,62 @@ bool RelayConnection::hold_again() {
   if (!request_.is_repeatable) return false;
 
   target_.reset();
-  is_established_ = false;
+  in_doubt_until_.reset();
+  is_established_ = is_reset_ = false;
   holder_changed_at_ = Deadline::max();
   request_.state = Flow::State::kOpen;
+  request_.has_read_end = false;
   request_.begin = 0;
   return true;
 }
 
-bool RelayConnection::handle_event(Deadline now) {
-  const int target = target_ ? target_->descriptor() : -1;
-  if (is_established_ && may_be_held_by_target_ && !check_first_response(target)) return false;
-  if (is_held()) return (ready_events_of(client_) & (POLLERR | POLLHUP)) == 0;
-
-  transfer(request_, client_, target, response_, now);
-  if (!may_be_held_by_target_) transfer(response_, target, client_, request_, now);
-
-  // If a peer no longer reads, its last bytes are still delivered, such as the error for an upload that is too large.
-  if (request_.state == Flow::State::kSourceFailed || response_.state == Flow::State::kSourceFailed)
-    return false;
-  return request_.state == Flow::State::kOpen || response_.state == Flow::State::kOpen;
+bool RelayConnection::take_back(const std::vector<uint64_t>& returned) {
+  if (is_held() || !may_be_held_by_target_ || !target_) return false;
+  return std::ranges::binary_search(returned, connection_id(target_->source(), target_->target())) &&
+         hold_again();
 }
 
-// This blocks the relay, whose other responses would have to wait for the same files.
-bool RelayConnection::may_pass_on(const Flow& flow) const {
-  return &flow != &response_ || barrier_ == nullptr || barrier_->wait(kRelayHoldTimeout).is_ok();
+uint64_t RelayConnection::give_back(bool sends_urgent_byte) const {
+  if (sends_urgent_byte) ::send(client_, "", 1, MSG_OOB | MSG_NOSIGNAL);
+  return connection_id(TcpAddress::remote_end(client_), TcpAddress::local_end(client_));
+}
+
+// --- passing bytes on ---
+
+bool RelayConnection::handle_event(Deadline now) {
+  const int target = target_ ? target_->descriptor() : -1;
+  if (is_established_ && may_be_held_by_target_ && !check_first_response(target, now)) return false;
+  if (is_held()) return (ready_events_of(client_) & (POLLERR | POLLHUP)) == 0;
+  if (is_reset_) return true;
+
+  if (!has_finished()) {
+    transfer(request_, client_, target, response_, now);
+    has_client_ended_first_ |= request_.state == Flow::State::kEnded && response_.state == Flow::State::kOpen;
+    if (!may_be_held_by_target_) transfer(response_, target, client_, request_, now);
+    if (!has_finished()) return true;
+
+    set_socket_option(client_, IPPROTO_TCP, TCP_USER_TIMEOUT, static_cast<int>(kRelayHoldTimeout.count()));
+  }
+  return has_undelivered_bytes(client_);
+}
+
+// If a peer no longer reads, its last bytes are still passed on, such as the error for an upload that is too large.
+bool RelayConnection::has_finished() const {
+  if (request_.state == Flow::State::kSourceFailed || response_.state == Flow::State::kSourceFailed)
+    return true;
+  return request_.state != Flow::State::kOpen && response_.state != Flow::State::kOpen;
 }
 
 void RelayConnection::transfer(Flow& flow, int source, int sink, const Flow& reverse, Deadline now) {
   for (int calls = 0; flow.state == Flow::State::kOpen; calls++) {
+    if (&flow == &response_ && is_awaiting_files()) return;
+
+    if (flow.has_read_end) {
+      flow.state = Flow::State::kEnded;
+      set_reset_on_close(sink, false);
+      ::shutdown(sink, SHUT_WR);
+      return;
+    }
     if (calls == kRelayCallsPerTurn) return watch(flow.begin < flow.end ? sink : source);
 
     if (flow.begin < flow.end) {
@@ -128,21 +184,56 @@ void RelayConnection::transfer(Flow& flow, int source, int sink, const Flow& rev
     if (flow.end == flow.buffer.size()) flow.is_repeatable = false;
     if (!flow.is_repeatable) flow.begin = flow.end = 0;
 
-    const ssize_t received = ::recv(source, &flow.buffer[flow.end], flow.buffer.size() - flow.end, 0);
-    if (received < 0 && errno == EAGAIN) return;
-
-    const bool has_failed = received < 0 || !may_pass_on(flow);
-    if (!has_failed && received > 0) {
-      flow.end += static_cast<size_t>(received);
-    } else if (has_failed || reverse.state == Flow::State::kSinkFailed) {  // a reset is reported only once
-      flow.state = Flow::State::kSourceFailed;
-    } else {
-      flow.state = Flow::State::kEnded;
-      set_reset_on_close(sink, false);
-      ::shutdown(sink, SHUT_WR);
-    }
+    const ssize_t size = ::recv(source, &flow.buffer[flow.end], flow.buffer.size() - flow.end, 0);
+    if (size < 0 && errno == EAGAIN) return;
+    receive(flow, source, reverse, size, now);
   }
 }
+
+// Takes the result of recv().
+void RelayConnection::receive(Flow& flow, int source, const Flow& reverse, ssize_t size, Deadline now) {
+  // A reset is reported only once.
+  if (size < 0 || (size == 0 && reverse.state == Flow::State::kSinkFailed)) {
+    flow.state = Flow::State::kSourceFailed;
+    return;
+  }
+
+  flow.end += static_cast<size_t>(size);
+  flow.has_read_end = size == 0;
+  if (&flow == &response_) await_files(source, static_cast<size_t>(size), now);
+}
+
+// --- waiting for the files ---
+
+// Called when `size` bytes of the response have been read, or its end. A wait also covers what the kernel has received behind them.
+void RelayConnection::await_files(int target, size_t size, Deadline now) {
+  if (barrier_ == nullptr) return;
+  if (size != 0 && size <= covered_bytes_) {
+    covered_bytes_ -= size;
+    return;
+  }
+
+  const bool is_bulk = size == response_.buffer.size();
+  covered_bytes_ = is_bulk ? unread_bytes(target) : 0;
+  if (barrier_->is_clear()) return;
+
+  if (is_bulk && !std::exchange(has_large_window_, true)) enlarge_receive_buffer(target);
+  wait_ = barrier_->begin_wait(client_);
+  waits_since_ = now;
+}
+
+// Also returns true if the wait has failed, which ends the response.
+bool RelayConnection::is_awaiting_files() {
+  if (wait_ == nullptr) return false;
+  if (wait_->state == RelayBarrier::Wait::State::kOpen) return true;
+
+  const bool has_failed = wait_->state == RelayBarrier::Wait::State::kFailed;
+  if (has_failed) response_.state = Flow::State::kSourceFailed;
+  wait_.reset();
+  return has_failed;
+}
+
+// --- ending ---
 
 void RelayConnection::handle_new_holder(Deadline now) {
   if (is_held() || !target_) return target_.reset();
@@ -165,17 +256,31 @@ void RelayConnection::handle_new_holder(Deadline now) {
   set_socket_option(target, IPPROTO_TCP, TCP_USER_TIMEOUT, static_cast<int>(kFormerHolderTimeout.count()));
 }
 
-bool RelayConnection::has_timed_out(Deadline now) const {
-  if (is_held()) return now >= accepted_at_ + kRelayHoldTimeout;
-
-  const Deadline idle_since = std::max({holder_changed_at_, request_.active_at, response_.active_at});
-  if (may_be_held_by_target_) return now - kRelayHoldTimeout >= idle_since;
-  return now - kFormerHolderTimeout >= idle_since;
+bool RelayConnection::is_between_requests() const {
+  return response_.state != Flow::State::kOpen || request_.active_at == Deadline() ||
+         response_.active_at > request_.active_at;
 }
 
-bool RelayConnection::is_between_requests(Deadline now) const {
-  const bool has_responded = response_.active_at > request_.active_at && response_.begin == response_.end;
-  return has_responded && now >= response_.active_at + kPauseBetweenRequests;
+bool RelayConnection::must_end(Deadline now, bool is_stopping) {
+  if (is_held()) return now >= accepted_at_ + (is_stopping ? kFormerHolderTimeout : kRelayHoldTimeout);
+  if (is_reset_) return is_stopping;  // no further route will arrive
+  if (wait_ != nullptr) return now >= waits_since_ + kRelayHoldTimeout;
+  if (!is_stopping && holder_changed_at_ == Deadline::max()) return false;
+
+  // A client that reads slowly is not idle.
+  const bool has_buffered_bytes = response_.state == Flow::State::kOpen && response_.begin < response_.end;
+  if (has_buffered_bytes || has_undelivered_bytes(client_)) delivering_at_ = now;
+
+  const Deadline idle_since =
+      std::max({accepted_at_, delivering_at_, request_.active_at, response_.active_at});
+  if (is_stopping && is_between_requests() && now >= idle_since + kPauseBetweenRequests) return true;
+  return now - (may_be_held_by_target_ ? kRelayHoldTimeout : kFormerHolderTimeout) >=
+         std::max(holder_changed_at_, idle_since);
+}
+
+uint16_t RelayConnection::port_in_time_wait() const {
+  const bool has_ended = has_client_ended_first_ && response_.state == Flow::State::kEnded;
+  return has_ended && target_ ? target_->source().port() : 0;
 }
 
 }  // namespace dqlite::launcher

@@ -2,11 +2,12 @@
 // any number of targets can be tried.
 //
 // A socket is closed with a reset unless the end of its stream has been passed on, also if the relay is killed. Otherwise a
-// truncated stream would look complete.
+// truncated stream would look complete. A reset discards what the peer has not received, so it waits for that.
 //
-// The holder's relay accepts connections from other relays even while its program is closed, and may then have to exit. So a
-// relay *returns* a connection that it has not passed on: it sends one byte of TCP urgent data before the reset. Ordinary
-// clients do not see that byte. A relay that gets it holds the connection again, if the whole request is still in its buffer.
+// The holder's relay accepts connections from other relays even while its program is closed, and may then have to exit. So it
+// *returns* the connections that it has not passed on: it resets them, and its launcher lists them in the release of the lock. A
+// relay that finds its connection in that list holds it again, if the whole request is still in its buffer. Launchers before
+// 0.28 know no list. They send and expect one byte of TCP urgent data before the reset, which a firewall may turn into ordinary data.
 #pragma once
 
 #include <array>
@@ -15,7 +16,7 @@
 #include <optional>
 
 #include "codec/base/clock.h"
-#include "codec/base/file_barrier.h"
+#include "extension/programs/run/single/relay_barrier.h"
 #include "extension/programs/run/single/relay_sockets.h"
 
 namespace dqlite::launcher {
@@ -28,19 +29,26 @@ class RelayConnection {
   RelayConnection(const RelayConnection&) = delete;
   RelayConnection& operator=(const RelayConnection&) = delete;
 
-  // Takes an attempt to reach the target. The connection must be held. Each part of a response waits for `barrier`, unless that is null.
-  void connect(OutgoingSocket attempt, bool may_be_relay, std::shared_ptr<base::FileBarrier> barrier);
+  // Takes an attempt to reach the target of `route`. The connection must be held. Responses wait for `barrier`, unless that is null.
+  void connect(OutgoingSocket attempt, const ForwardRoute& route, std::shared_ptr<RelayBarrier> barrier);
   // Checks the attempt that is under way, if any. Returns its start if it has failed.
   std::optional<Deadline> finish_attempt(Deadline now);
   // Returns false if the connection has ended.
   bool handle_event(Deadline now);
   void handle_new_holder(Deadline now);
+  // Holds the connection again if it is one of `returned`. Returns true if it does.
+  bool take_back(const std::vector<uint64_t>& returned);
+  // Returns the entry for that list. The connection must be held, and must be destroyed next.
+  [[nodiscard]] uint64_t give_back(bool sends_urgent_byte) const;
 
   [[nodiscard]] bool is_held() const { return !is_established_; }
   [[nodiscard]] bool is_connecting() const { return is_held() && target_.has_value(); }
-  [[nodiscard]] bool has_timed_out(Deadline now) const;
-  // True if the program has sent the last bytes, and that was a while ago.
-  [[nodiscard]] bool is_between_requests(Deadline now) const;
+  // True if `handle_event` must be called even without an event.
+  [[nodiscard]] bool needs_tick() const { return is_connecting() || in_doubt_until_ || has_finished(); }
+  // True if it has waited or been idle for too long. With `is_stopping`, also if it is between two requests.
+  bool must_end(Deadline now, bool is_stopping);
+  // Returns the port that this connection leaves in TIME_WAIT on its way to the target, or 0.
+  [[nodiscard]] uint16_t port_in_time_wait() const;
 
  private:
   // One direction. The source is read only when all of the buffer has been sent.
@@ -51,24 +59,41 @@ class RelayConnection {
     Deadline active_at{};
     size_t begin = 0;
     size_t end = 0;
+    bool has_read_end = false;
     bool is_repeatable = false;          // true if the buffer keeps the stream from its first byte
     std::array<char, 32 * 1024> buffer;  // not initialized, so that unused pages take no memory
   };
 
   void watch(int socket) const;
-  bool check_first_response(int target);
+  bool check_first_response(int target, Deadline now);
   bool hold_again();
-  [[nodiscard]] bool may_pass_on(const Flow& flow) const;
   void transfer(Flow& flow, int source, int sink, const Flow& reverse, Deadline now);
+  void receive(Flow& flow, int source, const Flow& reverse, ssize_t size, Deadline now);
+  void await_files(int target, size_t size, Deadline now);
+  bool is_awaiting_files();
+  [[nodiscard]] bool has_finished() const;
+  [[nodiscard]] bool is_between_requests() const;
 
   const int epoll_;
   const int client_;
-  std::optional<OutgoingSocket> target_;
-  std::shared_ptr<base::FileBarrier> barrier_;
-  bool is_established_ = false;
-  bool may_be_held_by_target_ = false;  // true until a target that may be a relay has responded
   const Deadline accepted_at_;
+  std::optional<OutgoingSocket> target_;
+  bool is_established_ = false;
+  bool has_client_ended_first_ = false;
   Deadline holder_changed_at_ = Deadline::max();
+  Deadline delivering_at_{};  // when the client last had bytes of the response still to receive
+
+  bool may_be_held_by_target_ = false;  // true until a target that may be a relay has responded
+  bool may_get_urgent_byte_ = false;
+  bool is_reset_ = false;  // by that target, before any response
+  std::optional<Deadline>
+      in_doubt_until_;  // set while it is unknown whether that target has returned the connection
+
+  std::shared_ptr<RelayBarrier> barrier_;
+  std::shared_ptr<const RelayBarrier::Wait> wait_;  // of the response's buffer, and of the covered bytes
+  Deadline waits_since_{};
+  size_t covered_bytes_ = 0;  // the next bytes in the target's socket, which need no wait of their own
+  bool has_large_window_ = false;
 
   Flow request_;
   Flow response_;

@@ -31,7 +31,11 @@ std::string explain_listen_failure(int error, const ForwardRule& rule) {
 
 // --- inputs ---
 
-void RelayPort::follow(const ForwardRoute& route) {
+void RelayPort::follow(const ForwardRoute& route, const std::vector<uint64_t>& returned) {
+  for (auto& [client, connection] : connections_) {
+    if (!returned.empty() && connection.take_back(returned)) held_.insert(client);
+  }
+
   const ForwardRoute previous = std::exchange(route_, route);
   if (previous.epoch != 0 && route.epoch != previous.epoch) {
     for (auto& [client, connection] : connections_) connection.handle_new_holder(context_.now);
@@ -41,7 +45,9 @@ void RelayPort::follow(const ForwardRoute& route) {
   if (is_new_target) {
     target_.reset(route.target);
     const bool has_files = route.target.is_local && !context_.barrier_path.empty();
-    barrier_ = has_files ? std::make_shared<base::FileBarrier>(context_.barrier_path) : nullptr;
+    barrier_ = has_files ? std::make_shared<RelayBarrier>(context_.epoll, context_.barrier_path) : nullptr;
+    barriers_.push_back(barrier_);
+    std::erase_if(barriers_, [](const auto& each) { return each.expired(); });
   }
   listen_on(route.listen);
 
@@ -52,41 +58,53 @@ void RelayPort::follow(const ForwardRoute& route) {
   report_target();
 }
 
-void RelayPort::stop() {
+void RelayPort::stop(bool sends_urgent_byte, std::vector<uint64_t>& returned) {
   is_stopping_ = true;
   listen_on({});
+  for (const int client : has_no_program() ? std::exchange(held_, {}) : std::set<int>()) {
+    returned.push_back(connections_.at(client).give_back(sends_urgent_byte));
+    connections_.erase(client);
+  }
   tick();
 }
 
 void RelayPort::handle_event(int socket) {
+  if (socket == RelayBarrier::kEventKey) return read_barriers();
   if (socket == listener_) may_accept_ = true;
   if (connections_.contains(socket)) advance(socket);
   if (target_.is_probe(socket)) connect_held();
 }
 
 void RelayPort::tick() {
-  for (const int client : std::vector<int>(held_.begin(), held_.end())) {
-    if (connections_.at(client).is_connecting()) advance(client);
+  for (auto next = connections_.begin(); next != connections_.end();) {
+    const auto& [client, connection] = *next++;
+    if (connection.needs_tick()) advance(client);
   }
   connect_held();
 
-  std::erase_if(connections_, [this](const auto& each) {
-    const bool ends = must_end(each.second);
-    if (ends) held_.erase(each.first);
-    return ends;
-  });
+  for (auto each = connections_.begin(); each != connections_.end();) {
+    const bool ends = each->second.must_end(context_.now, is_stopping_);
+    if (ends) held_.erase(each->first);
+    each = ends ? connections_.erase(each) : std::next(each);
+  }
   report_target();
 }
 
 // --- connections ---
 
-bool RelayPort::must_end(const RelayConnection& connection) const {
-  if (connection.has_timed_out(context_.now)) return true;
-  if (!is_stopping_) return false;
-  if (!connection.is_held()) return connection.is_between_requests(context_.now);
+// Called when the launcher exits, so that no further route will arrive.
+bool RelayPort::has_no_program() const {
+  const bool is_closed = route_.is_program_stopping || !target_.open_address();
+  return !route_.target.is_set() || (route_.target.is_local && is_closed);
+}
 
-  // No further route will arrive, and this launcher's program has exited.
-  return !connection.is_connecting() && (!route_.target.is_set() || route_.target.is_local);
+void RelayPort::read_barriers() {
+  for (const std::weak_ptr<RelayBarrier>& each : barriers_) {
+    const std::shared_ptr<RelayBarrier> barrier = each.lock();
+    for (const int client : barrier != nullptr ? barrier->read_answer() : std::vector<int>()) {
+      if (connections_.contains(client)) advance(client);
+    }
+  }
 }
 
 void RelayPort::advance(int client) {
@@ -100,7 +118,10 @@ void RelayPort::advance(int client) {
     return;
   }
   held_.erase(client);
-  if (!is_open) connections_.erase(client);
+  if (is_open) return;
+
+  if (const uint16_t port = connection.port_in_time_wait()) target_.note_closed(port, context_.now);
+  connections_.erase(client);
 }
 
 void RelayPort::connect_held() {
@@ -115,14 +136,12 @@ void RelayPort::connect_held() {
   const std::optional<TcpAddress>& address = target_.open_address();
   if (!address) return;
 
-  // After a switchover, the former holder's relay takes a shared port back from its program.
-  const bool may_be_relay = route_.target.may_be_relay || route_.is_program_stopping;
   for (const int client : held_) {
     RelayConnection& connection = connections_.at(client);
     if (connection.is_connecting()) continue;
 
-    if (!probe) probe.emplace(*address, context_.now);
-    connection.connect(std::move(*probe), may_be_relay, barrier_);
+    if (!probe) probe.emplace(target_.connect(*address, context_.now));
+    connection.connect(std::move(*probe), route_, barrier_);
     probe.reset();
   }
 

@@ -25,9 +25,11 @@ class RelayPort {
   RelayPort(ForwardRule rule, RelayContext& context)
       : rule_(std::move(rule)), context_(context), target_(context.epoll, context.listeners) {}
 
-  void follow(const ForwardRoute& route);
-  // Closes the listener. From then on, `tick` ends the connections that need not be awaited.
-  void stop();
+  // `returned` is LockView::returned.
+  void follow(const ForwardRoute& route, const std::vector<uint64_t>& returned);
+  // Closes the listener, and adds the connections that it returns to `returned`. From then on, `tick` ends the connections that need not
+  // be awaited.
+  void stop(bool sends_urgent_byte, std::vector<uint64_t>& returned);
   // Ignores the sockets of other ports.
   void handle_event(int socket);
   void accept_connections();
@@ -47,7 +49,8 @@ class RelayPort {
   void advance(int client);
   void connect_held();
   void report_target();
-  [[nodiscard]] bool must_end(const RelayConnection& connection) const;
+  void read_barriers();
+  [[nodiscard]] bool has_no_program() const;
 
   const ForwardRule rule_;
   RelayContext& context_;
@@ -63,8 +66,9 @@ class RelayPort {
   std::string listen_problem_;
 
   RelayTarget target_;
-  std::shared_ptr<base::FileBarrier>
-      barrier_;  // of the target's run, if that is on this machine and has --files
+  std::shared_ptr<RelayBarrier> barrier_;  // of the target's run, if that is on this machine and has --files
+  std::vector<std::weak_ptr<RelayBarrier>>
+      barriers_;  // with those that connections to earlier runs still use
   std::string target_problem_;
 
   std::map<int, RelayConnection> connections_;  // by the client's socket

@@ -22,7 +22,7 @@ constexpr std::chrono::milliseconds kRelayTick{100};
 
 // Returns how many connections fit on each port. Each needs two descriptors; otherwise held connections could take them all.
 size_t raise_relay_descriptor_limit(size_t ports) {
-  const rlim_t reserved = 12 + 4 * ports;
+  const rlim_t reserved = 12 + 6 * ports;
   const rlim_t limit = raise_descriptor_limit();
   return static_cast<size_t>((std::max(limit, reserved + 2 * ports) - reserved) / (2 * ports));
 }
@@ -52,11 +52,8 @@ class RelayLoop {
   }
 
  private:
-  [[nodiscard]] bool is_stopping() const { return exit_at_ != Deadline::max(); }
-
   [[nodiscard]] bool has_finished() const {
-    if (!is_stopping()) return false;
-    return context_.now >= exit_at_ || std::ranges::none_of(ports_, &RelayPort::has_connections);
+    return is_stopping_ && std::ranges::none_of(ports_, &RelayPort::has_connections);
   }
 
   void handle_event(int socket) {
@@ -73,29 +70,37 @@ class RelayLoop {
   void read_commands() {
     std::optional<RelayCommand> newest;
     while (is_readable(supervisor_, 0)) {
+      RelayCommand command;
       // An empty packet means that the supervisor has exited.
-      if (!read_fields(receive_packet(supervisor_), newest.emplace())) ::_exit(0);
+      if (!read_fields(receive_packet(supervisor_), command)) ::_exit(0);
+
+      // The route tells a relay that stops whether its program is gone.
+      if (newest && command.action == RelayCommand::Action::kStop) execute(*newest);
+      newest = std::move(command);
     }
     if (newest) execute(*newest);
   }
 
   void execute(const RelayCommand& command) {
     if (command.action == RelayCommand::Action::kStop) {
-      exit_at_ = context_.now + kRelayDrainTime;
-      for (RelayPort& port : ports_) port.stop();
-      return;
+      is_stopping_ = true;
+      std::vector<uint64_t> returned;
+      for (RelayPort& port : ports_) port.stop(command.sends_urgent_byte, returned);
+      returned.resize(std::min(returned.size(), codec::kMaxReturnedConnections));
+      return send_report(true, std::move(returned));
     }
 
     size_t index = 0;
-    for (RelayPort& port : ports_) port.follow(command.routes.at(index++));
+    for (RelayPort& port : ports_) port.follow(command.routes.at(index++), command.returned);
     if (command.action == RelayCommand::Action::kYield) send_report(true);
   }
 
-  void send_report(bool has_yielded) {
+  void send_report(bool is_confirmation, std::vector<uint64_t> returned = {}) {
     const auto failed =
         std::ranges::find_if(ports_, [](const RelayPort& port) { return !port.problem().empty(); });
-    const RelayReport report{has_yielded, failed == ports_.end() ? "" : failed->problem()};
-    if (!has_yielded && report.problem == reported_problem_) return;
+    const RelayReport report{is_confirmation, failed == ports_.end() ? "" : failed->problem(),
+                             std::move(returned)};
+    if (!is_confirmation && report.problem == reported_problem_) return;
 
     const Bytes packet = write_fields(report);
     if (::send(supervisor_, packet.data(), packet.size(), MSG_DONTWAIT | MSG_NOSIGNAL) > 0)
@@ -107,7 +112,7 @@ class RelayLoop {
   std::list<RelayPort> ports_;
   std::string reported_problem_;
   Deadline next_tick_at_{};
-  Deadline exit_at_ = Deadline::max();
+  bool is_stopping_ = false;
 };
 
 }  // namespace

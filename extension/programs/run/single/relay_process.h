@@ -1,7 +1,6 @@
 // The child process of `--forward`. It listens, holds connections and relays them, as the supervisor commands.
 #pragma once
 
-#include <chrono>
 #include <cstdint>
 #include <string>
 #include <vector>
@@ -10,29 +9,29 @@
 
 namespace dqlite::launcher {
 
-// After kStop, the relay exits within this time.
-inline constexpr std::chrono::seconds kRelayDrainTime{2};
-
 // One packet. Each command replaces all earlier ones.
 struct RelayCommand {
   enum class Action : uint8_t {
     kFollow,
     kYield,  // like kFollow, but is confirmed once the listeners of the shared ports are closed
-    kStop,
+    kStop,   // is confirmed with the returned connections; the relay exits when it has no others left
   };
 
   Action action = Action::kFollow;
   std::vector<ForwardRoute> routes{};  // one for each rule, except in kStop
+  std::vector<uint64_t> returned{};    // as in LockView
+  bool sends_urgent_byte = false;      // in kStop: true if older launchers need that for returned connections
 
-  static void fields(auto& m, auto& each) { each(m.action, m.routes); }
+  static void fields(auto& m, auto& each) { each(m.action, m.routes, m.returned, m.sends_urgent_byte); }
 };
 
-// One packet from the relay, after kYield or if the problem has changed.
+// One packet from the relay, after kYield and kStop, or if the problem has changed.
 struct RelayReport {
-  bool has_yielded = false;
+  bool is_confirmation = false;
   std::string problem{};  // of the first port that has one
+  std::vector<uint64_t> returned{};
 
-  static void fields(auto& m, auto& each) { each(m.has_yielded, m.problem); }
+  static void fields(auto& m, auto& each) { each(m.is_confirmation, m.problem, m.returned); }
 };
 
 // `supervisor` is the socket for both kinds of packets. All signals must be blocked. With --files, the answers of a program on this

@@ -1,10 +1,12 @@
 #include "extension/programs/run/single/relay_sockets.h"
 
+#include <linux/sockios.h>
 #include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
 #include <sys/epoll.h>
+#include <sys/ioctl.h>
 #include <unistd.h>
 
 #include <array>
@@ -22,6 +24,7 @@ constexpr std::chrono::seconds kHostLookupInterval{1};
 // Without this limit, the kernel would repeat its SYN at ever longer intervals, and no other address would be tried.
 constexpr std::chrono::seconds kRelayConnectTimeout{4};
 constexpr int kRelayKeepAliveSeconds = 60;
+constexpr int kLargeWindowBytes = 8 << 20;
 
 TcpAddress without_ipv4_mapping(const TcpAddress& address) {
   sockaddr_in6 ipv6{};
@@ -68,13 +71,50 @@ TcpAddress TcpAddress::local_end(int socket) {
   return without_ipv4_mapping(address);
 }
 
+TcpAddress TcpAddress::remote_end(int socket) {
+  TcpAddress address;
+  ::getpeername(socket, reinterpret_cast<sockaddr*>(&address.storage), &address.length);
+  return without_ipv4_mapping(address);
+}
+
+// The addresses are reserved for documentation. Connecting a UDP socket sends nothing.
+std::optional<TcpAddress> TcpAddress::routed_source(int family) {
+  std::optional<TcpAddress> source;
+  const int socket = ::socket(family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+  for (const TcpAddress& far : numeric_tcp_addresses({family == AF_INET ? "192.0.2.1" : "2001:db8::1", 9})) {
+    if (::connect(socket, far.get(), far.length) == 0) source = local_end(socket);
+  }
+  if (socket >= 0) ::close(socket);
+  return source;
+}
+
+// Both families have the port in the same place.
+uint16_t TcpAddress::port() const {
+  sockaddr_in either{};
+  std::memcpy(&either, &storage, sizeof either);
+  return ntohs(either.sin_port);
+}
+
+TcpAddress TcpAddress::with_port(uint16_t port) const {
+  sockaddr_in either{};
+  std::memcpy(&either, &storage, sizeof either);
+  either.sin_port = htons(port);
+
+  TcpAddress address = *this;
+  std::memcpy(&address.storage, &either, sizeof either);
+  return address;
+}
+
+TcpAddress TcpAddress::wildcard() const {
+  TcpAddress address{.length = length};
+  address.storage.ss_family = storage.ss_family;
+  return address;
+}
+
 HostAndPort TcpAddress::numeric() const {
   std::array<char, NI_MAXHOST> host{};
   ::getnameinfo(get(), length, host.data(), host.size(), nullptr, 0, NI_NUMERICHOST);
-
-  sockaddr_in either{};  // both families have the port in the same place
-  std::memcpy(&either, &storage, sizeof either);
-  return {host.data(), ntohs(either.sin_port)};
+  return {host.data(), port()};
 }
 
 // Only a local address can be both ends of a route. bind() alone would accept any address with ip_nonlocal_bind. Connecting a
@@ -151,6 +191,31 @@ void configure_relayed_socket(int socket) {
   set_reset_on_close(socket, true);
 }
 
+// Unlike SO_RCVBUF, the low-water mark is limited by tcp_rmem, and not by the much lower rmem_max. The buffer keeps its size afterwards.
+void enlarge_receive_buffer(int socket) {
+  set_socket_option(socket, SOL_SOCKET, SO_RCVLOWAT, kLargeWindowBytes);
+  set_socket_option(socket, SOL_SOCKET, SO_RCVLOWAT, 1);
+}
+
+size_t unread_bytes(int socket) {
+  int count = 0;
+  return ::ioctl(socket, SIOCINQ, &count) == 0 ? static_cast<size_t>(count) : 0;
+}
+
+bool has_undelivered_bytes(int socket) {
+  int count = 0;
+  if (::ioctl(socket, SIOCOUTQ, &count) != 0 || count == 0) return false;
+
+  tcp_info info{};
+  socklen_t size = sizeof info;
+  return ::getsockopt(socket, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 && info.tcpi_state != TCP_CLOSE;
+}
+
+bool has_peer_closed(int socket) {
+  pollfd watched{socket, POLLRDHUP, 0};
+  return ::poll(&watched, 1, 0) > 0;
+}
+
 int ready_events_of(int socket) {
   pollfd watched{socket, POLLOUT, 0};
   ::poll(&watched, 1, 0);
@@ -165,9 +230,11 @@ void watch_socket(int epoll, int socket, uint32_t events, int key) {
     ::epoll_ctl(epoll, EPOLL_CTL_MOD, socket, &event);
 }
 
-OutgoingSocket::OutgoingSocket(const TcpAddress& target, Deadline now)
+OutgoingSocket::OutgoingSocket(const TcpAddress& target, Deadline now,
+                               const std::optional<TcpAddress>& source)
     : socket_(::socket(target.storage.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0)),
-      began_at_(now) {
+      began_at_(now),
+      target_(target) {
   if (socket_ < 0) {
     error_ = errno;
     return;
@@ -176,15 +243,25 @@ OutgoingSocket::OutgoingSocket(const TcpAddress& target, Deadline now)
   // The kernel may choose the program's port as the source port, which must not keep the program from listening.
   set_socket_option(socket_, SOL_SOCKET, SO_REUSEADDR, 1);
   configure_relayed_socket(socket_);
-  if (::connect(socket_, target.get(), target.length) != 0 && errno != EINPROGRESS) error_ = errno;
+  if (source) {
+    set_socket_option(socket_, IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, 1);
+    if (::bind(socket_, source->get(), source->length) != 0) error_ = errno;
+  }
+  if (error_ == 0 && ::connect(socket_, target.get(), target.length) != 0 && errno != EINPROGRESS)
+    error_ = errno;
+  if (error_ == 0) source_ = TcpAddress::local_end(socket_);
 
   // On the program's machine, such a socket would be its own peer, and return each request as the response.
-  if (error_ == 0 && TcpAddress::local_end(socket_) == target) error_ = ECONNREFUSED;
+  if (error_ == 0 && source_ == target) error_ = ECONNREFUSED;
   if (error_ != 0) ::close(std::exchange(socket_, -1));
 }
 
 OutgoingSocket::OutgoingSocket(OutgoingSocket&& other) noexcept
-    : socket_(std::exchange(other.socket_, -1)), error_(other.error_), began_at_(other.began_at_) {}
+    : socket_(std::exchange(other.socket_, -1)),
+      error_(other.error_),
+      began_at_(other.began_at_),
+      source_(other.source_),
+      target_(other.target_) {}
 
 OutgoingSocket::~OutgoingSocket() {
   if (socket_ >= 0) ::close(socket_);

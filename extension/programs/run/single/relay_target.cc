@@ -16,6 +16,8 @@ constexpr std::chrono::milliseconds kProbeIntervalWithoutClients{1000};
 constexpr std::chrono::seconds kUnreachableReportDelay{10};
 // Without this limit, clients of many addresses would make each round of probes long.
 constexpr size_t kMaxTargetHosts = 16;
+// A port in TIME_WAIT is used again after this time, as with the sysctl tcp_tw_reuse.
+constexpr std::chrono::seconds kPortReuseDelay{1};
 
 void add_distinct_address(std::vector<TcpAddress>& addresses, const TcpAddress& address) {
   if (std::ranges::count(addresses, address) == 0) addresses.push_back(address);
@@ -27,6 +29,7 @@ void RelayTarget::reset(const ForwardTarget& target) {
   target_ = target;
   lookups_.clear();
   for (const std::string& host : target.hosts) lookups_.emplace_back(HostAndPort{host, target.port});
+  source_lookup_ = target.source.empty() ? HostLookup() : HostLookup({target.source, target.port});
 
   open_address_.reset();
   closed_since_.reset();
@@ -46,6 +49,30 @@ void RelayTarget::note_client(int client) {
   lookups_.emplace_back(HostAndPort{host, target_.port});
 }
 
+std::optional<TcpAddress> RelayTarget::remote_source(const TcpAddress& address) {
+  const int family = address.storage.ss_family;
+  for (const TcpAddress& each : source_lookup_.addresses()) {
+    if (each.storage.ss_family == family && !each.numeric().is_loopback() && each.is_local()) return each;
+  }
+
+  const std::optional<TcpAddress> routed = TcpAddress::routed_source(family);
+  return routed && !routed->numeric().is_loopback() ? routed : std::nullopt;
+}
+
+// The kernel would not choose a port in TIME_WAIT, so that 470 connections a second would take them all. It lets a bound socket replace
+// one, if TCP timestamps make that safe.
+OutgoingSocket RelayTarget::connect(const TcpAddress& address, Deadline now) {
+  const std::optional<TcpAddress> source = target_.needs_source ? remote_source(address) : address.wildcard();
+  if (!source) return {ForwardFailure::kNoSource, now};
+
+  if (!closed_ports_.empty() && now >= closed_ports_.front().second + kPortReuseDelay) {
+    OutgoingSocket socket(address, now, source->with_port(closed_ports_.front().first));
+    closed_ports_.pop_front();
+    if (socket.descriptor() >= 0) return socket;
+  }
+  return {address, now, target_.needs_source ? std::optional(source->with_port(0)) : std::nullopt};
+}
+
 void RelayTarget::note_failure(Deadline began_at) {
   open_address_.reset();
   if (!closed_since_) closed_since_ = began_at;
@@ -59,7 +86,7 @@ std::optional<OutgoingSocket> RelayTarget::probe(bool has_clients, Deadline now)
 
   for (; !untried_.empty(); untried_.erase(untried_.begin())) {
     if (!probe_) {
-      probe_.emplace(untried_.front(), now);
+      probe_.emplace(connect(untried_.front(), now));
       watch_socket(epoll_, probe_->descriptor(), EPOLLOUT | EPOLLET, probe_->descriptor());
     }
 
@@ -88,6 +115,7 @@ void RelayTarget::begin_round(Deadline now) {
     for (const TcpAddress& address : lookup.addresses()) add_distinct_address(untried_, address);
     lookup.refresh();
   }
+  source_lookup_.refresh();
 
   // A member's own address may be that of a NAT gateway, or a name with a stale record.
   if (target_.is_local) std::erase_if(untried_, [](const TcpAddress& each) { return !each.is_local(); });

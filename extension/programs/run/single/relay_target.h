@@ -2,6 +2,7 @@
 // turn, however many clients are held. No function blocks.
 #pragma once
 
+#include <deque>
 #include <optional>
 #include <string>
 #include <vector>
@@ -21,7 +22,11 @@ class RelayTarget {
 
   // Returns the address that has accepted the last probe, or nothing if the target must be probed.
   [[nodiscard]] const std::optional<TcpAddress>& open_address() const { return open_address_; }
-  // Called when a connection to that address, which began at `began_at`, has failed.
+  // Begins a connection to an address of the target.
+  OutgoingSocket connect(const TcpAddress& address, Deadline now);
+  // Called when a connection has left its source port in TIME_WAIT.
+  void note_closed(uint16_t port, Deadline now) { closed_ports_.emplace_back(port, now); }
+  // Called when a connection to the open address, which began at `began_at`, has failed.
   void note_failure(Deadline began_at);
   // Continues to probe. Returns the probe once it is connected, so that a held client can use it.
   std::optional<OutgoingSocket> probe(bool has_clients, Deadline now);
@@ -32,6 +37,7 @@ class RelayTarget {
   [[nodiscard]] std::optional<ForwardFailure> lasting_failure(Deadline now) const;
 
  private:
+  std::optional<TcpAddress> remote_source(const TcpAddress& address);
   void begin_round(Deadline now);
   void note_error(std::string address, int error);
 
@@ -40,6 +46,8 @@ class RelayTarget {
 
   ForwardTarget target_;
   std::vector<HostLookup> lookups_;
+  HostLookup source_lookup_;
+  std::deque<std::pair<uint16_t, Deadline>> closed_ports_;  // the oldest first
   std::optional<TcpAddress> open_address_;
   std::optional<Deadline> closed_since_;
   std::optional<ForwardFailure> failure_;

@@ -145,6 +145,55 @@ Status apply_forward_to(const CommandLine& line, std::vector<ForwardRule>& rules
   return Status::ok();
 }
 
+Status apply_forward_as_remote(std::vector<ForwardRule>& rules) {
+  if (std::ranges::none_of(rules, &ForwardRule::is_mapped))
+    return {Code::kInvalid,
+            "--forward-as-remote requires --forward with two ports, as in --forward 8080:8000"};
+
+  for (ForwardRule& rule : rules) rule.is_remote = rule.is_mapped();
+  return Status::ok();
+}
+
+Result<HealthCheck> read_health_check(const CommandLine& line, const std::vector<ForwardRule>& rules) {
+  const std::string& typed = line.values.at("health_check");
+  const std::string invalid = "invalid --health-check '" + typed + "': ";
+  Result<HealthCheck> check = HealthCheck::parse(typed);
+  if (!check.is_ok()) return Status(Code::kInvalid, invalid + check.status().message());
+  if (!check_port_of_node(line, {.port = check->address.port}, invalid).is_ok())
+    return Status(Code::kInvalid, invalid + "that is the node's port; give the program's");
+
+  for (const ForwardRule& rule : rules) {
+    if (rule.shares_port() || rule.listen.port != check->address.port ||
+        rule.program.port == rule.listen.port)
+      continue;
+    return Status(Code::kInvalid, invalid +
+                                      "dqlite-run itself listens on that port; give the program's port, " +
+                                      std::to_string(rule.program.port));
+  }
+  return check;
+}
+
+Status read_health_options(const CommandLine& line, SingleOptions& options) {
+  if (line.values.contains("health_check")) {
+    DQLITE_TRY_VALUE(options.health_check, read_health_check(line, options.forward));
+  }
+
+  HealthLimits& limits = options.health_limits;
+  for (const auto& [name, limit] :
+       {std::pair("health_timeout", &limits.timeout), {"health_start_period", &limits.start_period}}) {
+    if (!line.values.contains(name)) continue;
+    if (!options.health_check)
+      return {Code::kInvalid, option_text(name) + " requires --health-check; add that option"};
+
+    const std::string& typed = line.values.at(name);
+    const bool is_zero = limit == &limits.start_period && (typed == "0" || typed == "0s");
+    DQLITE_TRY_VALUE(const uint32_t time_ms,
+                     is_zero ? Result<uint32_t>(0U) : read_duration(line, name, kMaxStopTimeoutHours));
+    *limit = std::chrono::milliseconds(time_ms);
+  }
+  return Status::ok();
+}
+
 Status check_single_program(const CommandLine& line) {
   // A process has one fence, so the child of a replaced instance could commit with that of a second lock.
   if (std::getenv("DQLITE_RUN_FENCE") != nullptr && !line.flags.contains("check")) {
@@ -175,10 +224,12 @@ Status check_single_program(const CommandLine& line) {
 Result<std::optional<SingleOptions>> read_single_options(const CommandLine& line) {
   const bool has_name = line.values.contains("single");
   if (!has_name && !line.flags.contains("single")) {
-    for (const char* name : {"takeover", "stop_timeout", "forward", "forward_to", "files", "files_exclude"}) {
-      if (line.values.contains(name))
+    for (const std::string_view name : kSingleOptionNames) {
+      if (line.values.contains(std::string(name)))
         return Status(Code::kInvalid, option_text(name) + " requires --single; add that option");
     }
+    if (line.flags.contains("forward_as_remote"))
+      return Status(Code::kInvalid, "--forward-as-remote requires --single; add that option");
     return std::optional<SingleOptions>();
   }
   DQLITE_TRY(check_single_program(line));
@@ -201,6 +252,9 @@ Result<std::optional<SingleOptions>> read_single_options(const CommandLine& line
   if (line.values.contains("forward_to")) {
     DQLITE_TRY(apply_forward_to(line, options.forward));
   }
+  if (line.flags.contains("forward_as_remote")) DQLITE_TRY(apply_forward_as_remote(options.forward));
+  DQLITE_TRY(read_health_options(line, options));
+
   if (line.lists.contains("files")) options.files = line.lists.at("files");
   if (line.lists.contains("files_exclude")) options.files_exclude = line.lists.at("files_exclude");
   if (options.files.empty() && !options.files_exclude.empty())
@@ -217,6 +271,11 @@ std::string describe(const SingleOptions& options) {
   }
   for (const std::string& directory : options.files)
     text += " The files in " + directory + " would be replicated.";
+  if (options.health_check) {
+    text += " It would be moved or restarted if its port " +
+            std::to_string(options.health_check->address.port) + " fails the health check for " +
+            std::to_string(options.health_limits.timeout / std::chrono::seconds(1)) + " s.";
+  }
   return text;
 }
 

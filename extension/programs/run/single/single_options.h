@@ -9,6 +9,8 @@
 #include "codec/base/status.h"
 #include "extension/programs/common/command_line.h"
 #include "extension/programs/common/forward_route.h"
+#include "extension/programs/run/single/health_check.h"
+#include "extension/programs/run/single/service_record.h"
 
 namespace dqlite::launcher {
 
@@ -19,10 +21,14 @@ struct SingleOptions {
   std::optional<std::chrono::milliseconds> stop_timeout{};
   std::vector<std::string> files{};  // these two are as typed
   std::vector<std::string> files_exclude{};
+  std::optional<HealthCheck> health_check{};
+  HealthLimits health_limits{};
 };
 
-inline constexpr std::string_view kSingleOptionNames[] = {"single",     "takeover", "stop_timeout", "forward",
-                                                          "forward_to", "files",    "files_exclude"};
+inline constexpr std::string_view kSingleOptionNames[] = {
+    "single", "takeover",      "stop_timeout", "forward",        "forward_to",
+    "files",  "files_exclude", "health_check", "health_timeout", "health_start_period"};
+inline constexpr std::string_view kSingleFlagNames[] = {"paged", "forward_as_remote"};
 inline constexpr std::string_view kRepeatableOptionNames[] = {"forward", "files", "files_exclude"};
 
 // Returns nothing without --single.

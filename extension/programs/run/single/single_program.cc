@@ -22,6 +22,14 @@ namespace {
 constexpr std::chrono::milliseconds kShortWait{100};
 static_assert(codec::kIdleClaimInterval < std::chrono::seconds(1), "next_wait() sets only nanoseconds");
 
+// Without --stop-timeout, forwarded connections get this long from the start of an exit. The rest of the ten seconds of `docker stop` is
+// for the node.
+constexpr std::chrono::seconds kDefaultDrainTime{6};
+// They get at least this long after the end of the program.
+constexpr std::chrono::seconds kShortestDrainTime{2};
+// A service manager may kill the launcher after the same time as --stop-timeout.
+constexpr std::chrono::seconds kDrainMargin{1};
+
 // Unlike Clock, this clock runs while the machine is suspended.
 Deadline boot_time() {
   timespec now{};
@@ -64,11 +72,14 @@ SingleProgram::SingleProgram(SingleOptions options, const std::optional<files::F
 
 void SingleProgram::begin_claim() {
   const Result<uint64_t> claim = base::random_number();
+  const auto limits = options_.health_check ? std::optional(options_.health_limits) : std::nullopt;
+  ServiceRecord service =
+      claimant_ ? claimant_->service().for_next_claim() : ServiceRecord(limits, !options_.forward.empty());
   claimant_.emplace(codec::LockRequest{.name = options_.name,
                                        .fence = {0, claim.is_ok() ? *claim : 0},
                                        .takeover_ms = options_.takeover_ms,
                                        .forward = forwarder_.program_address()},
-                    boot_time(), options_.stop_timeout);
+                    boot_time(), options_.stop_timeout, std::move(service));
   if (!claim.is_ok()) fail(claim.status().message());
 }
 
@@ -88,6 +99,7 @@ void SingleProgram::handle_signal(const signalfd_siginfo& signal) {
     ::raise(SIGTSTP);
     return deliver_pending(SIGTSTP);
   }
+  if (number == SIGINT && must_exit_) forwarder_.end_drain();
   if (!ends_the_wait(signal) || must_exit_) return;
 
   // An exit status of 0 would tell a script that the program has run.
@@ -115,8 +127,10 @@ void SingleProgram::handle_answer(const codec::LockAnswer& answer) {
     fail(answer.status.message());
 
   const uint64_t claim = claimant_->fence().claim;
+  if (answer.status.is_ok()) own_address_ = answer.own_address;
   report_.note_answer(answer);
   carry_out(claimant_->handle_answer(answer, boot_time()));
+  report_.report_service(claimant_->service().report());
 
   if (is_waiting()) report_.report_wait(answer, claim, files_ ? files_->obstacle() : "");
   if (is_waiting() && files_ && answer.status.is_ok()) files_->keep_current();
@@ -135,7 +149,13 @@ void SingleProgram::fail(const std::string& message) {
   begin_exit();
 }
 
+Clock::duration SingleProgram::drain_time() const {
+  return options_.stop_timeout ? *options_.stop_timeout - kDrainMargin : kDefaultDrainTime;
+}
+
 void SingleProgram::begin_exit() {
+  // The program may have survived an earlier signal.
+  if (!drain_until_ || Clock::now() > drain_until_) drain_until_ = Clock::now() + drain_time();
   must_exit_ = true;
   claimant_->withdraw(boot_time());
   claimant_->program_may_stop(boot_time());
@@ -145,23 +165,39 @@ void SingleProgram::begin_exit() {
 
 bool SingleProgram::has_ended(pid_t node) {
   carry_out(claimant_->advance(boot_time()));
+  if (watch_ && claimant_->state() == Claimant::State::kRunning) watch_->advance(*claimant_, boot_time());
   if (const std::optional<codec::LockAnswer> answer = node_.take_answer()) handle_answer(*answer);
   if (node_.has_failed()) end_as_failed();
   if (child_ && child_->has_ended_except({node, forwarder_.relay(), files_ ? files_->pid() : 0}))
     end_program();
   if (files_) advance_files();
 
-  const bool is_done = claimant_->state() == Claimant::State::kDone;
-  if (must_exit_ && (is_done || !has_claimed_)) {
-    if (is_syncing_files()) return false;
-    if (files_) files_->close();
-    forwarder_.stop();
-    return true;
+  if (must_exit_ && claimant_->state() >= Claimant::State::kReleasing) {
+    // After a crash of the program, its restart on this machine is more urgent than slow clients.
+    const Deadline now = Clock::now();
+    const Clock::duration time =
+        exit_status_ == 0 ? drain_time() : std::min<Clock::duration>(drain_time(), kDefaultDrainTime);
+    forwarder_.stop(std::max(drain_until_.value_or(now + time), now + kShortestDrainTime));
   }
 
+  const bool is_done = claimant_->state() == Claimant::State::kDone;
+  // The exit may have begun during a release.
+  const bool owes_list =
+      is_done && !forwarder_.returned().empty() && !std::exchange(has_listed_returned_, true);
+  if (must_exit_ && (is_done || !has_claimed_) && !owes_list) return finish_exit();
+
   if (is_done) begin_claim();
+  if (is_done && must_exit_) claimant_->withdraw(boot_time());
   send_request();
   return false;
+}
+
+// The lock is free by now, so the successor does not wait for this.
+bool SingleProgram::finish_exit() {
+  if (is_syncing_files()) return false;
+  if (files_) files_->close();
+  files_.reset();
+  return forwarder_.has_drained();
 }
 
 void SingleProgram::send_request() {
@@ -172,6 +208,8 @@ void SingleProgram::send_request() {
 
   request->unix_time_ms = static_cast<uint64_t>(extension::archive::utc_now().time_since_epoch().count());
   request->forward_problem = forwarder_.problem();
+  request->returned = forwarder_.returned();
+  has_listed_returned_ |= !request->returned.empty();
 
   using Readiness = codec::FilesReadiness;
   Readiness files = files_ ? files_->readiness() : Readiness::kUnused;
@@ -190,8 +228,17 @@ void SingleProgram::carry_out(Claimant::Action action) {
       return begin_run();
     case Claimant::Action::kTerminateProgram:
       has_lost_contact_ = claimant_->state() == Claimant::State::kExpiring;
-      report_.report_stop(claimant_->state() == Claimant::State::kSwitching);
-      if (child_) return child_->terminate();
+      if (claimant_->service().must_replace()) {
+        report_.report_replacement();
+      } else {
+        report_.report_stop(claimant_->state() == Claimant::State::kSwitching);
+      }
+
+      if (child_) {
+        child_->terminate();
+        if (options_.health_check) child_->resume();
+        return;
+      }
       if (files_ && files_->phase() != files::FilesKeeper::Phase::kFinishing) end_run();
       return;
     case Claimant::Action::kKillProgram:
@@ -251,11 +298,14 @@ void SingleProgram::start_program() {
 
   child_.emplace(child, lineage, std::move(inherited), true, may_be_script_);
   node_.set_program(child);
+  claimant_->program_started(boot_time());
+  watch_.emplace(options_, own_address_, boot_time());
 }
 
 // The lock is kept until the last changes of the files are stored, unless it is lost already.
 void SingleProgram::end_program() {
   child_.reset();
+  watch_.reset();
   node_.set_program(0);
   forwarder_.end_run();
 
@@ -293,6 +343,11 @@ Program::Wait SingleProgram::next_wait() const {
   if (!awaits_node)
     wait =
         std::clamp(std::chrono::ceil<std::chrono::milliseconds>(std::min(next, now + wait) - now), {}, wait);
+
+  if (watch_ && claimant_->state() == Claimant::State::kRunning) {
+    const Deadline check_at = std::clamp(watch_->next_deadline(now), now, now + wait);
+    wait = std::chrono::ceil<std::chrono::milliseconds>(check_at - now);
+  }
 
   // poll() does not count the time of a suspend, but the timer does.
   const itimerspec expiry{{}, {0, std::chrono::nanoseconds(wait).count()}};

@@ -9,6 +9,7 @@
 #include "extension/programs/run/files/keeper/files_keeper.h"
 #include "extension/programs/run/single/claimant.h"
 #include "extension/programs/run/single/port_forwarder.h"
+#include "extension/programs/run/single/service_watch.h"
 #include "extension/programs/run/single/single_options.h"
 #include "extension/programs/run/single/wait_report.h"
 #include "extension/programs/run/supervisor/child_program.h"
@@ -43,7 +44,9 @@ class SingleProgram : public Program {
   void end_program();
   void end_run();
   [[nodiscard]] bool is_syncing_files() const;
+  [[nodiscard]] Clock::duration drain_time() const;
   void begin_exit();
+  bool finish_exit();
   void fail(const std::string& message);
   [[nodiscard]] bool is_waiting() const { return claimant_->state() == Claimant::State::kWaiting; }
 
@@ -62,7 +65,11 @@ class SingleProgram : public Program {
   // True from the grant until the release. With --files, that is longer than `child_` exists.
   bool is_in_run_ = false;
   std::optional<ChildProgram> child_;
+  std::optional<ServiceWatch> watch_;  // set while `child_` is
+  std::string own_address_;            // of the node
 
+  std::optional<Deadline> drain_until_;  // by Clock; set when a signal or a failure has begun the exit
+  bool has_listed_returned_ = false;     // true once a release has had the forwarder's returned connections
   bool must_exit_ = false;
   bool has_failed_ = false;
   int exit_status_ = 0;  // in the form of waitpid()

@@ -18,6 +18,7 @@ void WaitReport::note_answer(const codec::LockAnswer& answer) {
   last_failure_ = answer.status.message();
   is_node_ready_ = answer.is_ready;
   is_forced_ = answer.lock.is_forced;
+  has_ready_waiter_ = answer.lock.ready_waiters() != 0;
 }
 
 void WaitReport::report_wait(const codec::LockAnswer& answer, uint64_t claim,
@@ -48,6 +49,20 @@ void WaitReport::report_obstacle(const std::string& obstacle) {
 void WaitReport::report_start(uint64_t epoch) {
   obstacle_due_at_.reset();
   print(LOG_INFO, "starting the program: this machine holds " + lock() + ", epoch " + std::to_string(epoch));
+}
+
+void WaitReport::report_service(const codec::RunReport& report) {
+  const bool is_failing = report.service == codec::RunReport::Service::kFailing;
+  if (std::exchange(is_failing_, is_failing) == is_failing) return;
+
+  if (is_failing) print(LOG_WARNING, "warning: the program does not serve: " + report.problem);
+  if (report.service == codec::RunReport::Service::kServing) print(LOG_INFO, "the program serves now");
+}
+
+void WaitReport::report_replacement() {
+  print(LOG_WARNING,
+        std::string("stopping the program: it has failed its health check for too long, so it ") +
+            (has_ready_waiter_ ? "moves to another machine" : "is restarted here"));
 }
 
 void WaitReport::report_stop(bool is_switchover) {

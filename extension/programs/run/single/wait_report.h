@@ -20,6 +20,9 @@ class WaitReport {
   // Prints only what has changed. `claim` is this launcher's, and `own_obstacle` is why it has not asked for the lock, if anything.
   void report_wait(const codec::LockAnswer& answer, uint64_t claim, const std::string& own_obstacle);
   void report_start(uint64_t epoch);
+  // Prints when the program fails to serve, and when it serves again.
+  void report_service(const codec::RunReport& report);
+  void report_replacement();
   void report_stop(bool is_switchover);
   void report_kill(bool is_overdue);
 
@@ -34,6 +37,8 @@ class WaitReport {
   std::string last_failure_;  // empty after a confirmed answer
   bool is_node_ready_ = false;
   bool is_forced_ = false;
+  bool has_ready_waiter_ = false;
+  bool is_failing_ = false;
   std::optional<Deadline> obstacle_due_at_;
 };
 

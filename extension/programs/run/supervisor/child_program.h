@@ -36,6 +36,8 @@ class ChildProgram : public Program {
 
   // Sends SIGTERM, unless the program has got it already. A shell script's foreground commands get it too.
   void terminate();
+  // Continues the program's group if it is stopped, so that it can handle a signal.
+  void resume() { signal_group(SIGCONT); }
   // Kills the program and all its processes.
   void kill();
   // Like `has_ended`, for a launcher that has more processes than the node.

@@ -1,0 +1,93 @@
+#include "extension/node/health/failover.h"
+
+#include <algorithm>
+
+#include "extension/node/health/node_condition.h"
+
+namespace dqlite::extension {
+namespace {
+
+// Returns why a commit could not rely on the member, or an empty text.
+std::string voter_obstacle(const raft::NodeStatus& status, const raft::MemberStatus& voter) {
+  const std::string& address = voter.member.address;
+  if (is_silent(voter) || voter.is_refused) return address + " is not responding";
+  if (voter.misses_large_packets) return "large packets do not reach " + address;
+  if (voter.has_trouble || (voter.is_leader && status.is_leader_unfit)) return address + " is not ready";
+  return "";
+}
+
+// Returns why the database would stop without this member, or an empty text.
+std::string quorum_obstacle(const raft::NodeStatus& status, raft::NodeId lost) {
+  size_t voters = 0;
+  size_t survivors = 0;
+  std::string causes;
+  for (const raft::MemberStatus& each : status.members) {
+    if (each.member.role != raft::MemberRole::kVoter) continue;
+
+    voters++;
+    if (each.member.id == lost) continue;
+
+    const std::string cause = voter_obstacle(status, each);
+    if (cause.empty()) survivors++;
+    if (!cause.empty()) causes += (causes.empty() ? "" : " and ") + cause;
+  }
+
+  if (2 * survivors > voters) return "";
+  if (is_only_member(status)) return "this is the only machine";
+  if (voters < 3) return "the database needs three voters, and has " + std::to_string(voters);
+  return "the database would have no majority, because " + causes;
+}
+
+std::string program_obstacle(const raft::LockStatus& lock, bool may_have_files) {
+  const codec::LockView& view = lock.view;
+  const std::string name = "the lock '" + view.name + "'";
+  if (!lock.is_from_leader) return "the leader has not said who waits for " + name;
+  if (!view.fence.is_set()) return "nobody holds " + name;
+  if (view.is_failing()) return "the program of " + name + " does not serve";
+
+  const auto is_elsewhere = [&view](const codec::LockView::Waiter& each) {
+    return each.member != view.member;
+  };
+  const auto successor = std::ranges::find_if(view.waiters, is_elsewhere);  // the ready ones come first
+  if (successor == view.waiters.end()) return "no launcher on another machine waits for " + name;
+  if (!successor->is_ready)
+    return "the launcher on " + successor->address + " waits for " + name +
+           ", but its node or its files are not ready";
+
+  if (may_have_files && view.is_running && !view.report.is_known)
+    return "the state of the files of " + name +
+           " is unknown, because its holder or the leader is older than 0.28";
+  if (!view.report.files_problem.empty()) return view.report.files_problem;
+  return view.forward_problem.empty() ? "" : "a launcher of " + name + " " + view.forward_problem;
+}
+
+}  // namespace
+
+std::string failover_obstacle(const HealthFacts& facts) {
+  const raft::NodeStatus& status = facts.status;
+  if (status.node_state == raft::NodeState::kNew || status.node_state == raft::NodeState::kJoining)
+    return "this node is not a member of a cluster yet";
+  if (!takes_part(status)) return "this node takes no part in the cluster; ask another member";
+  if (status.leader == 0) return "no leader is known";
+  if (status.locks.empty()) return quorum_obstacle(status, status.leader);
+
+  for (const raft::LockStatus& lock : status.locks) {
+    const raft::NodeId active = lock.view.fence.is_set() ? lock.view.member : status.leader;
+    if (std::string obstacle = quorum_obstacle(status, active); !obstacle.empty()) return obstacle;
+    if (std::string obstacle = program_obstacle(lock, status.feature_level >= raft::kFeatureLevelFiles);
+        !obstacle.empty())
+      return obstacle;
+  }
+  return "";
+}
+
+std::string failover_text(const std::string& obstacle) {
+  return obstacle.empty() ? "yes" : "no: " + obstacle;
+}
+
+std::string files_problem_of(const HealthFacts& facts, const std::string& lock) {
+  const auto found = std::ranges::find(facts.files_warnings, lock, &Advice::lost_with_lock);
+  return found == facts.files_warnings.end() ? "" : found->text.substr(0, found->text.find("; "));
+}
+
+}  // namespace dqlite::extension

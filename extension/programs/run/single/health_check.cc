@@ -1,0 +1,141 @@
+#include "extension/programs/run/single/health_check.h"
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <charconv>
+#include <cstring>
+
+#include "extension/programs/run/single/kernel_sockets.h"
+#include "vfs/options/path_values.h"
+
+namespace dqlite::launcher {
+namespace {
+
+constexpr size_t kMaxStatusBytes = 4096;
+constexpr int kReadsPerAdvance = 16;
+// Most servers close an empty connection sooner, which saves the search of the backlog.
+constexpr std::chrono::milliseconds kBacklogDelay{100};
+
+// Returns the status of the final response, 0 if it has not arrived yet, or -1 if the answer is not HTTP.
+int http_status_of(std::string_view answer) {
+  constexpr std::string_view kVersion = "HTTP/1.";
+  constexpr size_t kStatusOffset = 9;
+  constexpr size_t kStatusEnd = 12;
+  for (;;) {
+    if (!kVersion.starts_with(answer.substr(0, kVersion.size()))) return -1;
+    if (answer.size() < kStatusEnd) return 0;
+
+    int status = 0;
+    std::from_chars(answer.data() + kStatusOffset, answer.data() + kStatusEnd, status);
+    if (status < 100) return -1;
+    if (status >= 200) return status;
+
+    const size_t end = answer.find("\r\n\r\n");
+    if (end == std::string_view::npos) return 0;
+    answer.remove_prefix(end + 4);
+  }
+}
+
+std::string http_request_of(const HealthCheck& check) {
+  const HostAndPort host{check.address.is_wildcard() ? "localhost" : check.address.host, check.address.port};
+  const std::string text = host.text();
+  return "GET " + check.path +
+         " HTTP/1.1\r\nHost: " + (host.port == 80 ? text.substr(0, text.rfind(':')) : text) +
+         "\r\nUser-Agent: dqlite-run\r\nAccept: */*\r\nConnection: close\r\n\r\n";
+}
+
+}  // namespace
+
+Result<HealthCheck> HealthCheck::parse(std::string_view text) {
+  text = vfs::trimmed(text);
+  std::string scheme;
+  if (const size_t end = text.find("://"); end != std::string_view::npos && end < text.find('/') + 1) {
+    scheme = vfs::lower_case(std::string(text.substr(0, end)));
+    text.remove_prefix(end + 3);
+  }
+  if (scheme == "https")
+    return Status(Code::kInvalid, "HTTPS is not supported; give an http:// URL, or only the port");
+
+  text = text.substr(0, text.find('#'));
+  const std::string authority(text.substr(0, text.find_first_of("/?")));
+  std::string path(text.substr(authority.size()));
+  if (scheme == "http" ? !path.starts_with('/') : path.starts_with('?')) path.insert(0, "/");
+
+  std::optional<HostAndPort> address = parse_host_and_port(authority);
+  const bool has_host = authority.find_first_not_of("0123456789") != std::string::npos;
+  if (!address && scheme == "http" && has_host) address = parse_host_and_port(authority + ":80");
+
+  const bool has_scheme = scheme.empty() || scheme == "http" || (scheme == "tcp" && path.empty());
+  const bool is_printable = std::ranges::all_of(path, [](char each) { return each > ' ' && each <= '~'; });
+  if (address && has_scheme && is_printable) return HealthCheck{*address, path};
+  return Status(
+      Code::kInvalid,
+      "expected the program's port or an HTTP URL, as in --health-check 8000 or --health-check http://localhost:8000/health");
+}
+
+std::optional<std::string> HealthAttempt::advance(Deadline now) {
+  std::optional<std::string> result = is_connected_ || has_result_ ? std::nullopt : connect(now);
+  if (is_connected_ && socket_) result = read_answer(now);
+  if (!result || std::exchange(has_result_, true)) return std::nullopt;
+  return result;
+}
+
+// Returns a failure if no address is left.
+std::optional<std::string> HealthAttempt::connect(Deadline now) {
+  int error = ECONNREFUSED;
+  for (; !untried_.empty(); untried_.erase(untried_.begin())) {
+    if (!socket_) socket_.emplace(untried_.front(), now);
+
+    const int outcome = socket_->connect_result(now);
+    if (outcome == EINPROGRESS) return std::nullopt;
+    if (outcome == 0) break;
+    if (outcome == ETIMEDOUT) error = outcome;
+    socket_.reset();
+  }
+  if (!socket_) return "port " + std::to_string(check_.address.port) + ": " + std::strerror(error);
+
+  is_connected_ = true;
+  const int socket = socket_->descriptor();
+  set_reset_on_close(socket, false);  // many servers log a reset as an error
+  if (check_.path.empty()) {
+    ::shutdown(socket, SHUT_WR);
+  } else {
+    const std::string request = http_request_of(check_);
+    ::send(socket, request.data(), request.size(), MSG_NOSIGNAL);
+  }
+  return std::nullopt;
+}
+
+// The kernel completes connections also for a program that is stopped.
+bool HealthAttempt::is_accepted(Deadline now) {
+  if (!socket_ || now < began_at_ + kBacklogDelay || std::exchange(has_searched_backlog_, true)) return false;
+  return !is_in_backlog(socket_->source().numeric(), check_.address.port);
+}
+
+// Reads on after the result, because the program might log a broken pipe.
+std::optional<std::string> HealthAttempt::read_answer(Deadline now) {
+  std::array<char, 1 << 16> block;
+  for (int reads = 0; socket_ && reads < kReadsPerAdvance; reads++) {
+    const ssize_t size = ::recv(socket_->descriptor(), block.data(), block.size(), 0);
+    if (size < 0 && errno == EAGAIN) break;
+
+    if (size <= 0) socket_.reset();
+    if (size > 0)
+      answer_.append(block.data(), std::min(static_cast<size_t>(size), kMaxStatusBytes - answer_.size()));
+  }
+
+  if (check_.path.empty()) {
+    if (socket_ && answer_.empty() && !is_accepted(now)) return std::nullopt;
+    socket_.reset();
+    return "";
+  }
+
+  const int status = http_status_of(answer_);
+  const std::string request = "GET " + check_.path + ": ";
+  if (status < 0) return request + "the answer is not HTTP";
+  if (status == 0) return socket_ ? std::nullopt : std::optional(request + "closed without an answer");
+  return status < 400 ? "" : request + "status " + std::to_string(status);
+}
+
+}  // namespace dqlite::launcher

@@ -1,0 +1,47 @@
+// The value of --health-check, and one attempt to check it. No function blocks.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "codec/base/status.h"
+#include "extension/programs/run/single/relay_sockets.h"
+
+namespace dqlite::launcher {
+
+struct HealthCheck {
+  HostAndPort address;  // its host may be empty, and never leads to another machine
+  std::string path{};   // of a GET; empty if only the port is checked
+
+  // Reads [HOST:]PORT, or an HTTP URL whose scheme and host may be missing. Returns kInvalid with a remedy.
+  static Result<HealthCheck> parse(std::string_view text);
+};
+
+class HealthAttempt {
+ public:
+  // Connects to the first of `addresses` that accepts.
+  HealthAttempt(const HealthCheck& check, std::vector<TcpAddress> addresses, Deadline now)
+      : check_(check), untried_(std::move(addresses)), began_at_(now) {}
+
+  // Returns the result once: the failure, or an empty text.
+  std::optional<std::string> advance(Deadline now);
+  [[nodiscard]] bool has_ended() const { return has_result_ && !socket_; }
+  [[nodiscard]] Deadline began_at() const { return began_at_; }
+
+ private:
+  std::optional<std::string> connect(Deadline now);
+  std::optional<std::string> read_answer(Deadline now);
+  [[nodiscard]] bool is_accepted(Deadline now);
+
+  const HealthCheck& check_;
+  std::vector<TcpAddress> untried_;  // begins with the address of the socket
+  const Deadline began_at_;
+  std::optional<OutgoingSocket> socket_;
+  bool is_connected_ = false;
+  bool has_result_ = false;
+  bool has_searched_backlog_ = false;
+  std::string answer_;  // its beginning
+};
+
+}  // namespace dqlite::launcher

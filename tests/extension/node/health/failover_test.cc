@@ -1,0 +1,78 @@
+#include "extension/node/health/failover.h"
+
+#include <CppUTest/TestHarness.h>
+
+namespace dqlite::extension {
+
+// Member 1 leads three voters. Member 2 holds the lock, and the others wait.
+TEST_GROUP(FailoverAnswer) {
+  HealthFacts facts;
+  raft::NodeStatus& status = facts.status;
+
+  void setup() override {
+    status.node_state = raft::NodeState::kLeader;
+    status.leader = 1;
+    for (raft::NodeId id = 1; id <= 3; id++) add_voter();
+    status.members[0].is_self = status.members[0].is_leader = true;
+    status.locks.push_back(
+        {{.name = "app", .fence = {5, 6}, .member = 2, .waiters = {{1, "n1", true}, {3, "n3", true}}}, true});
+  }
+  void add_voter() {
+    raft::Member& member = status.members.emplace_back().member;
+    member.id = status.members.size();
+    member.address = "n" + std::to_string(member.id);
+    member.role = raft::MemberRole::kVoter;
+  }
+  codec::LockView& lock() {
+    return status.locks[0].view;
+  }
+  void expect(const char* text) {
+    STRCMP_EQUAL(text, failover_text(failover_obstacle(facts)).c_str());
+  }
+};
+
+TEST(FailoverAnswer, the_other_voters_must_be_a_majority_that_can_store) {
+  expect("yes");
+  status.members[1].has_trouble = true;
+  expect("yes");
+  status.members[2].has_trouble = true;
+  expect("no: the database would have no majority, because n3 is not ready");
+
+  add_voter();
+  add_voter();
+  expect("yes");
+  status.members[4].silent_ms = 5000;
+  expect("no: the database would have no majority, because n3 is not ready and n5 is not responding");
+}
+
+TEST(FailoverAnswer, without_locks_the_leader_is_the_active_machine) {
+  status.locks.clear();
+  status.members[1].silent_ms = 5000;
+  expect("no: the database would have no majority, because n2 is not responding");
+
+  status.members[1].member.role = raft::MemberRole::kStandby;
+  expect("no: the database needs three voters, and has 2");
+  status.members.resize(1);
+  expect("no: this is the only machine");
+  status.leader = 0;
+  expect("no: no leader is known");
+}
+
+TEST(FailoverAnswer, a_program_needs_a_ready_waiter_on_another_machine) {
+  lock().waiters = {{2, "n2", true}, {3, "n3", false}};
+  expect("no: the launcher on n3 waits for the lock 'app', but its node or its files are not ready");
+  lock().waiters.pop_back();
+  expect("no: no launcher on another machine waits for the lock 'app'");
+}
+
+TEST(FailoverAnswer, unprotected_files_of_the_holder_and_a_broken_forwarder_count) {
+  lock().forward_problem = "cannot listen on :80";
+  expect("no: a launcher of the lock 'app' cannot listen on :80");
+
+  facts.files_warnings = {{.text = "other"},
+                          {.text = "a is not protected: it is large; move it", .lost_with_lock = "app"}};
+  lock().report.files_problem = files_problem_of(facts, "app");
+  expect("no: a is not protected: it is large");
+}
+
+}  // namespace dqlite::extension

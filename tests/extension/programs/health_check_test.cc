@@ -1,0 +1,107 @@
+// The value of --health-check, and the results of attempts on a listener of the test.
+#include "extension/programs/run/single/health_check.h"
+
+#include <CppUTest/TestHarness.h>
+#include <poll.h>
+#include <unistd.h>
+
+#include <array>
+
+namespace dqlite::launcher {
+
+TEST_GROUP(HealthCheck) {
+  int listener = bind_tcp_socket(numeric_tcp_addresses({"127.0.0.1", 0}));
+  TcpAddress address = TcpAddress::local_end(listener);
+  Deadline now = Clock::now();
+
+  void setup() override {
+    LONGS_EQUAL(0, ::listen(listener, 8));
+  }
+  void teardown() override {
+    ::close(listener);
+  }
+
+  static std::string parsed(const char* text) {
+    const Result<HealthCheck> check = HealthCheck::parse(text);
+    return check.is_ok() ? check->address.text() + " " + check->path : "invalid";
+  }
+  static std::string await_result(HealthAttempt & attempt, Deadline at) {
+    for (;; ::poll(nullptr, 0, 1)) {
+      if (std::optional<std::string> result = attempt.advance(at)) return *result;
+    }
+  }
+  // Returns the result if the server sends `answer` and closes.
+  std::string result_of(const std::string& answer, std::string* request = nullptr) {
+    const HealthCheck check{{"wiki.example", 80}, "/up?x=1"};
+    HealthAttempt attempt(check, {address}, now);
+    CHECK_FALSE(attempt.advance(now).has_value());
+
+    const int server = ::accept(listener, nullptr, nullptr);
+    for (pollfd sent{server, POLLIN, 0}; ::poll(&sent, 1, 1) == 0;) (void)attempt.advance(now);
+    std::array<char, 1000> buffer{};
+    CHECK(::read(server, buffer.data(), buffer.size() - 1) > 0);
+    if (request != nullptr) *request = buffer.data();
+
+    CHECK(::write(server, answer.data(), answer.size()) >= 0);
+    ::close(server);
+    return await_result(attempt, now);
+  }
+};
+
+TEST(HealthCheck, takes_ports_and_urls_as_users_write_them) {
+  const std::pair<const char*, const char*> cases[] = {
+      {"8000", ":8000 "},
+      {" :8000\n", ":8000 "},
+      {"tcp://localhost:8000", "localhost:8000 "},
+      {"8000/health", ":8000 /health"},
+      {"localhost:8000/", "localhost:8000 /"},
+      {"HTTP://localhost", "localhost:80 /"},
+      {"http://:8000?full=1#top", ":8000 /?full=1"},
+      {"http://[::1]/up", "[::1]:80 /up"},
+      {"127.0.0.1:8000/login?next=http://a/", "127.0.0.1:8000 /login?next=http://a/"},
+      {"", "invalid"},
+      {"0", "invalid"},
+      {"localhost", "invalid"},
+      {"http://70000", "invalid"},
+      {"http://user:secret@localhost/", "invalid"},
+      {"http://localhost/a b", "invalid"},
+      {"http://localhost/a\r\nHost: b", "invalid"},
+      {"ftp://localhost:21", "invalid"},
+  };
+  for (const auto& [typed, meaning] : cases) STRCMP_EQUAL_TEXT(meaning, parsed(typed).c_str(), typed);
+}
+
+TEST(HealthCheck, a_final_status_below_400_passes) {
+  std::string request;
+  STRCMP_EQUAL("", result_of("HTTP/1.0 204 No Content\r\n\r\n", &request).c_str());
+  STRCMP_CONTAINS("GET /up?x=1 HTTP/1.1\r\nHost: wiki.example\r\n", request.c_str());
+  STRCMP_EQUAL("", result_of("HTTP/1.1 302 Found\r\n\r\n").c_str());
+
+  STRCMP_EQUAL("GET /up?x=1: status 400", result_of("HTTP/1.1 400 Bad Request\r\n\r\n").c_str());
+  STRCMP_CONTAINS("status 503", result_of("HTTP/1.1 103 Early Hints\r\n\r\nHTTP/1.1 503 X\r\n\r\n").c_str());
+  STRCMP_CONTAINS("not HTTP", result_of("SSH-2.0-OpenSSH\r\n").c_str());
+  STRCMP_CONTAINS("closed without an answer", result_of("").c_str());
+}
+
+TEST(HealthCheck, a_port_passes_only_if_a_process_accepts_the_connection) {
+  const HealthCheck check{{"", address.port()}};
+  const Deadline later = now + std::chrono::seconds(1);
+
+  HealthAttempt accepted(check, {address}, now);
+  CHECK_FALSE(accepted.advance(now).has_value());
+  const int server = ::accept(listener, nullptr, nullptr);
+  STRCMP_EQUAL("", await_result(accepted, later).c_str());
+  ::close(server);
+
+  HealthAttempt waiting(check, {address}, now);
+  CHECK_FALSE(waiting.advance(now).has_value());
+  pollfd backlog{listener, POLLIN, 0};
+  ::poll(&backlog, 1, -1);
+  for (int call = 0; call < 3; call++) CHECK_FALSE(waiting.advance(later).has_value());
+
+  ::shutdown(listener, SHUT_RDWR);
+  HealthAttempt refused(check, {address}, now);
+  STRCMP_CONTAINS("Connection refused", await_result(refused, now).c_str());
+}
+
+}  // namespace dqlite::launcher
