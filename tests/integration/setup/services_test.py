@@ -315,7 +315,7 @@ class StaticProgramTest(MachinesTest):
     def ask(self, machine, port, sql):
         return machine.wait_for(f'exec 3<>/dev/tcp/127.0.0.1/{port}; echo "{sql}" >&3; head -1 <&3 | grep ^ok').split()[1:]
 
-    def test_existing_data_a_killed_machine_and_an_undo(self):
+    def test_existing_data_a_killed_machine_a_stopped_program_and_an_undo(self):
         first, second, third = self.boot(3)
         for machine in self.machines:
             self.install(machine)
@@ -323,7 +323,7 @@ class StaticProgramTest(MachinesTest):
         self.ask(first, 8000, insert_rows(2500, 4000))
 
         self.assertIn("--files DIR", self.refusal(first, f"dqlite-ctl setup {self.OPTIONS} --yes", "static"))
-        self.set_up_all(f"{self.OPTIONS} --files /var/lib/static --forward 8080:8000")
+        self.set_up_all(f"{self.OPTIONS} --files /var/lib/static --forward 8080:8000 --health-check 8000 --health-timeout 6s")
         self.ask(third, 8080, "INSERT INTO t VALUES('answered')")
         self.assertNotIn("app.db", third.run("dqlite-ctl databases"))
         first.kill()
@@ -331,6 +331,11 @@ class StaticProgramTest(MachinesTest):
         self.ask(second, 8080, "INSERT INTO t VALUES('killed')")
         first.boot()
         self.wait_for_health()
+
+        third.wait_for("dqlite-ctl status | grep 'failover: yes'")
+        for machine in self.machines:
+            machine.run("pkill -STOP -x server || true")
+        third.wait_for("dqlite-ctl status | grep 'the program serves again'")
 
         for machine in self.machines:
             machine.wait_for("dqlite-ctl status | grep 'files.*current'")

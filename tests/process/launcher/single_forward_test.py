@@ -15,11 +15,10 @@ from launching import RUN
 from nodes import NODES, TIMEOUT_S
 from processes import IS_LONG, PYTHON, SUPPORT, free_port
 from single import SingleTest
+from sockets import CLOSE_WAIT, ESTABLISHED, LOCAL, REMOTE, SYN_SENT, sockets_at
 from supervising import stat_of, until
 
 MEGABYTE = 1 << 20
-LOCAL, REMOTE = 1, 2  # columns of /proc/net/tcp
-ESTABLISHED, SYN_SENT, CLOSE_WAIT = "01", "02", "08"
 
 
 def peak_memory(pid):
@@ -44,13 +43,6 @@ def server_command(name, host, port):
 def has_ipv6():
     with contextlib.suppress(OSError), socket.create_server(("::1", 0), family=socket.AF_INET6):
         return True
-
-
-def sockets_at(endpoint, end, state):
-    """Returns the number of unread bytes for each IPv4 socket in a TCP state whose `end` is this endpoint."""
-    address = f"{socket.inet_aton(endpoint[0])[::-1].hex()}:{endpoint[1]:04x}".upper()
-    rows = {(row[1], row[2]): row for row in map(str.split, pathlib.Path("/proc/net/tcp").read_text().splitlines())}
-    return [int(row[4].split(":")[1], 16) for row in rows.values() if row[end] == address and row[3] == state]
 
 
 class ForwardTest(SingleTest):
