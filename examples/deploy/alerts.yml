@@ -44,6 +44,15 @@ groups:
         expr: dqlite_archive_lag_seconds > 300 or dqlite_archive_problem == 1
         for: 5m
         annotations: {summary: "The archive of {{ $labels.instance }} is behind or has a problem; see archive_problem in /status"}
+      # Remove this rule for a cluster of fewer than three machines.
+      - alert: DqliteNoFailover
+        expr: max by (job) (dqlite_failover_ready) == 0
+        for: 15m
+        annotations: {summary: "The cluster would not survive the loss of its active machine; dqlite-ctl status gives the cause"}
+      - alert: DqliteSingleFailing
+        expr: max by (job, name) (dqlite_single_failing) == 1
+        for: 1m
+        annotations: {summary: "The program of the lock {{ $labels.name }} runs, but does not serve; see dqlite-ctl status"}
       # The next two rules watch dqlite-run --single. Their 15 minutes must be longer than a migration holds its lock.
       - alert: DqliteSingleNoFailover
         expr: max by (job, name) (dqlite_single_waiting) == 0 and max by (job, name) (dqlite_single_active) == 1
