@@ -126,8 +126,9 @@ struct UnprotectedPath {
     kStoredKey,          // the node's key, which is stored because of older members
     kSideFile,           // a database, one of whose side files cannot be stored
     kReservedDatabase,   // a SQLite file that older launchers take for a database of the node
-    kRestless,           // a large open file that gives no consistent read
+    kUnstable,           // a large open file that gives no consistent read
     kUnreachedDatabase,  // the file of --database, which a program has written without the library
+    kMissingDatabase,    // that file, if it is to be stored page by page, and the program has not created it
   };
 
   std::string path{};  // absolute

@@ -31,7 +31,7 @@ std::string unprotected_path_text(const UnprotectedPath& path) {
       return unprotected(
           "it is an open database above 8 MiB, whose changes are stored only when it is closed",
           "import it if --database names its directory; otherwise upgrade all nodes and launchers to 0.27 or later, and exclude neither its -wal nor its -journal file");
-    case Cause::kRestless:
+    case Cause::kUnstable:
       return unprotected("it is an open file above 8 MiB that has changed during every read for two seconds",
                          "use PRAGMA journal_mode = WAL if it is a SQLite database");
     case Cause::kHardLink:
@@ -55,6 +55,9 @@ std::string unprotected_path_text(const UnprotectedPath& path) {
     case Cause::kUnreachedDatabase:
       return unprotected("a program that the library cannot reach has written it as a plain file",
                          "add --paged to dqlite-run");
+    case Cause::kMissingDatabase:
+      return path.path +
+             " does not exist, so the program may keep its data elsewhere, where it is not protected; give dqlite-run and the program the same path";
     case Cause::kStoredKey:
       return "the cluster key " + path.path +
              " is stored with the files: launchers before 0.25 would otherwise remove their own; upgrade all nodes and launchers, or move the key elsewhere, and then rotate it";

@@ -142,8 +142,8 @@ struct MemberStatus {
   bool misses_large_packets = false;  // true if only small packets of this node reach it
   std::optional<bool> has_archive{};  // unset if this node has not heard, or the member is older
   net::CopyProgress copy{};
-  bool has_trouble =
-      false;  // true if it has told the leader lately that a commit could not rely on it, as with a full disk
+  // True if it has told the leader lately that a commit could not rely on it, as with a full disk.
+  bool has_trouble = false;
 };
 
 // What the only member of a cluster has found at the addresses of Node::set_discovery_addresses.
@@ -335,6 +335,8 @@ class Node {
   // Says whether the state machine could commit the transactions of other members. A leader that cannot for
   // seconds tells its followers. Never waits.
   virtual void set_fitness(Fitness fitness) = 0;
+  // Says whether the disk is so full that the next commits may fail. The other members hear of it. Never waits.
+  virtual void set_short_of_space(bool is_short) = 0;
   // Holds until the process ends. The leader hears of it at once, and others when they next connect. Never waits.
   virtual void set_weight(uint64_t weight) = 0;
   // Poisons the node, since the state machine found its state to be wrong for good. Never waits.

@@ -37,7 +37,7 @@ class FileBarrier {
   [[nodiscard]] bool is_clear() const;
   // Returns a socket that becomes readable when the answer has arrived.
   Result<int> begin_request();
-  // Takes that socket.
+  // Returns the answer, and closes `socket`.
   Status end_request(int socket);
 
  private:

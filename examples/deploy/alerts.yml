@@ -50,7 +50,7 @@ groups:
         for: 15m
         annotations: {summary: "The cluster would not survive the loss of its active machine; dqlite-ctl status gives the cause"}
       - alert: DqliteSingleFailing
-        expr: max by (job, name) (dqlite_single_failing) == 1
+        expr: max by (job, name) (dqlite_program_failing) == 1
         for: 1m
         annotations: {summary: "The program of the lock {{ $labels.name }} runs, but does not serve; see dqlite-ctl status"}
       # The next two rules watch dqlite-run --single. Their 15 minutes must be longer than a migration holds its lock.

@@ -5,6 +5,7 @@
 
 #include "codec/base/event_log.h"
 #include "codec/base/log_queue.h"
+#include "codec/base/posix_io.h"
 #include "extension/node/advice/files_status.h"
 #include "extension/node/health/nested_nodes.h"
 #include "extension/node/health/node_condition.h"
@@ -128,6 +129,12 @@ std::optional<raft::NodeStatus> NodeHealth::report() {
   HealthFacts found = facts(Use::kPeriodic);
   const Health health = assess_health(found);
   node_.consensus().set_fitness(health.fitness);
+
+  // The Raft log has allocated some space ahead, so a node with a full disk stays ready for a while.
+  constexpr uint64_t kMinFreeBytes = 4 << 20;
+  uint64_t free_bytes = 0;
+  node_.consensus().set_short_of_space(base::free_bytes(node_.directory(), free_bytes) == 0 &&
+                                       free_bytes < kMinFreeBytes);
 
   monitor_.report_removal(found.status);
   monitor_.report_rollback(node_.directory(), found.status);

@@ -73,7 +73,8 @@ constexpr const char* kHelp =
     "For a program that must run on one machine at a time:\n"
     "  --single[=NAME]           run the program only while this machine holds the lock NAME\n"
     "  --takeover TIME           start it on another machine this long after a failure; 10s by default\n"
-    "  --stop-timeout TIME       kill it this long after a stop or a move; by default only after an automatic move, 30s\n"
+    "  --stop-timeout TIME       kill it this long after a stop or a move; by default 30s after an automatic move,\n"
+    "                            or after any move with --health-check; also limits the wait for slow clients at an exit\n"
     "  --forward [HOST:]PORT:PROGRAM_PORT\n"
     "                            pass TCP connections from every machine to the program; may be repeated\n"
     "  --forward [HOST:]PORT [--forward-to [HOST:]PORT]\n"
@@ -133,7 +134,7 @@ Status admit(const Reachability& found) {
   if (found.reach == kUnreachable && variable("DQLITE_ALLOW_UNREPLICATED") != "1") {
     return {Code::kRefused,
             launcher::explanation_of(found) +
-                ". The program was not started; --allow-unreplicated starts it with a plain file, and " +
+                ". The program was not started; --allow-unreplicated starts it with a plain file. " +
                 launcher::paged_advice()};
   }
   if (found.reach != kReachable && found.reach != kUnknown) warn(launcher::explanation_of(found));
@@ -211,7 +212,7 @@ int run_single(const Options& options, const std::string& extension, const std::
   if (!reach) return refuse_program(options);
 
   const Paging paging = launcher::paging_of(options, reach->reach);
-  const Status admitted = paging == Paging::kRequired ? Status::ok() : admit(*reach);
+  const Status admitted = paging == Paging::kRequired ? launcher::check_paged_file(options) : admit(*reach);
   if (!admitted.is_ok()) return fail(1, admitted.message());
   if (paging != Paging::kOff) launcher::print_problem(LOG_INFO, launcher::paged_promise(options, paging));
 
@@ -262,17 +263,21 @@ int check(const Options& options) {
                                  ": it is not a program or a regular file, or its interpreter is missing" +
                                  options.advice_on_program);
     }
-    std::cout << base::one_line(launcher::explanation_of(*found)) << "\n";
     const bool is_usable =
         found->reach == kReachable || found->reach == kOtherProcessor || found->reach == kIfRegistered;
     paging = launcher::paging_of(options, found->reach);
     code = is_usable || paging != Paging::kOff ? 0 : 1;
-    if (code != 0 && found->reach == kUnreachable)
-      std::cout << "Without a change, " << launcher::paged_advice() << ".\n";
+
+    const bool needs_advice = code != 0 && found->reach == kUnreachable;
+    std::cout << base::one_line(launcher::explanation_of(*found))
+              << (needs_advice ? ". " + launcher::paged_advice() : "") << "\n";
   }
   if (paging != Paging::kOff) std::cout << base::one_line(launcher::paged_promise(options, paging)) << ".\n";
   if (options.database.empty()) return code;
   const int refused = options.judges_only_program ? code : 1;
+  const Status usable = paging == Paging::kRequired ? launcher::check_paged_file(options) : Status::ok();
+  if (!usable.is_ok()) return fail(refused, usable.message());
+
   const Result<std::string> extension = launcher::find_library("dqlite.so");
   if (!extension) return fail(refused, extension.status().message());
   export_settings(options, *extension);

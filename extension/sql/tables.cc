@@ -84,7 +84,8 @@ constexpr const char* kStatusNames[] = {"directory",
                                         "archive_base_time",
                                         "archive_problem",
                                         "last_term",
-                                        "files"};
+                                        "files",
+                                        "failover"};
 
 Result<SqlRows> rows_of_cluster(sqlite3*, const ConnectionNode& node) {
   return node.run(kClusterCommand);

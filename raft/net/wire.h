@@ -97,8 +97,8 @@ struct LagReport {
   Index commit = 0;    // the leader's commit index
   bool is_leader_unfit = false;
   uint64_t sent_us = 0;  // by the leader's clock; 0: the leader expects no LagReply
-  std::vector<NodeId>
-      troubled{};  // the followers with LagReply::has_trouble; left out if it is empty, as before version 0.28
+  // The followers with LagReply::has_trouble; left out if it is empty, as before version 0.28.
+  std::vector<NodeId> troubled{};
   static void fields(auto& m, auto& each) {
     each(m.bytes, m.commit, m.is_leader_unfit, m.sent_us);
     if (!m.troubled.empty()) each(m.troubled);

@@ -204,7 +204,7 @@ class MemberRuntime {
   [[nodiscard]] std::optional<net::LagReport> lag_report() const;
   [[nodiscard]] bool is_ready_to_lead() const;
   [[nodiscard]] bool has_trouble() const;
-  [[nodiscard]] std::vector<NodeId> troubled_followers() const;
+  [[nodiscard]] std::vector<NodeId> troubled_members() const;
   [[nodiscard]] std::optional<uint64_t> lag_of(const PeerStatus& peer) const;
   [[nodiscard]] Index report_at() const;
   [[nodiscard]] NodeState node_state() const;

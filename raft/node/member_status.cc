@@ -258,7 +258,7 @@ Index MemberRuntime::report_at() const {
 
 void MemberRuntime::tell_lags() {
   const bool is_unfit = fitness_.is_long_blocked();
-  const std::vector<NodeId> troubled = troubled_followers();
+  const std::vector<NodeId> troubled = troubled_members();
   for (const PeerStatus& peer : core_.peers()) {
     if (const std::optional<uint64_t> lag = lag_of(peer))
       services_.network.send_lag_report(peer.member.id, {*lag, core_.commit_index(), is_unfit,
@@ -266,11 +266,12 @@ void MemberRuntime::tell_lags() {
   }
 }
 
-// A follower learns them from its leader.
-std::vector<NodeId> MemberRuntime::troubled_followers() const {
+// Returns the members that have reported trouble. A follower takes the list from its leader.
+std::vector<NodeId> MemberRuntime::troubled_members() const {
   if (const std::optional<net::LagReport> report = lag_report()) return report->troubled;
 
   std::vector<NodeId> troubled;
+  if (services_.shared.is_short_of_space.load()) troubled.push_back(core_.self());
   for (const Member& member : core_.configuration().members) {
     if (lags_.reply_of(member.id).value_or(LagReports::Reply{}).has_trouble) troubled.push_back(member.id);
   }
@@ -281,7 +282,8 @@ std::optional<net::LagReply> MemberRuntime::handle_lag_report(NodeId from, const
   if (from == 0 || from != core_.leader()) return std::nullopt;
   lags_.add_report(report);
   const uint64_t weight = services_.handshake.placement_of(core_.self()).value_or(Placement{}).weight;
-  return net::LagReply{report.sent_us, weight, is_ready_to_lead(), has_trouble()};
+  return net::LagReply{report.sent_us, weight, is_ready_to_lead(),
+                       has_trouble() || services_.shared.is_short_of_space.load()};
 }
 
 // True if this follower would commit at once as the leader, and would have no reason to hand over again.
@@ -439,7 +441,7 @@ void MemberRuntime::fill(NodeStatus& status) const {
   if (copy_sample().progress.is_copying) status.copy = copies_.own();
   if (!removed_) status.locks = lock_client_.status();
   status.members.clear();
-  const std::vector<NodeId> troubled = troubled_followers();
+  const std::vector<NodeId> troubled = troubled_members();
   for (const PeerStatus& peer : core_.peers()) {
     MemberStatus member;
     member.member = peer.member;

@@ -30,6 +30,7 @@ class SharedNodeState {
   std::atomic<Index> admitted_at{0};            // see Node::replays_history
   std::atomic<bool> has_its_role{false};        // a voter, or a member that is not to become one
   std::atomic<Fitness> fitness{Fitness::kFit};  // written by Node::set_fitness
+  std::atomic<bool> is_short_of_space{false};   // written by Node::set_short_of_space
   std::atomic<NodeId> leader{0};
   std::atomic<Term> leader_term{0};  // 0: no leader is known
   std::atomic<uint64_t> messages_sent{0};

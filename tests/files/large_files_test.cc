@@ -51,10 +51,10 @@ TEST_GROUP(FilesLarge) {
   const fs::path copy = second.files / "large";
 
   // Returns the file, which both machines have, opened with these flags.
-  Descriptor start(int flags, Clock::duration patience = std::chrono::hours(1)) {
+  Descriptor start(int flags, Clock::duration read_timeout = std::chrono::hours(1)) {
     write_file(original, random_bytes(16 * kTestLargeBytes + 100));
     holder.hold();
-    holder.recorder->use_pages({.large_bytes = kTestLargeBytes, .patience = patience});
+    holder.recorder->use_pages({.large_bytes = kTestLargeBytes, .read_timeout = read_timeout});
     holder.recorder->set_append_test([](const FileInfo& file) { return is_only_appended(file, ::getpid()); });
     must_work(Process(second).update());
     return open_original(flags);
@@ -104,7 +104,7 @@ TEST(FilesLarge, a_file_without_a_consistent_read_is_named_and_blocks_nothing) {
   must_work(holder.flush());
   before_step = {};
   CHECK(first.stored_files() == Files({{"large", content_at(copy)}, {"other", "stored"}}));
-  CHECK(holder.unprotected().at("large") == Cause::kRestless);
+  CHECK(holder.unprotected().at("large") == Cause::kUnstable);
 
   holder.recorder->review({});
   expect_replicated();

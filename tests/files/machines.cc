@@ -159,7 +159,7 @@ void Machine::follow_databases(const std::string& program_database, uint64_t lar
   pages = {.program_database = "./" + program_database,
            .enable = Status::ok,
            .large_bytes = large_bytes,
-           .patience = std::chrono::hours(1)};
+           .read_timeout = std::chrono::hours(1)};
 }
 
 Process::Process(Machine& of)

@@ -60,6 +60,7 @@ HEADERS_FOR_PROGRAMS = {
     "vfs/options/settings.h",
     "vfs/options/similar_names.h",
     "vfs/os/database_path.h",
+    "vfs/os/paged_databases.h",
     "vfs/os/scratch_directory.h",
     "vfs/sqlite/result_codes.h",
 }

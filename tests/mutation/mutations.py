@@ -881,7 +881,7 @@ mutation("pages: a database enters the form in two publications", FILES + "recor
 mutation("pages: a database leaves the form without its journal", FILES + "recorder.cc",
          "for (const std::string& member : database_files_of(key)) changed_keys.insert(member);", "changed_keys.insert(key);")
 mutation("pages: a file that changes in place counts as an upload", FILES + "recorder.cc", "if (is_read) return false;", "")
-mutation("pages: a restless file blocks the others", FILES + "recorder.cc", "hold_back(key, Cause::kRestless, Scope::kFile);", ";")
+mutation("pages: an unstable file blocks the others", FILES + "recorder.cc", "hold_back(key, Cause::kUnstable, Scope::kFile);", ";")
 mutation("pages: a file is patched before its rename is durable", FILES + "mirror.cc", "if (!patched_.empty()) DQLITE_TRY(sync_directories());", "",
          "::fsync(place.parent.get()) != 0", "false")
 mutation("pages: a patch is not synced", FILES + "patch.cc", "::fsync(file.get()) == 0", "true")

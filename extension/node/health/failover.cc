@@ -12,7 +12,8 @@ std::string voter_obstacle(const raft::NodeStatus& status, const raft::MemberSta
   const std::string& address = voter.member.address;
   if (is_silent(voter) || voter.is_refused) return address + " is not responding";
   if (voter.misses_large_packets) return "large packets do not reach " + address;
-  if (voter.has_trouble || (voter.is_leader && status.is_leader_unfit)) return address + " is not ready";
+  if (voter.has_trouble || (voter.is_leader && status.is_leader_unfit))
+    return address + " is not ready, or its disk is full";
   return "";
 }
 
@@ -25,11 +26,13 @@ std::string quorum_obstacle(const raft::NodeStatus& status, raft::NodeId lost) {
     if (each.member.role != raft::MemberRole::kVoter) continue;
 
     voters++;
+    if (each.member.id == lost && is_silent(each))
+      return "the active machine, " + each.member.address + ", is not responding";
     if (each.member.id == lost) continue;
 
     const std::string cause = voter_obstacle(status, each);
     if (cause.empty()) survivors++;
-    if (!cause.empty()) causes += (causes.empty() ? "" : " and ") + cause;
+    if (!cause.empty()) causes += (causes.empty() ? "" : ", and ") + cause;
   }
 
   if (2 * survivors > voters) return "";
@@ -44,6 +47,8 @@ std::string program_obstacle(const raft::LockStatus& lock, bool may_have_files) 
   if (!lock.is_from_leader) return "the leader has not said who waits for " + name;
   if (!view.fence.is_set()) return "nobody holds " + name;
   if (view.is_failing()) return "the program of " + name + " does not serve";
+  if (view.report.service == codec::RunReport::Service::kStarting)
+    return "the program of " + name + " does not serve yet";
 
   const auto is_elsewhere = [&view](const codec::LockView::Waiter& each) {
     return each.member != view.member;

@@ -1,7 +1,7 @@
 // Decides whether the cluster would survive the loss of its active machine now: the database, and each program of `dqlite-run --single`
 // with its files. That machine is the holder of a lock or, without locks, the leader. Pure functions.
 //
-// The result depends only on what the leader tells all members, so that they give the same answer.
+// Members differ only if they see different voters as silent. `dqlite-ctl status` then prefers the leader's answer.
 #pragma once
 
 #include <string>

@@ -19,7 +19,17 @@ void warn_if_stale(const Result<std::string>& why_stale) {
     std::cerr << "warning: the backup may lack recent transactions: " << one_line(*why_stale) << "\n";
 }
 
-void note_omitted_files(Target& target) {
+void note_omitted_files(const Invocation& invocation) {
+  Target& target = invocation.target;
+  const std::string name = target.location().database;
+  const bool is_named =
+      invocation.option("database").ends_with(name) || invocation.option("node").ends_with(name);
+  if (codec::is_file_store(name) && !is_named) {
+    std::cerr
+        << "note: this is a backup of the store of --files, and no database of the program; for one that is stored page by "
+           "page, name its file in --database, or use 'files extract'\n";
+  }
+
   const Result<std::vector<std::string>> names = target.database_names();
   if (names.is_ok() && std::ranges::any_of(*names, codec::is_file_store) &&
       !codec::is_file_store(target.location().database))
@@ -138,7 +148,7 @@ Status back_up(const Invocation& invocation) {
   DQLITE_TRY_VALUE(const std::string path,
                    new_file_path(typed, "the backup", name.empty() ? "app.db" : name));
   DQLITE_TRY(write_any_backup(invocation, path));
-  note_omitted_files(invocation.target);
+  note_omitted_files(invocation);
   invocation.report(file_result(path), "wrote " + path + " (" + size_text(size_of_file(path)) + ")");
   return Status::ok();
 }

@@ -13,6 +13,7 @@
 #include "codec/base/utf8.h"
 #include "codec/cluster_lock.h"
 #include "extension/node/advice/advice.h"
+#include "extension/programs/ctl/moved_program.h"
 #include "extension/programs/ctl/subcommand.h"
 #include "extension/programs/ctl/terminal.h"
 #include "extension/programs/ctl/wording.h"
@@ -112,19 +113,6 @@ struct LeftPaths {
   std::string holder;
   std::vector<std::string> warnings{};
 };
-
-// Returns the row of the lock that a switchover moves, if it is known. Without --single, that is refused unless only one lock is held.
-Table held_lock(const Invocation& invocation) {
-  const Result<Table> locks = invocation.target.locks();
-  if (!locks.is_ok()) return {};
-
-  for (size_t row = 0; row < locks->rows.size(); row++) {
-    const std::string name = locks->at(row, "name").text;
-    if (locks->at(row, "holder").type != Cell::Type::kNull && invocation.option("single", name) == name)
-      return {locks->columns, {locks->rows[row]}};
-  }
-  return {};
-}
 
 // Must precede the switchover, because the holder's warnings end with its run. Returns no warnings after an error.
 LeftPaths find_left_paths(const Invocation& invocation) {
@@ -284,45 +272,6 @@ static Result<Table> order_switchover(const Invocation& invocation, const std::s
 
   arguments.insert(arguments.begin(), "NULL");
   return change_cluster(target, "dqlite_switchover", "address", arguments);
-}
-
-// With a health check, waits until the program passes it. Otherwise waits only briefly for its ports, and warns.
-static Status await_service(const Invocation& invocation, const std::string& address, Deadline deadline) {
-  constexpr std::chrono::seconds kPortWait{2};
-  constexpr std::chrono::milliseconds kServiceInterval{50};
-  const std::string program = "the program" + (address.empty() ? "" : " on " + address);
-  const Deadline began = Clock::now();
-
-  std::string epoch;
-  bool has_check = false;
-  for (; stop_signal() == 0; std::this_thread::sleep_for(kServiceInterval)) {
-    const Table lock = held_lock(invocation);
-    const auto value = [&lock](const char* column) {
-      return lock.rows.empty() ? "" : lock.at(0, column).text;
-    };
-    if (epoch.empty()) epoch = value("epoch");
-    has_check |= !value("failed_runs").empty();
-
-    const bool has_ended = !value("epoch").empty() && value("epoch") != epoch;
-    if (has_ended && has_check)
-      return {Code::kRefused, "switchover failed: " + program + " has ended before it served; see its log"};
-    if (has_ended || value("service") == "serving") break;
-
-    // A new leader knows nothing of the program before the next renewal.
-    if (!has_check && value("service").empty() && !value("state").empty()) break;
-    if (has_check && Clock::now() >= deadline)
-      return {
-          Code::kTimeout,
-          "timed out: " + program +
-              " has started, but does not pass its health check yet; see its log, and 'dqlite-ctl status'"};
-    if (has_check || (!lock.rows.empty() && Clock::now() < began + kPortWait)) continue;
-
-    if (!value("service").empty())
-      std::cerr << "warning: " << program
-                << " has not opened a port of --forward yet; unless it is still starting, see its log\n";
-    break;
-  }
-  return Status::ok();
 }
 
 // The wait lasts as long as the program's shutdown, so it can be interrupted. The switchover then continues.

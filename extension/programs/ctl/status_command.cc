@@ -122,7 +122,7 @@ void print_files(const Table& health) {
 std::string failover_of(const Table& health) {
   std::string answer;
   for (size_t row = 0; row < health.rows.size(); row++) {
-    const std::string own = health.at(row, "failover").text;
+    std::string own = health.at(row, "failover").text;
     const std::string state = health.at(row, "state").text;
     if (state == "leader" && !own.empty()) return own;
     if (!own.empty() && (answer.empty() || state == "follower")) answer = own;
@@ -231,7 +231,8 @@ Status show_status(const Invocation& invocation) {
   const Table locks = known_locks(target);
   DQLITE_TRY(check_not_stopped());
   DQLITE_TRY_VALUE(const bool is_healthy, judge_health(target, *health));
-  const std::string failover = failover_of(*health);
+  // Without locks, no machine is active, and scripts expect only the members.
+  const std::string failover = locks.rows.empty() ? "" : failover_of(*health);
 
   if (invocation.wants_json()) {
     std::string failover_json;

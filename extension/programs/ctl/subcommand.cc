@@ -54,7 +54,8 @@ constexpr Subcommand kSubcommands[] = {
          "It is also 1 if the network drops large packets on the way to a voter, or if a problem with --files\n"
          "makes COMMITs fail or keeps the program from starting.\n"
          "A member that runs but cannot report, because it accepts no clients, counts as ready.\n"
-         "The locks of dqlite-run --single follow the members, and do not affect the exit status.",
+         "The locks of dqlite-run --single follow the members. The exit status is 1 if a program does not serve. The line\n"
+         "'failover:' says whether the cluster would survive the loss of the active machine, and does not affect it.",
      .example = "--node 10.0.0.1:9001 --tls /etc/app/cluster.key",
      .run = show_status},
     {.name = "wait",

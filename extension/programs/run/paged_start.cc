@@ -1,5 +1,8 @@
 #include "extension/programs/run/paged_start.h"
 
+#include <unistd.h>
+
+#include <cerrno>
 #include <cstdlib>
 
 #include "extension/programs/run/first_import.h"
@@ -24,7 +27,13 @@ std::string paged_promise(const Options& options, Paging paging) {
 }
 
 std::string paged_advice() {
-  return std::string("it fails over with ") + kPagedNeeds;
+  return std::string("To replicate its database without the library, give all of ") + kPagedNeeds;
+}
+
+Status check_paged_file(const Options& options) {
+  if (::access(options.database.c_str(), R_OK | W_OK) == 0 || errno != EACCES) return Status::ok();
+  return {Code::kRefused, "cannot read and write " + options.database +
+                              ": permission denied; give the file to the user of dqlite-run, as with chown"};
 }
 
 std::string export_node_database(const Options& options, Paging paging) {

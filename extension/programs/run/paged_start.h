@@ -15,6 +15,8 @@ files::Paging paging_of(const Options& options, Reach reach);
 std::string paged_promise(const Options& options, files::Paging paging);
 // Returns the sentence that names the options for an unreachable program.
 std::string paged_advice();
+// Fails if the file exists, and this user cannot read and write it. Another machine would then start with an empty one.
+Status check_paged_file(const Options& options);
 
 // Returns the database with which the node is to run, and exports it. Without a program, a launcher's earlier list decides.
 std::string export_node_database(const Options& options, files::Paging paging);

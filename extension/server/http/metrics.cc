@@ -162,7 +162,7 @@ void write_locks(Exposition& out, const raft::NodeStatus& status) {
     if (lock.is_from_leader) out.sample(lock.view.ready_waiters(), {{"name", lock.view.name}});
   }
 
-  out.family("single_failing", Type::kGauge,
+  out.family("program_failing", Type::kGauge,
              "1 if the program of a lock fails its --health-check, or has no port of --forward open.");
   for (const raft::LockStatus& lock : status.locks)
     out.sample(lock.view.is_failing() ? 1 : 0, {{"name", lock.view.name}});

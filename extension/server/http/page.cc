@@ -84,8 +84,7 @@ std::string summary_html(const raft::NodeStatus& status, const Health& health) {
 
 std::string failover_html(const Health& health) {
   const std::string text = escaped(failover_text(health.failover_obstacle));
-  return "<p>Failover: " + (health.failover_obstacle.empty() ? text : "<strong>" + text + "</strong>") +
-         "</p>\n";
+  return "<p>Failover: " + (health.failover_obstacle.empty() ? text : "<b>" + text + "</b>") + "</p>\n";
 }
 
 std::string progress_html(const raft::NodeStatus& status, const raft::MemberStatus& member) {

@@ -35,7 +35,7 @@ class PromtoolTest(HostileTest):
         expressions = " ".join(rule["expr"] for group in groups for rule in group["rules"])
         wanted = set(re.findall(r"dqlite_\w+", expressions))
         wanted |= {f'dqlite_state{{state="{state}"}}' for states in re.findall(r'state=~?"(.*?)"', expressions) for state in states.split("|")}
-        wanted -= {"dqlite_single_active", "dqlite_single_waiting", "dqlite_single_failing"}  # have samples only with a lock; see single_status_test.py
+        wanted -= {"dqlite_single_active", "dqlite_single_waiting", "dqlite_program_failing"}  # have samples only with a lock; see single_status_test.py
         found = samples(self.wait_for(leader, "/metrics", 200, "dqlite_member_lag_bytes{"))
         self.assertEqual(set(), wanted - set(found) - {name.partition("{")[0] for name in found})
 

@@ -123,7 +123,7 @@ class SecondDatabaseTest(FilesTest):
         self.assertEqual([1, 2], program.rows())
 
     def test_a_large_open_database_is_named_and_survives_an_outage(self):
-        active, program = self.start_machines(NODES, takeover="4s")
+        active, program = self.start_machines(NODES, "--files-exclude", "*-journal", takeover="4s")  # so it is not stored page by page
         program.run(fill_second_database, f"{active}/second.db")
         program.insert(1)
         self.expect_status(active, "second.db is not protected: it is an open database")

@@ -1,5 +1,6 @@
 """dqlite-run --single --files with large files that change in place, beside a database that the VFS replicates."""
 
+import contextlib
 import pathlib
 import re
 import sqlite3
@@ -25,6 +26,11 @@ def add_pages(count):
 
 def check_second_database():
     return child.second.execute("SELECT group_concat(integrity_check), (SELECT count(*) FROM page) FROM pragma_integrity_check").fetchone()
+
+
+def size_of(path):
+    with contextlib.suppress(FileNotFoundError):
+        return path.stat().st_size
 
 
 def append(path, text):
@@ -70,6 +76,7 @@ class LogTest(FilesTest):
             program.run(append, "n1/app.log", line)
             program.insert(number)
             log += line
-            self.expect_content("n2/app.log", log)
+            until(lambda: size_of(self.directory / "n2/app.log") == len(log), "the line")  # a file that is being read is replaced whole
+        self.expect_content("n2/app.log", log)
         self.assertLess(self.written_bytes("n2") - before, LOG_BYTES // 4)
         self.assertEqual([], self.contents_aside("n2"))

@@ -3,6 +3,7 @@
 import html
 import json
 import os
+import pathlib
 import re
 import signal
 
@@ -13,7 +14,7 @@ from site_machines import SiteTest
 from supervising import stop_process, until
 from web import fetch
 
-FAILING = 'dqlite_single_failing{name="default"}'
+FAILING = 'dqlite_program_failing{name="default"}'
 
 
 class HealthCheckTest(SiteTest):
@@ -137,8 +138,7 @@ class FailoverAnswerTest(SiteTest):
     def test_each_cause_is_named_for_the_files_the_program_and_the_database(self):
         for name in NODES:
             self.sidecar(name)
-        self.wait_for_voters("n1")
-        self.expect_answer("yes", *NODES)
+        until(lambda: all(self.metrics(name).get("dqlite_failover_ready") == 1 for name in NODES), "three voters")
 
         active, waiter, other = self.launch_sites("--files", "{name}", "--may-host", "0")
         self.expect_answer("yes", *NODES)
@@ -152,6 +152,21 @@ class FailoverAnswerTest(SiteTest):
         self.stop_machines(waiter, other)
         self.expect_answer("no: no launcher on another machine waits for the lock 'default'", *NODES)
         self.assertEqual(0, self.ctl(active, "status").returncode)
+
+    def test_there_is_none_while_the_disk_of_a_waiting_machine_is_full(self):
+        if self.execute("unshare", "--mount", "true").returncode != 0:
+            self.skipTest("cannot create a mount namespace")
+        self.stock("n1/app.db", "CREATE TABLE t(x)")
+        for name in "n1", "n2":
+            self.launch_site(name)
+        small_disk = ["unshare", "--mount", "sh", "-ec", 'mount -t tmpfs -o size=64m none n3; exec "$@"', "sh"]
+        filler = pathlib.Path(f"/proc/{self.launch_site('n3', prefix=small_disk).pid}/cwd/n3/filler")
+        self.expect_answer("yes", "n1")
+
+        self.assertRaises(OSError, filler.write_bytes, bytes(64 << 20))
+        self.expect_answer(f"no: the database would have no majority, because {self.addresses['n3']} is not ready, or its disk is full", "n1", "n2")
+        filler.unlink()
+        self.expect_answer("yes", "n1")
 
     def test_there_is_none_while_a_voter_is_silent(self):
         active, waiter, other = self.launch_sites()

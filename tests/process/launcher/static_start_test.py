@@ -95,6 +95,19 @@ class OptionsTest(StartTest):
         self.assertNotRegex(done.stdout, "adopt .*app.db")
         self.assertEqual(["app.db"], os.listdir(self.directory / "n1"))
 
+    def test_a_database_that_the_user_cannot_open_is_not_replaced_by_an_empty_one(self):
+        self.stock("n1/app.db", "CREATE TABLE t(x)")
+        os.chmod(self.directory / "n1/app.db", 0)
+        without_override = ["setpriv", "--bounding-set=-dac_override,-dac_read_search", "--securebits=+no_setuid_fixup"] * (os.geteuid() == 0)
+        done = self.execute(*without_override, RUN, "--database", "n1/app.db", "--single", "--files", "n1", "--forward", "8080:8000",
+                            "--", static_server(), "n1/app.db", "SELECT 1")
+        self.assertEqual(1, done.returncode)
+        self.assertRegex(done.stderr, "cannot read and write .*app.db.*chown")
+
+    def test_a_database_that_the_program_never_creates_is_named(self):
+        self.start_alone(database="other.db").ask("CREATE TABLE t(x)")
+        until(lambda: "other.db does not exist, so the program may keep its data elsewhere" in self.errors(), "the warning")
+
     def test_a_program_behind_a_script_is_named_as_unprotected_until_it_has_the_option(self):
         self.start_alone(wrapper=SCRIPT).ask("CREATE TABLE t(x); INSERT INTO t VALUES('first')")
         self.expect_status("n1", "app.db is not protected: a program that the library cannot reach")
@@ -229,6 +242,7 @@ class ConversionTest(StartTest):
 
     def convert_to_pages(self):
         self.expect_error_output("n1", "the cluster already replicates app.db")
+        until(lambda: self.ctl("n1", "status").returncode == 1, "the status to fail")
         *first_steps, last_step = re.search("dqlite-ctl backup .*", self.errors())[0].split(" && ")
         for command in first_steps:
             self.run_advice(command)
@@ -309,6 +323,7 @@ class OperatorTest(StartTest):
             self.assert_refused(self.ctl("n1", *words))
         self.assertIn("dqlite-ctl files extract", self.execute(CTL, "sql", "SELECT 1", "--node", f"{self.addresses['n1']}/app.db").stderr)
 
+        self.assertIn("a backup of the store of --files", self.execute(CTL, "backup", "store.db", "--database", "n1").stderr)
         self.assertEqual("first,second", self.extracted("local", "--database", "n1/app.db"))
         self.assertEqual("first,second", self.extracted("remote", "--node", self.addresses["n1"]))
         self.assertEqual("first", self.extracted("backup", "--backup", "all"))

@@ -102,8 +102,8 @@ class DatabaseReader {
   bool is_wal_deleted_ = false;
   bool is_written_without_wal_ = false;  // true if the main file was written after that deletion
   bool is_main_written_ = false;         // since the WAL was last read to its end
-  bool is_write_explained_ =
-      true;  // true if the last write to the main file was a checkpoint of frames that are known
+  // True if the last write to the main file was a checkpoint of frames that are known.
+  bool is_write_explained_ = true;
   bool is_main_examined_ = false;  // true if the main file was between transactions after that write
   bool is_journal_newer_ = true;   // true if the journal has changed after that write
   bool is_journal_used_ = false;   // true if it has changed since the main file was last at a commit

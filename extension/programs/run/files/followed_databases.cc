@@ -185,7 +185,7 @@ std::set<std::string> FollowedDatabases::find_moment() {
     changed = look_at_all();
     if (changed.empty()) return {};
 
-    // If nothing but one database has changed, the look at that one is.
+    // If only one database has changed, the last look at it is that moment.
     drain_();
     for (const auto& [key, followed] : followed_) {
       if (followed.reader->needs_look()) changed.insert(key);

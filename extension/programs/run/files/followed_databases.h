@@ -26,7 +26,7 @@ struct PageSettings {
   // Other databases take that form when they are open above this size.
   uint64_t large_bytes = kLargeFileBytes;
   // Any other large file is held back if it gives no consistent read for this long.
-  Clock::duration patience = std::chrono::seconds(2);
+  Clock::duration read_timeout = std::chrono::seconds(2);
 };
 
 class FollowedDatabases {

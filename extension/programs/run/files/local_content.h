@@ -14,7 +14,7 @@ struct SideFiles {
   bool has_commits = false;  // true if SQLite would recover any from the WAL
   bool has_hot_journal = false;
 };
-// Takes a side file that cannot be read for the worst.
+// An unreadable WAL counts as having commits, and an unreadable journal as hot.
 SideFiles side_files_of(const Place& main);
 
 // Returns the digest that a database has page by page, with the commits in its WAL, and syncs its main file. Returns nothing if it is no

@@ -22,7 +22,7 @@ class OpenFiles {
   // Returns true for a file that changes in place, or is a log. Others may be uploads, which are not read before they are complete.
   Result<bool> is_read_at_each_change(const std::string& key, const Place& place,
                                       const LastContent& last_content);
-  // Returns true if that function has, and the file has not been closed since.
+  // Returns true if `is_read_at_each_change` has returned true, and the file has not been closed since.
   [[nodiscard]] bool is_read(const std::string& key) const;
   // Returns how many of the chunks that the file had last are unchanged because it is a log.
   size_t unchanged_chunks(const std::string& key, const Descriptor& file, const FileInfo& info,

@@ -31,10 +31,11 @@ class PageChanges {
   // No chunk that was written ahead has a lower ID.
   [[nodiscard]] int64_t first_chunk_ahead() const { return first_chunk_ahead_; }
 
-  // These two must be called within a write transaction, and are each followed by the next call when that has been committed.
-  // The first takes the first of as many consecutive IDs as there are pages in memory.
+  // Must be called within a write transaction. `first_id` begins as many unused IDs as there are pages in memory.
   Status write_ahead(int64_t first_id);
+  // Called when that transaction has been committed.
   void note_written_ahead(int64_t first_id);
+  // Must be called within a write transaction, and be followed by `note_published` when that has been committed.
   Status publish(int64_t version, const NewId& new_id);
   void note_published();
 
@@ -46,8 +47,8 @@ class PageChanges {
   Store& store_;
   Pages pages_;
   uint64_t stored_count_;  // the rows of later pages do not count
-  std::vector<uint64_t>
-      checksums_;  // with the changes; 0 if it has not been loaded, or there is no such page
+  // With the changes; 0 if it has not been loaded, or there is no such page.
+  std::vector<uint64_t> checksums_;
   std::map<uint32_t, Bytes> in_memory_;
   size_t bytes_in_memory_ = 0;
   std::map<uint32_t, int64_t> ahead_;  // the IDs of the chunks

@@ -61,8 +61,8 @@ class Planner {
 
   Plan plan_;
   bool is_waiter_ = false;
-  bool has_crashed_ =
-      false;  // true if this machine's last run has had no clean stop, and no update has followed
+  // True if this machine's last run has had no clean stop, and no update has followed.
+  bool has_crashed_ = false;
   int64_t applied_version_ = 0;
   Store::Ancestry ancestry_ = Store::Ancestry::kUnrelated;
   std::optional<CleanStop> stop_;  // set if it applies

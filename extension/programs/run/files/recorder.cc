@@ -121,7 +121,7 @@ Status Recorder::flush(Deadline deadline) {
     if (round < kSilentRounds) continue;
 
     // The end of a transaction may cause no event.
-    const bool awaits_database = databases_.covers(restless_key_);
+    const bool awaits_database = databases_.covers(unstable_key_);
     if (Clock::now() < deadline) {
       if (pollfd events{watch_.descriptor(), POLLIN, 0}; awaits_database) ::poll(&events, 1, 1);
       continue;
@@ -129,12 +129,12 @@ Status Recorder::flush(Deadline deadline) {
     if (awaits_database)
       return {
           Code::kTimeout,
-          "cannot store " + tree_.path_of(restless_key_) +
+          "cannot store " + tree_.path_of(unstable_key_) +
               ": it is in a transaction, awaits its recovery after a crash, or changes faster than it can be read; "
               "open it with SQLite to recover it, and prefer PRAGMA journal_mode = WAL without locking_mode = EXCLUSIVE"};
     return {
         Code::kTimeout,
-        "cannot store " + tree_.path_of(restless_key_) +
+        "cannot store " + tree_.path_of(unstable_key_) +
             ": it changes faster than it can be read; if it is a log or a cache, leave it out with --files-exclude"};
   }
 }
@@ -149,7 +149,7 @@ bool Recorder::is_left_out(const std::string& key) const {
 Result<bool> Recorder::read_round(bool wants_silence) {
   for (const std::string& key : databases_.lost_keys(has_program_ended_)) stop_following(key, changes_.keys);
   DQLITE_TRY(databases_.read_ahead());
-  DQLITE_TRY_VALUE(std::set<std::string> restless, databases_.fix_moment(batch_));
+  DQLITE_TRY_VALUE(std::set<std::string> unstable, databases_.fix_moment(batch_));
 
   Changes taken = std::exchange(changes_, {});
   has_new_database_ = false;
@@ -162,13 +162,13 @@ Result<bool> Recorder::read_round(bool wants_silence) {
 
   notice_changes();
   const bool has_consistent_files = is_consistent(taken, wants_silence);
-  if (has_consistent_files && restless.empty()) return true;
+  if (has_consistent_files && unstable.empty()) return true;
 
-  if (!restless.empty()) restless_key_ = *restless.begin();
+  if (!unstable.empty()) unstable_key_ = *unstable.begin();
   for (const std::string& key : changes_.keys) {
-    if (open_files_.is_read(key) && taken.keys.contains(key)) restless.insert(key);
+    if (open_files_.is_read(key) && taken.keys.contains(key)) unstable.insert(key);
   }
-  hold_back_restless_files(std::move(restless));
+  hold_back_unstable_files(std::move(unstable));
   return false;
 }
 
@@ -179,7 +179,7 @@ bool Recorder::is_consistent(const Changes& taken, bool wants_silence) {
 
   const auto changed = std::ranges::find_if(
       changes_.keys, [&](const std::string& key) { return taken.keys.contains(key) && !is_left_out(key); });
-  restless_key_ = changed != changes_.keys.end()
+  unstable_key_ = changed != changes_.keys.end()
                       ? *changed
                       : *(changes_.keys.empty() ? changes_.trees : changes_.keys).begin();
   return !wants_silence && changed == changes_.keys.end() && changes_.trees.empty() && taken.trees.empty();
@@ -362,7 +362,7 @@ Status Recorder::publish() {
   has_published_ = true;
   must_publish_ = false;
 
-  std::erase_if(restless_since_, [this](const auto& each) { return !held_.covers(each.first); });
+  std::erase_if(unstable_since_, [this](const auto& each) { return !held_.covers(each.first); });
   writer_.release_chunks();
   uploads_.note_published();
   const Batch published = std::exchange(batch_, {});
@@ -392,7 +392,7 @@ Result<bool> Recorder::maybe_follow(const std::string& key, bool is_large_and_op
   if (!is_followed) return false;
 
   has_new_database_ = true;
-  restless_key_ = main;
+  unstable_key_ = main;
   batch_.erase(main);
   for (const std::string& member : database_files_of(main)) {
     uploads_.abandon(member);
@@ -464,9 +464,9 @@ Status Recorder::review_held_files(std::set<std::string>& keys) {
   for (const std::string& key : affected) {
     const std::optional<Tree::Found> found = tree_.is_tracked(key) ? tree_.find(key) : std::nullopt;
     if (found && S_ISREG(found->info.st_mode) && !databases_.covers(key)) {
-      const bool is_restless =
-          held_.holds().at(key).cause == Cause::kRestless && due_retries_.erase(key) == 0;
-      if (is_restless && !has_program_ended_ && may_have_writer(found->place)) continue;
+      const bool is_unstable =
+          held_.holds().at(key).cause == Cause::kUnstable && due_retries_.erase(key) == 0;
+      if (is_unstable && !has_program_ended_ && may_have_writer(found->place)) continue;
 
       DQLITE_TRY_VALUE(const bool is_held, maybe_hold_back(key, *found));
       if (is_held) continue;
@@ -480,17 +480,17 @@ Status Recorder::review_held_files(std::set<std::string>& keys) {
 }
 
 // Takes the keys of the large files of which a round has had no consistent read.
-void Recorder::hold_back_restless_files(std::set<std::string> keys) {
+void Recorder::hold_back_unstable_files(std::set<std::string> keys) {
   keys.erase(databases_.settings().program_database);
   if (!has_new_database_)
-    std::erase_if(restless_since_,
+    std::erase_if(unstable_since_,
                   [&](const auto& each) { return !keys.contains(each.first) && !held_.covers(each.first); });
 
   const Deadline now = Clock::now();
   for (const std::string& key : keys) {
-    const auto [since, is_first] = restless_since_.try_emplace(key, now);
-    if (!is_first && now >= since->second + databases_.settings().patience)
-      hold_back(key, Cause::kRestless, Scope::kFile);
+    const auto [since, is_first] = unstable_since_.try_emplace(key, now);
+    if (!is_first && now >= since->second + databases_.settings().read_timeout)
+      hold_back(key, Cause::kUnstable, Scope::kFile);
   }
 }
 
@@ -506,8 +506,8 @@ void Recorder::review(const std::set<std::string>& mapped) {
   databases_.review(Clock::now());
   for (const auto& [key, hold] : held_.holds()) {
     // A large database may have become readable without an event, or the cluster may allow its form now.
-    if (hold.cause == Cause::kRestless) due_retries_.insert(key);
-    if (hold.cause == Cause::kRestless ||
+    if (hold.cause == Cause::kUnstable) due_retries_.insert(key);
+    if (hold.cause == Cause::kUnstable ||
         (hold.cause == Cause::kLargeOpenFile && base::has_sqlite_header(tree_.path_of(main_file_of(key)))))
       read_again(key);
     if (hold.cause != Cause::kUnreadable && hold.cause != Cause::kCopyOfKey) continue;

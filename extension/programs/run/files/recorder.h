@@ -88,7 +88,7 @@ class Recorder {
   void hold_back(const std::string& key, Cause cause, Scope scope);
   Result<bool> maybe_hold_back(const std::string& key, const Tree::Found& found);
   Status review_held_files(std::set<std::string>& keys);
-  void hold_back_restless_files(std::set<std::string> keys);
+  void hold_back_unstable_files(std::set<std::string> keys);
 
   Tree& tree_;
   Store& store_;
@@ -108,9 +108,9 @@ class Recorder {
   bool has_program_ended_ = false;
   bool has_new_database_ = false;  // true if this round has begun to follow one
   // By key: since when a large file has given no consistent read. A file that is held back for that reason keeps its time.
-  std::map<std::string, Deadline> restless_since_;
+  std::map<std::string, Deadline> unstable_since_;
   std::set<std::string> due_retries_;  // the keys of such files that get another round
-  std::string restless_key_;           // the last that has changed while it was read
+  std::string unstable_key_;           // the last that has changed while it was read
   bool may_have_garbage_ = true;
 };
 

@@ -41,7 +41,7 @@ class Claimant {
     bool operator==(const Transition&) const = default;
   };
 
-  // The limit of an automatic move without --stop-timeout. No operator is there to force that move.
+  // The limit without --stop-timeout for an automatic move, which no operator would force, and for any move with a health check.
   static constexpr std::chrono::seconds kAutomaticStopTimeout{30};
 
   static Transition transition(State state, Event event);

@@ -78,7 +78,7 @@ std::optional<Deadline> RelayConnection::finish_attempt(Deadline now) {
 
 // Returns false if the connection has ended.
 bool RelayConnection::check_first_response(int target, Deadline now) {
-  if (is_reset_) return request_.is_repeatable && now < in_doubt_until_;
+  if (is_reset_) return request_.is_repeatable && now < awaits_return_until_;
 
   std::array<char, 2> first{};
   const ssize_t size = ::recv(target, first.data(), first.size(), MSG_PEEK);
@@ -90,18 +90,18 @@ bool RelayConnection::check_first_response(int target, Deadline now) {
   is_reset_ = size < 0 || (size == 0 && request_.state == Flow::State::kSinkFailed) ||
               (may_be_urgent && has_peer_closed(target));
   if (is_reset_) {
-    in_doubt_until_ = now + kReturnListTimeout;
+    awaits_return_until_ = now + kReturnListTimeout;
     return request_.is_repeatable;
   }
-  if (may_be_urgent && !in_doubt_until_) in_doubt_until_ = now + kUrgentByteTimeout;
-  if (may_be_urgent && now < in_doubt_until_) return true;
+  if (may_be_urgent && !awaits_return_until_) awaits_return_until_ = now + kUrgentByteTimeout;
+  if (may_be_urgent && now < awaits_return_until_) return true;
 
   // After a change of the holder, this response comes from the successor.
   if (std::exchange(holder_changed_at_, Deadline::max()) != Deadline::max()) {
     set_socket_option(target, IPPROTO_TCP, TCP_USER_TIMEOUT, 0);
     configure_relayed_socket(target);
   }
-  in_doubt_until_.reset();
+  awaits_return_until_.reset();
   may_be_held_by_target_ = false;
   request_.is_repeatable = false;
   set_socket_option(target, SOL_SOCKET, SO_OOBINLINE, 0);
@@ -113,7 +113,7 @@ bool RelayConnection::hold_again() {
   if (!request_.is_repeatable) return false;
 
   target_.reset();
-  in_doubt_until_.reset();
+  awaits_return_until_.reset();
   is_established_ = is_reset_ = false;
   holder_changed_at_ = Deadline::max();
   request_.state = Flow::State::kOpen;

@@ -44,7 +44,7 @@ class RelayConnection {
   [[nodiscard]] bool is_held() const { return !is_established_; }
   [[nodiscard]] bool is_connecting() const { return is_held() && target_.has_value(); }
   // True if `handle_event` must be called even without an event.
-  [[nodiscard]] bool needs_tick() const { return is_connecting() || in_doubt_until_ || has_finished(); }
+  [[nodiscard]] bool needs_tick() const { return is_connecting() || awaits_return_until_ || has_finished(); }
   // True if it has waited or been idle for too long. With `is_stopping`, also if it is between two requests.
   bool must_end(Deadline now, bool is_stopping);
   // Returns the port that this connection leaves in TIME_WAIT on its way to the target, or 0.
@@ -86,8 +86,8 @@ class RelayConnection {
   bool may_be_held_by_target_ = false;  // true until a target that may be a relay has responded
   bool may_get_urgent_byte_ = false;
   bool is_reset_ = false;  // by that target, before any response
-  std::optional<Deadline>
-      in_doubt_until_;  // set while it is unknown whether that target has returned the connection
+  // Set while it is unknown whether that target has returned the connection.
+  std::optional<Deadline> awaits_return_until_;
 
   std::shared_ptr<RelayBarrier> barrier_;
   std::shared_ptr<const RelayBarrier::Wait> wait_;  // of the response's buffer, and of the covered bytes

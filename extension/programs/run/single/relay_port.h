@@ -67,8 +67,8 @@ class RelayPort {
 
   RelayTarget target_;
   std::shared_ptr<RelayBarrier> barrier_;  // of the target's run, if that is on this machine and has --files
-  std::vector<std::weak_ptr<RelayBarrier>>
-      barriers_;  // with those that connections to earlier runs still use
+  // With those that connections to earlier runs still use.
+  std::vector<std::weak_ptr<RelayBarrier>> barriers_;
   std::string target_problem_;
 
   std::map<int, RelayConnection> connections_;  // by the client's socket

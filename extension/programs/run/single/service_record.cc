@@ -7,9 +7,11 @@ namespace {
 
 using Service = codec::RunReport::Service;
 
-// A longer time between two renewals means that the cluster or this launcher has stalled. The limit is half the timeout, within these.
+// A longer gap between two renewals counts as a stall of the cluster or the launcher. The threshold is half the timeout, within these bounds.
 constexpr std::chrono::milliseconds kShortestStall = codec::kIdleClaimInterval + codec::kClaimInterval;
 constexpr std::chrono::milliseconds kLongestStall{2000};
+// After a failed run, the next one is reported if it does not serve within this time.
+constexpr std::chrono::milliseconds kQuickStartTime{5000};
 
 std::string seconds_text(Clock::duration time) {
   return std::to_string(std::chrono::ceil<std::chrono::seconds>(time).count()) + " s";
@@ -50,7 +52,7 @@ void ServiceRecord::note_open_port(Deadline now) {
 }
 
 // A program cannot write without its cluster, and nothing checks it while its launcher is paused.
-void ServiceRecord::excuse_outage(Deadline now) {
+void ServiceRecord::exclude_outage(Deadline now) {
   const Deadline began = judged_at_.value_or(now);
   if (now - began <= std::clamp(health_.value_or(HealthLimits()).timeout / 2, kShortestStall, kLongestStall))
     return;
@@ -70,8 +72,8 @@ bool ServiceRecord::fails_check(Deadline now) const {
 
   const Clock::duration time = now - check_.at;
   if (check_.has_occurred) return time >= health_->timeout / 2;
-  return report_.failed_runs != 0 || time >= kClosedPortsTime ||
-         time >= health_->start_period + health_->timeout / 2;
+  if (report_.failed_runs != 0 && time >= std::min(kQuickStartTime, health_->timeout / 2)) return true;
+  return time >= kClosedPortsTime || time >= health_->start_period + health_->timeout / 2;
 }
 
 std::string ServiceRecord::check_problem() const {
@@ -90,7 +92,7 @@ std::string ServiceRecord::check_problem() const {
 void ServiceRecord::judge(Deadline now) {
   if (!judged_at_) return;
 
-  excuse_outage(now);
+  exclude_outage(now);
   judged_at_ = now;
   must_replace_ = health_ && now - check_.at >= allowed_time();
 

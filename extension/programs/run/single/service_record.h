@@ -50,7 +50,7 @@ class ServiceRecord {
     Deadline at{};  // before the first one, the start of the run
   };
 
-  void excuse_outage(Deadline now);
+  void exclude_outage(Deadline now);
   [[nodiscard]] Clock::duration allowed_time() const;
   [[nodiscard]] bool fails_check(Deadline now) const;
   [[nodiscard]] std::string check_problem() const;

@@ -52,10 +52,9 @@ void WaitReport::report_start(uint64_t epoch) {
 }
 
 void WaitReport::report_service(const codec::RunReport& report) {
-  const bool is_failing = report.service == codec::RunReport::Service::kFailing;
-  if (std::exchange(is_failing_, is_failing) == is_failing) return;
+  if (std::exchange(service_problem_, report.problem) == report.problem) return;
 
-  if (is_failing) print(LOG_WARNING, "warning: the program does not serve: " + report.problem);
+  if (!report.problem.empty()) print(LOG_WARNING, "warning: the program does not serve: " + report.problem);
   if (report.service == codec::RunReport::Service::kServing) print(LOG_INFO, "the program serves now");
 }
 

@@ -38,7 +38,7 @@ class WaitReport {
   bool is_node_ready_ = false;
   bool is_forced_ = false;
   bool has_ready_waiter_ = false;
-  bool is_failing_ = false;
+  std::string service_problem_;
   std::optional<Deadline> obstacle_due_at_;
 };
 

@@ -36,13 +36,22 @@ TEST(FailoverAnswer, the_other_voters_must_be_a_majority_that_can_store) {
   status.members[1].has_trouble = true;
   expect("yes");
   status.members[2].has_trouble = true;
-  expect("no: the database would have no majority, because n3 is not ready");
+  expect("no: the database would have no majority, because n3 is not ready, or its disk is full");
 
   add_voter();
   add_voter();
   expect("yes");
   status.members[4].silent_ms = 5000;
-  expect("no: the database would have no majority, because n3 is not ready and n5 is not responding");
+  expect(
+      "no: the database would have no majority, because n3 is not ready, or its disk is full, and n5 is not responding");
+}
+
+TEST(FailoverAnswer, there_is_none_during_a_failover) {
+  status.members[1].silent_ms = 5000;
+  expect("no: the active machine, n2, is not responding");
+  status.members[1].silent_ms = 0;
+  lock().report.service = codec::RunReport::Service::kStarting;
+  expect("no: the program of the lock 'app' does not serve yet");
 }
 
 TEST(FailoverAnswer, without_locks_the_leader_is_the_active_machine) {

@@ -35,6 +35,8 @@ constexpr std::chrono::seconds kCheckInterval{1};
 constexpr std::chrono::seconds kReviewInterval{10};
 // Deleting the files that were kept delays a barrier by at most this time.
 constexpr milliseconds kExpirySlice{10};
+// A program gets this long to create a database that is to be stored page by page.
+constexpr std::chrono::seconds kCreationTime{10};
 constexpr size_t kMaxNamedPaths = 3;
 
 bool is_temporary(const Status& failure) {
@@ -74,6 +76,7 @@ class Holder {
     DQLITE_TRY(session_.list_paged_databases());
     session_.forget_choice();
     mounts_of_tree_ = mounts_of(session_.tree());
+    database_due_at_ = Clock::now() + kCreationTime;
     return Status::ok();
   }
 
@@ -278,6 +281,9 @@ class Holder {
       list.add(session_.tree(), key, Cause::kReservedDatabase);
     if (const std::string key = session_.unreached_database(); !key.empty())
       list.add(session_.tree(), key, Cause::kUnreachedDatabase);
+    if (const std::string key = session_.program_database_key();
+        !key.empty() && Clock::now() >= database_due_at_ && !session_.tree().find(key))
+      list.add(session_.tree(), key, Cause::kMissingDatabase);
     return list;
   }
 
@@ -302,6 +308,7 @@ class Holder {
   std::set<std::string> slow_databases_;  // the keys of those that have had their warning
   bool may_have_stored_secrets_ = true;
   size_t overflows_ = 0;
+  Deadline database_due_at_ = Deadline::max();
 };
 
 Status hold_files(const FilesTask& task, const codec::Fence& fence, int supervisor) {

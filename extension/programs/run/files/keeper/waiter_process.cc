@@ -59,8 +59,10 @@ class Waiter {
     first_content_.reset();
     session_.reset();
     followed_.reset();
-    report({false, failure.message()},
-           failure.code() == Code::kBusy ? Severity::kNormal : Severity::kWarning);
+
+    const bool needs_conversion = failure.code() == Code::kPoisoned && task_.paging == Paging::kRequired;
+    const Severity severity = needs_conversion ? Severity::kBlocksProgram : Severity::kWarning;
+    report({false, failure.message()}, failure.code() == Code::kBusy ? Severity::kNormal : severity);
   }
 
   Status advance() {
