@@ -57,7 +57,10 @@ void warn_of_unprotected_paths(const codec::FilesRisks& risks, const std::string
       continue;
     }
 
-    warnings.push_back(unprotected_warning(codec::unprotected_path_text(path), lock, when));
+    Advice& warning =
+        warnings.emplace_back(unprotected_warning(codec::unprotected_path_text(path), lock, when));
+    // The program has not changed such a file, which may be the copy that setup has kept.
+    if (path.cause == UnprotectedPath::Cause::kLocalDatabase) warning.lost_with_lock.clear();
     named_count++;
   }
   if (risks.unprotected_count <= named_count) return;
