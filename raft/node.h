@@ -360,6 +360,8 @@ class Node {
   // True until this member has applied the entry that added it, or that ended its time as a spare. Its state machine
   // passes through the cluster's past meanwhile, which must not be read. Cheap.
   [[nodiscard]] virtual bool replays_history() const = 0;
+  // Waits until the Raft log creates no file in the background. It creates none until further entries are appended.
+  virtual void wait_until_log_is_idle(Deadline deadline) = 0;
   // Waits until a leader is known, or until it is clear that there is none to wait for.
   virtual Status wait_leader(Deadline deadline) = 0;
   [[nodiscard]] virtual NodeState node_state() const = 0;  // cheap: one atomic load

@@ -32,6 +32,8 @@ void NodeUsage::remove_user() noexcept {
     const std::chrono::milliseconds timeout(node_.settings().timeout_ms);
     (void)node_.storage().replication().leadership().wait_timed_out(timeout);
     node_.storage().checkpointer().pause(timeout, may_write);
+    // The application may remove the directory next, which a new segment of the Raft log would make fail.
+    node_.consensus().wait_until_log_is_idle(Clock::now() + timeout);
   } catch (const std::exception&) {
     // Memory has run out. The node continues as if it was in use.
   }

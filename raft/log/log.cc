@@ -436,6 +436,10 @@ void Log::wait_for_spare() {
   state_->spares.wait_for_next();
 }
 
+void Log::wait_until_idle(Deadline deadline) {
+  state_->spares.wait_until_idle(deadline);
+}
+
 Result<uint64_t> Log::free_bytes() const {
   return state_->disk.free_bytes(state_->directory);
 }

@@ -135,6 +135,8 @@ class Log {
   // Waits until another spare was prepared, or there was no space for it. Called after `maybe_grow`, and after
   // `compact`, whose space the spare may use. Returns at once if only `append` makes segments.
   void wait_for_spare();
+  // Waits until no file is created in the background. Any thread may call it.
+  void wait_until_idle(Deadline deadline);
   // Free space of the disk, for all its users.
   [[nodiscard]] Result<uint64_t> free_bytes() const;
   // Bytes of records for which disk space is taken already, in one segment, because a record cannot be split. A

@@ -227,11 +227,19 @@ void SpareSegments::wait_for_next() {
     continue;
 }
 
+void SpareSegments::wait_until_idle(Deadline deadline) {
+  MutexLock lock(mutex_);
+  while (worker_.is_running() && !worker_.is_stopping() &&
+         (making_ || (!has_enough() && shortage_.empty())) && changed_.wait_until(mutex_, deadline))
+    continue;
+}
+
 void SpareSegments::give_back(std::unique_ptr<Segment> segment) {
   {
     MutexLock lock(mutex_);
     if (segment->header.size_bytes <= full_bytes_ && ready_.size() < kMaxReady) {
       add_ready(std::move(segment));
+      changed_.notify_all();
       return;
     }
   }

@@ -58,6 +58,8 @@ class SpareSegments {
   // Waits until the thread has made a spare, or failed to, in an attempt that began after this call; for some
   // seconds at most.
   void wait_for_next();
+  // Waits until the thread has no spare to make, or has failed to make one.
+  void wait_until_idle(Deadline deadline);
   // True if there was no space for a spare when the thread last tried, or none for adding it to the log.
   [[nodiscard]] bool is_short_of_space() const { return is_short_ || is_refused_; }
   // The reason for the shortage.

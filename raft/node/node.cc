@@ -166,6 +166,7 @@ class RealNode final : public Node {
         ->wait(deadline)
         .value_or(timed_out("the Raft log to be read"));
   }
+  void wait_until_log_is_idle(Deadline deadline) override { writer_.wait_until_log_is_idle(deadline); }
   Status wait_applied(Index index, Deadline deadline) override {
     return shared_.wait([this, index] { return shared_.applied.load() >= index; }, deadline,
                         "entry " + std::to_string(index) + " to be applied");

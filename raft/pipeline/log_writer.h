@@ -38,6 +38,7 @@ class LogWriter {
   void begin(std::shared_ptr<Log> log, RaiseDirectoryLevel raise_level = {}) {
     log_ = std::move(log);
     raise_level_ = std::move(raise_level);
+    has_begun_.store(true);
   }
   // Queues a persist. The executor begins with it at the next `wake`, or earlier.
   void put(Persist persist);
@@ -47,6 +48,10 @@ class LogWriter {
   // first call counts.
   void close(Index commit);
   bool wait_ended(Deadline deadline) { return executor_->wait_ended(deadline); }
+  // See Log::wait_until_idle. Any thread may call it.
+  void wait_until_log_is_idle(Deadline deadline) {
+    if (has_begun_.load()) log_->wait_until_idle(deadline);
+  }
   // Size in memory of what was put and is not written yet.
   [[nodiscard]] size_t waiting_bytes() const { return waiting_bytes_.load(); }
   // True if the writer waits for disk space.
@@ -64,6 +69,7 @@ class LogWriter {
   std::shared_ptr<Log> log_;         // guarded by the mailbox's lock when it is handed over
   RaiseDirectoryLevel raise_level_;  // handed over with `log_`
   Mailbox<Persist> mailbox_;
+  std::atomic<bool> has_begun_{false};  // `log_` does not change afterwards
   std::atomic<bool> closing_{false};
   std::atomic<Index> final_commit_{0};
   std::atomic<uint64_t> durable_token_{0};
