@@ -746,7 +746,7 @@ mutation("a forwarded command loses its fence", "raft/pipeline/proposer.cc", "  
 mutation("a fence is current until the next grant is committed", "raft/core/proposals.cc",
          "!configuration().is_current(proposal.fence)", "!configurations.at(commit).second.is_current(proposal.fence)", sim_group="SimLocks")
 mutation("a renewal is confirmed without a majority", "raft/locks/lock_server.cc",
-         "call.request.has_details};", "call.request.has_details, true};", sim_group="SimLocks")
+         "call.request.has_report};", "call.request.has_report, true};", sim_group="SimLocks")
 mutation("a new leader gives a holder half a period", ARBITER, "lock.tenure = {.renewed_at = now};",
          "lock.tenure = {.renewed_at = now - std::chrono::milliseconds(is_gathering(now) ? held.takeover_ms / 2 : 0)};", sim_group="SimLocks")
 mutation("a holder counts its period from the confirmation", CLAIMANT,
@@ -755,7 +755,7 @@ mutation("a program starts before its node has applied the grant", CLAIMANT,
          "  if (answer.applied_index < holder.epoch) return Action::kNone;\n", "", sim_group="SimLocks")
 mutation("any release frees a lock", ARBITER, "  if (!is_from_holder(request, lock.holder)) return;\n", "", sim_group="SimLocks")
 mutation("an idle answer delays the report of a stop", CLAIMANT, " || now < stopping_until_ || ", " || ", sim_group="Claimant")
-mutation("an automatic move has no limit", CLAIMANT, "is_automatic && !stop_timeout_", "false", sim_group="Claimant")
+mutation("an automatic move has no limit", CLAIMANT, "is_automatic || service_", "service_", sim_group="Claimant")
 mutation("the previous holder always comes last", ARBITER, "is_previous && last.comes_last", "is_previous", sim_group="SimLocks")
 mutation("a restart awaits no launcher", ARBITER, " && !awaits_restart(lock, next, configuration, now)", "", sim_group="SimLocks")
 mutation("every election counts as a restart", ARBITER, " || lock.is_witnessed", "", sim_group="SimLocks")
@@ -815,7 +815,7 @@ mutation("files: what has changed while it was read is published", FILES + "reco
 mutation("files: an overflow is ignored", FILES + "change_watch.cc", "if ((event->mask & IN_Q_OVERFLOW) != 0) handle_overflow(changes);", "")
 mutation("files: a COMMIT does not wait", "vfs/sqlite/commit_group.cc", "fence_.is_set() ? await_files(timeout_ms_) : Status::ok()", "Status::ok()",
          process_test="test_a_commit_waits_for_earlier_files_and_a_dead_watcher_ends_the_run")
-mutation("files: an answer does not wait", "extension/programs/run/single/relay_connection.cc", " || !may_pass_on(flow)", "",
+mutation("files: an answer does not wait", "extension/programs/run/single/relay_connection.cc", "if (barrier_->is_clear()) return;", "return;",
          process_test="test_an_answer_waits_for_earlier_files")
 mutation("files: only changes are compared before the start", FILES + "planner.cc", "comparison != Comparison::kChanges ||", "")
 mutation("files: what the comparison has left is not stored", FILES + "recorder.cc", "if (!is_as_compared(key)) changes_.keys.insert(key);", "")
@@ -825,7 +825,8 @@ mutation("files: a former holder provides the first content", FILES + "decisions
          process_test="test_a_machine_that_has_missed_a_takeover_does_not_provide_the_files")
 mutation("files: an unknown version is deleted", FILES + "decisions.cc", "local.digest == applied ? Disposal::kDelete : Disposal::kMoveAside",
          "Disposal::kDelete")
-mutation("files: a file that has just changed is deleted", FILES + "mirror.cc", " || identity_of(info) != item.local_identity", "")
+mutation("files: a file that has just changed is deleted", FILES + "mirror.cc", "kMoveAside || identity_of(info) != item.local_identity",
+         "kMoveAside")
 mutation("files: a database counts as a file", FILES + "tree.cc", "return databases_.contains(name);", "return false;")
 mutation("files: a missing directory is a deletion", FILES + "tree.cc", "if (root.directory.is_in_place()) continue;", "continue;")
 mutation("files: a stored path may lead through a link", FILES + "directory.cc", "kDirectoryFlags | O_NOFOLLOW", "kDirectoryFlags")
