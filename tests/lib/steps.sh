@@ -20,6 +20,8 @@ wanted() {
 
 begin_run() {
   mkdir -p "$LOGS"
+  # Otherwise the results of an earlier run would count.
+  [ -n "$is_listing" ] || [ -w "$LOGS" ] || fail "cannot write to $LOGS; run the tests as its owner"
   # Three steps keep all processors busy, because each runs several jobs. In a long run each step needs the machine to itself.
   max_running=3
   [ "$level" != long ] || max_running=1

@@ -18,7 +18,7 @@ DATABASE = "--database /var/lib/app/app.db"
 
 def without_scripts_of_ci(commands):
     """CI runs these two scripts by itself, and this test is a part of the second."""
-    return re.sub(r"^(examples/cluster\.sh|tests/run\.sh) *(#.*)?\n", "", commands, flags=re.MULTILINE)
+    return re.sub(r"^(examples/cluster\.sh|tests/run\.sh( --quick)?) *(#.*)?\n", "", commands, flags=re.MULTILINE)
 
 
 class CoverageTest(unittest.TestCase):
