@@ -5,7 +5,10 @@
 
 #include "codec/base/event_log.h"
 #include "codec/base/log_queue.h"
+#include "codec/base/node_files.h"
 #include "codec/base/posix_io.h"
+#include "codec/base/utf8.h"
+#include "codec/setup_warning.h"
 #include "extension/node/advice/files_status.h"
 #include "extension/node/health/nested_nodes.h"
 #include "extension/node/health/node_condition.h"
@@ -108,6 +111,7 @@ void NodeHealth::add_warnings(HealthFacts& facts) {
   std::ranges::move(nested_node_warnings(facts.directory), std::back_inserter(warnings));
   if (facts.status.feature_level >= raft::kFeatureLevelFiles)
     facts.files_warnings = files_warnings(facts.directory);
+  warnings.push_back(base::one_line(base::read_note(facts.directory + codec::kSetupWarningFile)));
   warnings.push_back(node_.file_survey().mount_warning());
   warnings.push_back(base::event_log_trouble());
   for (std::string& stray : set.strays().warnings()) warnings.push_back(std::move(stray));

@@ -75,6 +75,7 @@ Status run_setup(const std::vector<std::string>& arguments) {
   if (request.wants_help) return std::cout << help_of(**find_subcommand("setup")), Status::ok();
 
   catch_stop_signals();
+  if (request.compares) return compare_setup(request);
   return request.undoes ? undo_setup(request) : set_up_service(request);
 }
 

@@ -28,8 +28,11 @@
 #include "extension/programs/run/node_process.h"
 #include "extension/programs/run/paged_start.h"
 #include "extension/programs/run/run_options.h"
+#include "extension/programs/run/single/port_forwarder.h"
 #include "extension/programs/run/single/single_supervisor.h"
 #include "extension/programs/run/supervisor/supervisor.h"
+#include "extension/programs/run/unit/run_follower.h"
+#include "extension/programs/run/unit/unit_program.h"
 #include "vfs/options/parameter_names.h"
 #include "vfs/options/path_values.h"
 #include "vfs/options/settings.h"
@@ -89,6 +92,8 @@ constexpr const char* kHelp =
     "  --files-exclude PATTERN   leave out names such as logs, or paths such as data/cache; may be repeated\n"
     "  --paged                   store FILE page by page with those files; implied if the program's SQLite cannot be\n"
     "                            reached, as in a static or pure Go program, unless a script starts it\n"
+    "\n"
+    "'dqlite-ctl setup' also writes --unit, --if-active LOCK and --while-active LOCK into its drop-ins.\n"
     "\n"
     "Without a program, only the node runs, until SIGTERM. A new node without --join then creates a cluster.\n"
     "\n"
@@ -195,6 +200,29 @@ int become_with_preload(const Options& options, const std::string& library, bool
   return become(options);
 }
 
+// Returns only if the program cannot be run. `run` is set if this process is the program of a lock.
+int become_program_or_unit(const Options& options, const std::string& library, bool is_plain,
+                           const std::optional<launcher::RunDetails>& run) {
+  const auto launch = [&](const std::vector<std::string>& words) {
+    Options command = options;
+    command.program = words;
+    const std::optional<Reachability> reach = launcher::examine_command(words, false);
+    return become_with_preload(command, library, !is_plain && (!reach || reach->accepts_preload != 0));
+  };
+  if (options.unit) launcher::run_unit_program(*options.unit, launch, run);
+  return launch(options.program);
+}
+
+[[noreturn]] void follow_run(const Options& options, const std::string& library) {
+  if (options.is_paged) ::unsetenv("DQLITE_DATABASE");
+
+  const launcher::FollowerTask task{
+      node_directory_of(options), options.if_active + options.while_active,
+      [&] { return become_program_or_unit(options, library, options.is_paged, std::nullopt); }};
+  if (!options.if_active.empty()) launcher::run_if_active(task);
+  launcher::run_while_active(task);
+}
+
 // Does not try the exec, which would run the program without its lock if it succeeded.
 int refuse_program(const Options& options) {
   const std::string& program = options.program[0];
@@ -221,7 +249,7 @@ int run_single(const Options& options, const std::string& extension, const std::
                                 .extension = extension,
                                 .serves = true,
                                 .claims = true,
-                                .may_be_script = launcher::may_run_shell(options.program)};
+                                .may_be_script = !options.unit && launcher::may_run_shell(options.program)};
   std::optional<launcher::files::FilesTask> files;
   if (options.files) {
     files = {*options.files, options.single->name,
@@ -230,8 +258,9 @@ int run_single(const Options& options, const std::string& extension, const std::
              paging,         vfs::means_on(vfs::lower_case(variable("DQLITE_SUBDIRECTORIES")))};
   }
 
-  const auto execute = [&] {
+  const auto execute = [&](const launcher::RunDetails& run) {
     const bool is_plain = launcher::export_program_database(options, paging);
+    if (options.unit) return become_program_or_unit(options, library, is_plain, run);
     return become_with_preload(options, library, !is_plain && reach->accepts_preload != 0);
   };
   return fail(1, launcher::supervise_single(task, *options.single, files, execute).message());
@@ -290,7 +319,13 @@ int check(const Options& options) {
     if (!warnings.is_ok()) return fail(refused, warnings.status().message());
     for (const std::string& warning : *warnings) warn(warning);
   }
-  if (options.single) std::cout << base::one_line(launcher::describe(*options.single)) << "\n";
+  if (!options.single) return code;
+
+  // Only the check of a unit is known to run with the privileges of the later launcher.
+  const Status permitted = launcher::check_forward_permission(options.single->forward);
+  if (!permitted.is_ok() && options.unit) return fail(refused, permitted.message());
+  if (!permitted.is_ok()) warn(permitted.message());
+  std::cout << base::one_line(launcher::describe(*options.single)) << "\n";
   return code;
 }
 
@@ -316,6 +351,7 @@ int run(const std::vector<std::string>& words) {
   }
 
   if (options->allows_unreplicated) ::setenv("DQLITE_ALLOW_UNREPLICATED", "1", 1);
+  if (options->follows_run()) follow_run(*options, *preloaded);
   const std::optional<Reachability> reach = launcher::examine_command(options->program, false);
   if (options->single) return run_single(*options, extension, *preloaded, reach);
 

@@ -32,7 +32,7 @@ USES = {"codec": (), "raft": ("codec",), "vfs": ("codec",), "extension": ("codec
 PART_OF = {
     "extension/archive/settings": "extension/archive/store",
     "extension/programs/ctl/setup": "extension/programs/ctl",
-    **{f"extension/programs/run/{part}": "extension/programs/run" for part in ("supervisor", "single", "files", "files/keeper")},
+    **{f"extension/programs/run/{part}": "extension/programs/run" for part in ("supervisor", "single", "unit", "files", "files/keeper")},
 }
 # The programs link only codec and extension_support, so they can use only what is inline in the other headers.
 HEADERS_FOR_PROGRAMS = {

@@ -43,6 +43,12 @@ Environment present_environment() {
     found.typed_database = std::move(database.mapped());
   if (const auto socket = found.variables.find("run_files"); socket != found.variables.end())
     found.files = std::make_unique<base::FileBarrier>(socket->second);
+
+  // An empty variable counts as unset, so `dqlite-ctl setup --unset` names the parameters that get an empty value.
+  if (const auto names = found.variables.find("run_unset"); names != found.variables.end()) {
+    std::istringstream words(names->second);
+    for (std::string name; words >> name;) found.variables.emplace(name, "");
+  }
   return found;
 }
 

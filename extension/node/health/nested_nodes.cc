@@ -31,6 +31,9 @@ std::string nested_warning(const std::string& inner) {
 }  // namespace
 
 void note_nested_node(const std::string& directory, bool is_new, bool has_address) {
+  // Such a directory is temporary, as for the trial of `dqlite-ctl setup`.
+  if (directory.ends_with(".part")) return;
+
   vfs::Files& files = vfs::posix_files();
   const std::string marker = directory + kNestedMarker;
   if (has_address) (void)files.remove(marker);

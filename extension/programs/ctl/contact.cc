@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "extension/client/port_probe.h"
+#include "extension/programs/ctl/setup/service_check.h"
 #include "extension/programs/ctl/terminal.h"
 
 namespace dqlite::ctl {
@@ -59,9 +60,12 @@ Status check_running(SqlConnection& connection, const Location& location) {
   DQLITE_TRY_VALUE(const Table found,
                    connection.query("SELECT dqlite_ctl_is_running(?) AS runs", {location.directory}));
   if (found.at(0, "runs").text == "1") return Status::ok();
-  return {Code::kRefused, "the node is not running: no process is using " + location.directory.string() +
-                              "; start the application, or run the node alone with: dqlite-run " +
-                              location.options() + "/"};
+
+  std::string remedy = remedy_for_stopped_node(location.directory);
+  if (remedy.empty())
+    remedy = "start the application, or run the node alone with: dqlite-run " + location.options() + "/";
+  return {Code::kRefused,
+          "the node is not running: no process is using " + location.directory.string() + "; " + remedy};
 }
 
 Status join_local_node(SqlConnection& connection, const Location& location) {

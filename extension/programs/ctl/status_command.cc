@@ -3,8 +3,12 @@
 #include <cerrno>
 #include <iostream>
 
+#include "codec/base/node_files.h"
+#include "codec/setup_warning.h"
 #include "extension/node/advice/advice.h"
 #include "extension/node/json_text.h"
+#include "extension/programs/ctl/setup/service_check.h"
+#include "extension/programs/ctl/setup/setup_files.h"
 #include "extension/programs/ctl/subcommand.h"
 #include "extension/programs/ctl/terminal.h"
 
@@ -211,6 +215,27 @@ void print_failover_note(const Table& health) {
       << "note: two machines have no failover: writes stop while a voter is down; failover needs three voters\n";
 }
 
+// Returns the problems of the units that `dqlite-ctl setup` has set up for a local node, except one that the node reports itself.
+ServiceReport check_local_units(const Location& location) {
+  const std::optional<Setup> setup =
+      location.is_local() ? setup_of_directory(location.directory) : std::nullopt;
+  if (!setup) return {};
+
+  ServiceReport report = check_units(*setup);
+  const std::string changed = changed_units_warning(*setup);
+  if (!changed.empty() && changed != base::read_note(location.directory.string() + codec::kSetupWarningFile))
+    report.problems.push_back({changed, /*is_failure=*/false});
+  return report;
+}
+
+std::string problems_json(const ServiceReport& report) {
+  Table table{{"text", "is_failure"}};
+  for (const ServiceProblem& problem : report.problems)
+    table.rows.push_back(
+        {{Cell::Type::kText, problem.text}, {Cell::Type::kNumber, problem.is_failure ? "1" : "0"}});
+  return json_array(table);
+}
+
 }  // namespace
 
 std::string own_options(const Invocation& invocation) {
@@ -230,7 +255,9 @@ Status show_status(const Invocation& invocation) {
   DQLITE_TRY(health);
   const Table locks = known_locks(target);
   DQLITE_TRY(check_not_stopped());
-  DQLITE_TRY_VALUE(const bool is_healthy, judge_health(target, *health));
+  const ServiceReport units = check_local_units(target.location());
+  DQLITE_TRY_VALUE(const bool are_members_healthy, judge_health(target, *health));
+  const bool is_healthy = are_members_healthy && !units.has_failure();
   // Without locks, no machine is active, and scripts expect only the members.
   const std::string failover = locks.rows.empty() ? "" : failover_of(*health);
 
@@ -239,13 +266,16 @@ Status show_status(const Invocation& invocation) {
     if (!failover.empty()) extension::append_json_text(failover_json, failover);
     std::cout << "{\"healthy\": " << (is_healthy ? "true" : "false") << ", \"members\":\n"
               << json_array(*health) << (locks.rows.empty() ? "" : ",\n\"single\":\n" + json_array(locks))
-              << (failover.empty() ? "" : ",\n\"failover\": " + failover_json) << "}\n";
+              << (failover.empty() ? "" : ",\n\"failover\": " + failover_json)
+              << (units.problems.empty() ? "" : ",\n\"service\":\n" + problems_json(units)) << "}\n";
   } else {
     std::cout << aligned_text(status_table(*health));
     if (!locks.rows.empty()) print_locks(locks);
     print_files(*health);
     if (!failover.empty()) std::cout << "failover: " << base::one_line(failover) << "\n";
     DQLITE_TRY(print_warnings(invocation, *health));
+    for (const ServiceProblem& problem : units.problems)
+      std::cout << "warning: " << one_line(problem.text) << "\n";
     if (has_member_in_state(*health, "leaderless") && !has_member_in_state(*health, "leader"))
       std::cout << "note: without a leader, these are the last known roles; votes may have moved since\n";
     print_failover_note(*health);

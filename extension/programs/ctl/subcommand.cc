@@ -15,19 +15,20 @@ using Node = Subcommand::Node;
 
 constexpr Subcommand kSubcommands[] = {
     {.name = "setup",
-     .arguments = "[SERVICE]",
+     .arguments = "[SERVICE [UNIT...]]",
      .summary = "replicate the database of a systemd service",
      .details =
          "Run it as root on the machine that has the data. It creates a cluster key, and writes a unit for the node and a\n"
          "drop-in that runs the service's commands under dqlite-run. It shows these files, and asks first.\n\n"
          "It then prints a token with the key and the options. On each other machine, run 'dqlite-ctl setup --token'.\n"
          "A database that the service has created there is renamed to NAME.orig. The service starts when all machines\n"
-         "are set up. Its ExecStartPre= commands, such as migrations, run on one machine at a time.\n\n"
+         "are set up. Its ExecStartPre= commands, such as migrations, run on one machine at a time. At the end, the\n"
+         "command checks that the service works. Each UNIT is a worker or a timer's job that uses the same database.\n\n"
          "Most options of dqlite-run apply. These are not in the token, and may be added to --token: --weight,\n"
          "--failure-domain, --role, --remove-after, --advertise, --url, and a --listen or --http with a host.\n"
          "With --tls PATH, no key is created, and you provide that path on each machine.\n\n"
          "Repeat the command on each machine to add or change options; the others stay. With only SERVICE, it adapts to\n"
-         "a changed unit, and prints the token again.",
+         "a changed unit, and prints the token again. If the service's ExecStart= has dqlite-run, its node is taken over.",
      .example = "wiki.service --database /var/lib/wiki/wiki.db --join 10.0.0.1,10.0.0.2,10.0.0.3 --single",
      .own_options =
          "  --database FILE           the service's database, or a directory of databases\n"
@@ -41,6 +42,8 @@ constexpr Subcommand kSubcommands[] = {
          "                            program, unless a script starts it\n"
          "  --archive LOCATION        also copy the transactions to a directory or a bucket\n"
          "  --timeout TIME            how long the service's writes wait for the cluster, such as 30s\n"
+         "  --unset OPTION            remove an option, such as single; may be repeated\n"
+         "  --compare                 only warn if the service's unit has changed; the drop-in runs this at each start\n"
          "  --json                    print the token as JSON\n"
          "  --token                   read the first machine's token from the terminal or from standard input\n"
          "  --undo                    leave the cluster, and return to plain SQLite with all committed data\n"
@@ -55,7 +58,8 @@ constexpr Subcommand kSubcommands[] = {
          "makes COMMITs fail or keeps the program from starting.\n"
          "A member that runs but cannot report, because it accepts no clients, counts as ready.\n"
          "The locks of dqlite-run --single follow the members. The exit status is 1 if a program does not serve. The line\n"
-         "'failover:' says whether the cluster would survive the loss of the active machine, and does not affect it.",
+         "'failover:' says whether the cluster would survive the loss of the active machine, and does not affect it.\n"
+         "After 'dqlite-ctl setup', the service on this machine is checked too, and the exit status is 1 if it is down.",
      .example = "--node 10.0.0.1:9001 --tls /etc/app/cluster.key",
      .run = show_status},
     {.name = "wait",

@@ -20,6 +20,7 @@
 #include "codec/base/utf8.h"
 #include "codec/file_store.h"
 #include "extension/programs/common/installed_files.h"
+#include "extension/programs/common/own_address.h"
 #include "extension/programs/run/check.h"
 #include "extension/programs/run/first_import.h"
 #include "extension/programs/run/messages.h"
@@ -29,6 +30,7 @@
 #include "extension/sql/claim_function.h"
 #include "vfs/options/path_values.h"
 #include "vfs/options/settings.h"
+#include "vfs/os/database_path.h"
 
 namespace dqlite::launcher {
 namespace {
@@ -36,6 +38,7 @@ namespace {
 // An open that takes longer is probably waiting for other machines, and no longer delays the program.
 constexpr std::chrono::seconds kQuickOpenTime{1};
 constexpr int kFilePollMs = 20;
+constexpr int kAddressPollMs = 500;
 
 enum class NodeUse : uint8_t { kAlone, kBesideProgram, kClaims };
 
@@ -162,12 +165,36 @@ Status serve(const std::string& database, const std::string& extension, NodeUse 
   return Status::ok();
 }
 
+// The address of a VPN may arrive after network-online.target. If the node failed, the units that wait for it would start and fail too.
+// Returns false if `until` becomes readable first.
+bool await_own_address(const char* parameter, int until) {
+  const std::string typed = vfs::settings_in(environ)[parameter];
+  const std::string host = host_with_port(typed, 0).host;
+  if (host.empty() || vfs::is_switch_word(vfs::lower_case(typed)) || is_own_host(host)) return true;
+
+  const std::string wait =
+      "waiting for the address " + host + " of --" + parameter + ", which this machine does not have";
+  print_problem(LOG_WARNING, wait + "; if the address has changed, correct that option");
+  notify_service_manager("STATUS=" + base::one_line(wait));
+  while (!is_own_host(host)) {
+    if (is_readable(until, kAddressPollMs)) return false;
+  }
+  return true;
+}
+
 }  // namespace
 
 Status run_node(const std::string& database, const std::string& extension) {
   raise_descriptor_limit();
+  const int until = watch_ending_signals();
+  // At a first start, or in a shell, a missing address is more likely a mistake.
+  const bool may_wait =
+      is_started_as_service() && vfs::has_node(vfs::locate_database(vfs::without_links(database)).directory);
+  if (may_wait && !(await_own_address("listen", until) && await_own_address("http", until)))
+    return Status::ok();
+
   notify_service_manager("STATUS=waiting for the cluster; see dqlite-ctl status");
-  return serve(database, extension, NodeUse::kAlone, watch_ending_signals(), [](NodeProgress) {});
+  return serve(database, extension, NodeUse::kAlone, until, [](NodeProgress) {});
 }
 
 Status run_node_beside_program(const std::string& database, const std::string& extension, int until,

@@ -216,7 +216,7 @@ void warn_of_values(const CommandLine& line, const vfs::Settings& inherited, Opt
 Status set_variables(const CommandLine& line, const vfs::Settings& inherited, Options& options) {
   std::string given;  // see vfs::source_of
   for (const auto& [name, value] : line.values) {
-    if (name == "database" || std::ranges::count(kSingleOptionNames, name) != 0) continue;
+    if (std::ranges::count(vfs::kParameterNames, name) == 0) continue;
     options.variables.emplace(vfs::variable_of(name), value);
     given += (given.empty() ? "" : " ") + option_text(name);
   }
@@ -264,12 +264,34 @@ Status select_files(const vfs::Settings& inherited, Options& options) {
   return Status::ok();
 }
 
+Status read_unit_options(const CommandLine& line, Options& options) {
+  for (const auto& [name, lock] :
+       {std::pair("if_active", &options.if_active), {"while_active", &options.while_active}}) {
+    if (!line.values.contains(name)) continue;
+    if (!codec::is_lock_name(line.values.at(name)))
+      return {Code::kInvalid, "invalid " + option_text(name) + ": " + codec::kLockNameRule};
+    if (options.single || options.follows_run() || options.program.empty())
+      return {Code::kInvalid,
+              option_text(name) + " requires a program, and no other option that names a lock"};
+    *lock = line.values.at(name);
+  }
+
+  if (!line.flags.contains("unit")) return Status::ok();
+  if (!options.single && options.while_active.empty())
+    return {Code::kInvalid,
+            "--unit requires --single or --while-active; 'dqlite-ctl setup' writes this option, so omit it"};
+  DQLITE_TRY_VALUE(const UnitDescription unit, read_unit_description(line.words));
+  options.program = unit.start.words;
+  options.unit = unit;
+  return Status::ok();
+}
+
 }  // namespace
 
 Result<Options> read_options(const Words& arguments, vfs::Settings inherited) {
   CommandSyntax syntax{
-      .flags = {"serve", "check", "allow_unreplicated", "subdirectories", "import", "single"},
-      .options = {"database"},
+      .flags = {"serve", "check", "allow_unreplicated", "subdirectories", "import", "single", "unit"},
+      .options = {"database", "if_active", "while_active"},
       .stops_at_first_word = true,
       .repeatable = {std::begin(kRepeatableOptionNames), std::end(kRepeatableOptionNames)}};
   syntax.options.insert(syntax.options.end(), vfs::kParameterNames.begin(), vfs::kParameterNames.end());
@@ -289,6 +311,7 @@ Result<Options> read_options(const Words& arguments, vfs::Settings inherited) {
   DQLITE_TRY_VALUE(options.single, read_single_options(line));
   options.program = line.words;
   const Words before(arguments.begin(), arguments.end() - std::ssize(options.program));
+  DQLITE_TRY(read_unit_options(line, options));
   if (!options.program.empty())
     options.advice_on_program = advice_on_program(before, options.program, syntax);
 
@@ -313,7 +336,7 @@ Result<Options> read_options(const Words& arguments, vfs::Settings inherited) {
     return options;
   }
   if (options.single && !options.single->files.empty()) DQLITE_TRY(select_files(inherited, options));
-  if (options.is_paged && !options.suits_pages)
+  if (options.is_paged && !options.suits_pages && !options.follows_run())
     return Status(Code::kInvalid, std::string("--paged requires ") + kPagedNeeds);
   warn_of_values(line, inherited, options);
   if (before.empty() || before.back() != "--") warn_of_late_options(syntax, inherited, options);

@@ -9,6 +9,7 @@
 #include "codec/base/status.h"
 #include "extension/programs/run/files/selection.h"
 #include "extension/programs/run/single/single_options.h"
+#include "extension/programs/run/unit/unit_description.h"
 #include "vfs/options/settings.h"
 
 namespace dqlite::launcher {
@@ -28,11 +29,16 @@ struct Options {
   bool suits_pages = false;          // true if the options have all of kPagedNeeds
   std::optional<SingleOptions> single;
   std::optional<files::Selection> files;
+  std::optional<UnitDescription> unit;  // --unit; `program` is its ExecStart=
+  std::string if_active;                // the locks of these two options, or empty
+  std::string while_active;
   std::map<std::string, std::string> variables;  // to be set: DQLITE_LISTEN, db1:9001
   std::string database;                          // absolute; empty only with --check
   std::vector<std::string> program;              // with its arguments; empty: only the node runs
   std::vector<std::string> warnings;
   std::string advice_on_program;  // continues the error if the program cannot be run; may be empty
+
+  [[nodiscard]] bool follows_run() const { return !if_active.empty() || !while_active.empty(); }
 };
 
 // Reads `--name value` and `--name=value` up to `--` or the first word that is no option, which is the program.

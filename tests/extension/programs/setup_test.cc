@@ -59,6 +59,7 @@ TEST(UnitSyntax, quoted_words_are_read_back) {
 TEST(UnitSyntax, time_spans) {
   CHECK(parse_time_span("1min 30s") == std::chrono::seconds(90));
   CHECK(parse_time_span("2h 1.500000s") == std::chrono::seconds(7201));
+  CHECK(parse_time_span("90") == parse_time_span("1m30 sec"));
   CHECK(parse_time_span("500ms") == std::chrono::seconds(0));
   CHECK_FALSE(parse_time_span("infinity").has_value());
 }
@@ -71,6 +72,13 @@ TEST(SetupToken, the_first_format_is_read) {
   const Result<Token> read = decode_token(
       "dqlite1.MjQyNDg5Nzk1OAp3aWtpLnNlcnZpY2UKYTo5MDAxCi0tZGF0YWJhc2U9L2EgYi/DqS5kYgotLXNpbmdsZQoKa2V5CmxpbmVzCg");
   CHECK(read.is_ok() && *read == token);
+}
+
+TEST(SetupToken, the_layout_follows_the_key) {
+  Token longer = token;
+  longer.layout = {"account a b", "file .htaccess"};
+  const Result<Token> read = decode_token(encode_token(longer));
+  CHECK(read.is_ok() && *read == longer);
 }
 
 TEST(SetupToken, quotes_and_line_breaks_are_ignored) {

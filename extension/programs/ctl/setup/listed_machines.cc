@@ -5,9 +5,11 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 
 #include "codec/base/key_text.h"
+#include "extension/programs/common/own_address.h"
 #include "extension/programs/ctl/target.h"
 
 namespace dqlite::ctl {
@@ -28,45 +30,22 @@ bool accepts_connection(const addrinfo& address) {
   return is_connected;
 }
 
-bool is_own_address(const addrinfo& address) {
-  const int socket = ::socket(address.ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
-  if (socket < 0) return false;
+}  // namespace
 
-  const bool is_own = ::bind(socket, address.ai_addr, address.ai_addrlen) == 0 || errno == EADDRINUSE;
-  ::close(socket);
-  return is_own;
-}
-
-bool has_address(const launcher::HostAndPort& machine, bool (*matches)(const addrinfo&)) {
-  addrinfo hints{};
-  hints.ai_socktype = SOCK_STREAM;
-  addrinfo* addresses = nullptr;
-  if (::getaddrinfo(machine.host.c_str(), std::to_string(machine.port).c_str(), &hints, &addresses) != 0)
-    return false;
-
-  const addrinfo* each = addresses;
-  while (each != nullptr && !matches(*each)) each = each->ai_next;
-  const bool is_found = each != nullptr;
-  ::freeaddrinfo(addresses);
-  return is_found;
-}
-
-std::string first_machine_with(const std::vector<launcher::HostAndPort>& machines,
-                               bool (*matches)(const addrinfo&)) {
+std::string own_machine(const std::vector<launcher::HostAndPort>& machines) {
   for (const launcher::HostAndPort& machine : machines) {
-    if (has_address(machine, matches)) return machine.text();
+    if (launcher::is_own_host(machine.host)) return machine.text();
   }
   return "";
 }
 
-}  // namespace
-
-std::string own_machine(const std::vector<launcher::HostAndPort>& machines) {
-  return first_machine_with(machines, is_own_address);
+std::string first_running_machine(const std::vector<launcher::HostAndPort>& machines) {
+  const auto found = std::ranges::find_if(machines, is_running_machine);
+  return found == machines.end() ? "" : found->text();
 }
 
-std::string first_running_machine(const std::vector<launcher::HostAndPort>& machines) {
-  return first_machine_with(machines, accepts_connection);
+bool is_running_machine(const launcher::HostAndPort& machine) {
+  return launcher::has_address(machine, accepts_connection);
 }
 
 bool cluster_has_database(const std::vector<launcher::HostAndPort>& machines, const std::string& key,

@@ -12,6 +12,7 @@ namespace dqlite::ctl {
 std::string own_machine(const std::vector<launcher::HostAndPort>& machines);
 // Returns the first of the addresses that accepts a connection within two seconds, or an empty text.
 std::string first_running_machine(const std::vector<launcher::HostAndPort>& machines);
+bool is_running_machine(const launcher::HostAndPort& machine);
 // True if the cluster reports a database. `key` is the content of a key file, or else `key_path` is the value of --tls.
 bool cluster_has_database(const std::vector<launcher::HostAndPort>& machines, const std::string& key,
                           const std::string& key_path);

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <csignal>
 
+#include "vfs/options/parameter_names.h"
+
 namespace dqlite::ctl {
 namespace {
 
@@ -20,8 +22,9 @@ std::string obstacle_in_commands(const Service& service) {
       if (command.has_prefix('@') || command.has_prefix('|'))
         return "dqlite-run cannot keep the prefix " + command.prefixes + " in " + setting +
                "=; remove it with 'systemctl edit'";
-      if (command.program.ends_with("dqlite-run"))
-        return "its " + setting + "= uses dqlite-run already; remove dqlite-run from that command";
+      if (command.is_launcher())
+        return "its " + setting +
+               "= has dqlite-run without '--' and a program; if the unit only runs a node, name the application's unit, and otherwise correct that command";
     }
   }
   return "";
@@ -35,8 +38,6 @@ bool allows_unix_sockets(const Service& service) {
 }
 
 std::string obstacle_in_settings(const Service& service) {
-  if (service.property("Type") == "oneshot")
-    return "it has Type=oneshot; set up the service that keeps running, and put dqlite-run before this unit's command";
   if (service.property("DynamicUser") == "yes")
     return "the node cannot share the user of DynamicUser=yes; give the service a fixed User=";
   if (!service.property("RootDirectory").empty() || !service.property("RootImage").empty())
@@ -52,25 +53,30 @@ std::string obstacle_in_settings(const Service& service) {
   return "";
 }
 
-// The property is "infinity" for any service that has not started yet.
-bool has_watchdog(const Service& service) {
-  std::string time;
-  for (const UnitSetting& setting : service.settings) {
-    if (setting.name == "WatchdogSec") time = setting.value;
-  }
-  return time.find_first_of("123456789") != std::string::npos;
+bool is_set_to_number(const Service& service, std::string_view setting) {
+  return service.setting(setting).find_first_of("123456789") != std::string::npos;
+}
+
+std::string obstacle_to_role(const Service& service, bool is_main) {
+  if (is_main && service.is_job())
+    return "it has Type=oneshot; name the service that keeps running first, and this unit after it";
+
+  const bool has_own_lock = service.launcher_options.value_or("").find("--single") != std::string::npos;
+  if (!is_main && has_own_lock) return "it has a lock of its own, and works as it is; do not name it";
+  return "";
 }
 
 // The launcher is the main process, and on all machines but one there is no program.
 std::string obstacle_to_single(const Service& service) {
-  const std::string type = service.property("Type");
-  if (type != "simple" && type != "exec" && type != "idle" && type != "notify")
-    return "--single does not support Type=" + type + "; run the program in the foreground, with Type=simple";
-
-  if (has_watchdog(service))
-    return "--single does not support WatchdogSec=; set it to 0 with 'systemctl edit'";
-  if (!service.commands.at("ExecStartPost").empty())
-    return "under --single, its ExecStartPost= would run on machines without the program; remove it with 'systemctl edit'";
+  const std::string edit = " with 'systemctl edit " + service.name + "'";
+  const std::string type = service.type();
+  if (type != "simple" && type != "exec" && type != "idle" && type != "notify" && type != "forking")
+    return "--single does not support Type=" + type + "; set Type=simple" + edit;
+  if (is_set_to_number(service, "WatchdogSec"))
+    return "--single does not support WatchdogSec=; set it to 0" + edit;
+  if (!service.shares_privileges("ExecStartPost"))
+    return "under --single, ExecStartPost= must have the privileges of ExecStart=; remove the prefix + or !, or PermissionsStartOnly=," +
+           edit;
 
   for (const std::string& trigger : service.triggers()) {
     if (trigger.ends_with(".socket"))
@@ -78,11 +84,13 @@ std::string obstacle_to_single(const Service& service) {
              " on; disable it, and let the program listen itself";
   }
 
-  const std::string signal = service.property("KillSignal");
-  for (const int number : {SIGTERM, SIGINT, SIGQUIT}) {
-    if (signal == std::to_string(number)) return "";
-  }
-  return "a waiting launcher does not stop on its KillSignal=; set that to SIGTERM, SIGINT or SIGQUIT";
+  if (service.kill_signal() == 0)
+    return "--single does not support its KillSignal=; set that to SIGTERM" + edit;
+  const std::string restart_signal = service.setting("RestartKillSignal");
+  const int number = restart_signal.empty() ? SIGTERM : signal_number(restart_signal);
+  if (number == SIGTERM || number == SIGINT || number == SIGQUIT) return "";
+  return "a waiting launcher does not stop on its RestartKillSignal=; set that to SIGTERM, SIGINT or SIGQUIT" +
+         edit;
 }
 
 std::string obstacle_to_forward(const Service& service) {
@@ -98,11 +106,79 @@ std::string obstacle_to_forward(const Service& service) {
 
 }  // namespace
 
-Status check_service(const Service& service, const RunOptions& options) {
+std::string Service::setting(std::string_view key) const {
+  std::string value;
+  for (const UnitSetting& each : settings) {
+    if (each.name == key) value = each.value;
+  }
+  return value;
+}
+
+bool Service::is_enabled_setting(std::string_view key) const {
+  return vfs::means_on(vfs::lower_case(setting(key)));
+}
+
+std::string Service::type() const {
+  if (std::string named = setting("Type"); !named.empty()) return named;
+  return setting("BusName").empty() ? "simple" : "dbus";
+}
+
+std::optional<std::chrono::seconds> Service::stop_timeout() const {
+  std::string span;
+  for (const UnitSetting& each : settings) {
+    if (each.name == "TimeoutSec" || each.name == "TimeoutStopSec") span = each.value;
+  }
+  if (span.empty()) span = property("DefaultTimeoutStopUSec");
+  return span.find_first_of("123456789") == std::string::npos ? std::nullopt : parse_time_span(span);
+}
+
+int Service::kill_signal() const {
+  const std::string named = setting("KillSignal");
+  return named.empty() ? SIGTERM : signal_number(named);
+}
+
+bool Service::shares_privileges(const std::string& command_setting) const {
+  const auto privileges_of = [](const UnitCommand& command) {
+    std::string prefixes = command.prefixes;
+    std::erase_if(prefixes, [](char prefix) { return prefix != '+' && prefix != '!'; });
+    return prefixes;
+  };
+  const std::string own = privileges_of(commands.at("ExecStart").front());
+  const bool is_start_only = is_enabled_setting("PermissionsStartOnly") && !setting("User").empty();
+  return std::ranges::all_of(commands.at(command_setting), [&](const UnitCommand& command) {
+    return (is_start_only ? "+" : privileges_of(command)) == own;
+  });
+}
+
+void read_commands(Service& service) {
+  for (const std::string setting : kCommandSettings) {
+    for (UnitCommand& command : service.commands[setting] = commands_of(service.settings, setting)) {
+      const auto parts = command.split_launcher();
+      if (!parts) continue;
+
+      if (setting == "ExecStart") service.launcher_options = parts->first;
+      command = parts->second;
+    }
+  }
+}
+
+std::string ineffective_setting(const Service& service, const RunOptions& options) {
+  if (!options.has("single") || service.is_job()) return "";
+
+  const std::string edit = " with 'systemctl edit " + service.name + "'";
+  if (service.setting("ExitType") == "cgroup" && service.type() != "forking")
+    return "--single does not support ExitType=cgroup; remove it, or set Type=forking," + edit;
+  if (is_set_to_number(service, "FileDescriptorStoreMax"))
+    return "--single does not support FileDescriptorStoreMax=; set it to 0" + edit;
+  return "";
+}
+
+Status check_service(const Service& service, const RunOptions& options, bool is_main) {
   std::string obstacle = obstacle_in_commands(service);
+  if (obstacle.empty()) obstacle = obstacle_to_role(service, is_main);
   if (obstacle.empty()) obstacle = obstacle_in_settings(service);
-  if (obstacle.empty() && options.has("single")) obstacle = obstacle_to_single(service);
-  if (obstacle.empty() && options.has("forward")) obstacle = obstacle_to_forward(service);
+  if (obstacle.empty() && options.has("single") && !service.is_job()) obstacle = obstacle_to_single(service);
+  if (obstacle.empty() && options.has("forward") && is_main) obstacle = obstacle_to_forward(service);
 
   if (obstacle.empty()) return Status::ok();
   return {Code::kRefused, "cannot set up " + service.name + ": " + obstacle};

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -16,12 +17,27 @@ inline constexpr const char* kCommandSettings[] = {
 
 struct Service {
   std::string name;
-  std::map<std::string, std::string> properties{};  // as `systemctl show` prints them
+  std::map<std::string, std::string>
+      properties{};         // as `systemctl show` prints them, and DefaultTimeoutStopUSec
   UnitSettings settings{};  // of [Service] in all its files, except the setup's drop-in
   std::map<std::string, std::vector<UnitCommand>> commands{};  // for each of kCommandSettings
   std::vector<std::string> companions{};  // the active units that trigger the service, or stop with it
   std::string overriding_file{};          // a drop-in that follows the setup's, and sets a command
+  // Set if the unit's own ExecStart= begins with dqlite-run: its options, as written. `commands` are without dqlite-run.
+  std::optional<std::string> launcher_options{};
 
+  // Returns the last value in the unit's own files, which unlike a property does not depend on the setup's drop-in.
+  [[nodiscard]] std::string setting(std::string_view key) const;
+  [[nodiscard]] bool is_enabled_setting(std::string_view key) const;
+  [[nodiscard]] std::string type() const;
+  // True if the unit is a job, such as that of a timer, rather than a server.
+  [[nodiscard]] bool is_job() const { return type() == "oneshot"; }
+  // Returns nothing without a limit.
+  [[nodiscard]] std::optional<std::chrono::seconds> stop_timeout() const;
+  // Returns 0 for an unusual signal.
+  [[nodiscard]] int kill_signal() const;
+  // True if the commands of this setting have the privileges of ExecStart=, so that the launcher can run them.
+  [[nodiscard]] bool shares_privileges(const std::string& command_setting) const;
   // Returns an empty text if systemd has no such property.
   [[nodiscard]] std::string property(const std::string& key) const {
     const auto found = properties.find(key);
@@ -38,6 +54,11 @@ struct Service {
 };
 
 // Returns kRefused, with the cause and the remedy, if one of the unit's settings would stop working.
-Status check_service(const Service& service, const RunOptions& options);
+// `is_main` is false for a further unit of the setup.
+Status check_service(const Service& service, const RunOptions& options, bool is_main);
+// Returns a setting that would have no effect, with the remedy, or an empty text.
+std::string ineffective_setting(const Service& service, const RunOptions& options);
+// Fills `commands` and `launcher_options` from `settings`.
+void read_commands(Service& service);
 
 }  // namespace dqlite::ctl

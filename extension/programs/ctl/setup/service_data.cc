@@ -1,17 +1,15 @@
 #include "extension/programs/ctl/setup/service_data.h"
 
-#include <grp.h>
-#include <pwd.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
 #include <cstring>
-#include <set>
 
 #include "codec/base/node_files.h"
 #include "codec/base/posix_io.h"
+#include "extension/programs/ctl/setup/local_processes.h"
 #include "extension/programs/ctl/setup/setup_files.h"
 #include "vfs/options/path_values.h"
 
@@ -60,23 +58,6 @@ std::string numbered(const std::string& name, int number) {
   return number == 1 ? name : name + std::to_string(number);
 }
 
-// Returns the one of `files` that the process has open, or an empty text.
-std::string file_opened_by(const std::string& process, const std::set<std::string>& files) {
-  int ignored = 0;
-  for (const std::string& descriptor : base::names_in(process + "/fd", ignored)) {
-    std::error_code failure;
-    std::string target = fs::read_symlink(fs::path(process) / "fd" / descriptor, failure);
-    if (files.contains(target)) return target;
-  }
-  return "";
-}
-
-bool is_process_of(const std::string& process, const std::string& unit) {
-  const std::string groups = read_text_file(process + "/cgroup").value_or("");
-  return groups.find("/" + unit + "\n") != std::string::npos ||
-         groups.find("/" + unit + "/") != std::string::npos;
-}
-
 }  // namespace
 
 ServiceData::ServiceData(const RunOptions& options)
@@ -118,45 +99,39 @@ bool ServiceData::has_cluster_data() const {
                              [](const std::string& name) { return name.starts_with("db-"); });
 }
 
-Result<Account> ServiceData::account(const Service& service) const {
+bool has_own_user(const Service& service) {
   const std::string user = service.property("User");
-  if (!user.empty() && user != "root" && user != "0") {
-    if (user.find_first_not_of("0123456789") == std::string::npos)
-      return Account{user, service.property("Group"), static_cast<uid_t>(std::stoul(user))};
-    if (const passwd* found = ::getpwnam(user.c_str()))
-      return Account{user, service.property("Group"), found->pw_uid};
+  return !user.empty() && user != "root" && user != "0";
+}
+
+Result<Account> ServiceData::account(const Service& service) const {
+  if (has_own_user(service)) {
+    const std::string user = service.property("User");
+    if (const std::optional<Credentials> found = credentials_of(user, ""))
+      return Account{user, service.property("Group"), found->user};
     return Status(Code::kRefused,
                   "cannot set up " + service.name + ": its user " + user + " does not exist; create it");
   }
 
   struct stat data {};
   if (::stat(selected_.c_str(), &data) != 0) ::stat(directory().c_str(), &data);
-  const passwd* owner = ::getpwuid(data.st_uid);
-  const group* owning_group = ::getgrgid(data.st_gid);
-  return Account{owner != nullptr ? owner->pw_name : std::to_string(data.st_uid),
-                 owning_group != nullptr ? owning_group->gr_name : std::to_string(data.st_gid), data.st_uid};
+  return Account{user_name(data.st_uid), group_name(data.st_gid), data.st_uid};
 }
 
-Status ServiceData::check_other_users(const Setup& setup) const {
+Status ServiceData::check_other_users(const Setup& setup, bool allows_guests) const {
   const std::vector<std::string> paths = databases();
-  const std::set<std::string> files(paths.begin(), paths.end());
-
-  int ignored = 0;
-  for (const std::string& id : base::names_in("/proc", ignored)) {
-    if (id.find_first_not_of("0123456789") != std::string::npos || id == std::to_string(::getpid())) continue;
-
-    const std::string process = "/proc/" + id;
-    const std::string file = file_opened_by(process, files);
-    if (file.empty() || is_process_of(process, setup.service) || is_process_of(process, setup.node_unit()))
+  for (const LocalProcess& process : local_processes()) {
+    const std::string file = process.opened_file(paths);
+    if (file.empty() || process.belongs_to_any(setup.units()) || process.belongs_to(setup.node_unit()))
       continue;
+    if (allows_guests && process.uses_node(directory())) continue;
 
-    std::string message = file;
-    message.append(" is in use by process ").append(id).append(" (");
-    message.append(vfs::trimmed(read_text_file(process + "/comm").value_or("")));
-    return {
-        Code::kRefused,
-        message + "), which is not part of " + setup.service +
-            "; stop it first. While the database is replicated, other programs must run under dqlite-run"};
+    std::string message = file + " is in use by " + process.description() + ", which is not part of " +
+                          setup.service + "; stop it first";
+    if (const std::string unit = process.service(); !unit.empty())
+      message += ", or if it is the program of " + unit + ", name that unit after the service";
+    return {Code::kRefused,
+            message + ". While the database is replicated, other programs must run under dqlite-run"};
   }
   return Status::ok();
 }

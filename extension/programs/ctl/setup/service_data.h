@@ -11,6 +11,9 @@
 
 namespace dqlite::ctl {
 
+// True unless the service starts as root.
+bool has_own_user(const Service& service);
+
 class ServiceData {
  public:
   explicit ServiceData(const RunOptions& options);
@@ -26,8 +29,8 @@ class ServiceData {
 
   // Returns the service's account or, if the service starts as root, the owner of the data.
   [[nodiscard]] Result<Account> account(const Service& service) const;
-  // Fails if a process outside the service and its node has a database open.
-  [[nodiscard]] Status check_other_users(const Setup& setup) const;
+  // Fails if a process outside the setup's units has a database open. With `allows_guests`, it may do so through the node.
+  [[nodiscard]] Status check_other_users(const Setup& setup, bool allows_guests) const;
 
   // Returns a suffix such as ".orig" with which `rename_databases` replaces no file.
   [[nodiscard]] std::string free_suffix() const;

@@ -8,6 +8,8 @@ namespace dqlite::ctl {
 // setup_command.cc
 Status set_up_service(const SetupRequest& request);
 // undo_command.cc
+// `--compare`, with which each start of a service begins: warns in the journal and through the node if a unit has changed.
+Status compare_setup(const SetupRequest& request);
 Status undo_setup(const SetupRequest& request);
 
 }  // namespace dqlite::ctl

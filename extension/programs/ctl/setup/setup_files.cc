@@ -13,6 +13,7 @@
 #include "codec/base/file_error.h"
 #include "codec/base/node_files.h"
 #include "codec/base/posix_io.h"
+#include "vfs/options/path_values.h"
 #include "vfs/os/database_path.h"
 
 namespace dqlite::ctl {
@@ -95,7 +96,7 @@ Status sync_directory_of(const std::string& path) {
 }
 
 bool has_drop_in(const Setup& setup) {
-  return ::access(setup.drop_in_path().c_str(), F_OK) == 0;
+  return ::access(drop_in_path(setup.service).c_str(), F_OK) == 0;
 }
 
 std::vector<Setup> installed_setups() {
@@ -114,11 +115,19 @@ std::vector<Setup> installed_setups() {
   return setups;
 }
 
-std::optional<Setup> installed_setup(const std::string& service) {
-  const std::vector<Setup> setups = installed_setups();
-  const auto found = std::ranges::find(setups, service, &Setup::service);
-  if (found == setups.end()) return std::nullopt;
-  return *found;
+std::optional<Setup> installed_setup(const std::string& unit) {
+  for (Setup& setup : installed_setups()) {
+    if (std::ranges::count(setup.units(), unit) != 0) return std::move(setup);
+  }
+  return std::nullopt;
+}
+
+std::optional<Setup> setup_of_directory(const std::string& directory) {
+  for (Setup& setup : installed_setups()) {
+    if (vfs::without_links(setup.options.value("database")).parent_path() == directory)
+      return std::move(setup);
+  }
+  return std::nullopt;
 }
 
 }  // namespace dqlite::ctl

@@ -30,6 +30,9 @@ Status sync_directory_of(const std::string& path);
 bool has_drop_in(const Setup& setup);
 // Returns the setups in the order of their node units.
 std::vector<Setup> installed_setups();
-std::optional<Setup> installed_setup(const std::string& service);
+// Returns the setup that has this unit as its service, or as a further unit.
+std::optional<Setup> installed_setup(const std::string& unit);
+// Returns the setup whose node is in this directory, which has no symbolic links.
+std::optional<Setup> setup_of_directory(const std::string& directory);
 
 }  // namespace dqlite::ctl

@@ -1,9 +1,11 @@
 #include "extension/programs/ctl/setup/setup_options.h"
 
 #include <algorithm>
+#include <functional>
 
 #include "codec/base/utf8.h"
 #include "codec/cluster_lock.h"
+#include "extension/programs/common/own_address.h"
 #include "extension/programs/ctl/setup/token.h"
 #include "extension/programs/ctl/wording.h"
 #include "extension/programs/run/single/single_options.h"
@@ -15,7 +17,7 @@ namespace {
 
 using launcher::option_text;
 
-constexpr std::string_view kSetupFlags[] = {"undo", "token", "yes", "json"};
+constexpr std::string_view kSetupFlags[] = {"undo", "token", "yes", "json", "compare"};
 constexpr std::string_view kRunFlags[] = {"serve", "single", "subdirectories", "import",
                                           "allow_unreplicated"};
 constexpr std::string_view kConnectionOptions[] = {"database",  "subdirectories",  "timeout",
@@ -34,9 +36,10 @@ bool belongs_to_single(const std::string& name) {
 
 launcher::CommandSyntax setup_syntax() {
   launcher::CommandSyntax syntax{.flags = {},
-                                 .options = {"database"},
+                                 .options = {"database", "unset"},
                                  .repeatable = {std::begin(launcher::kRepeatableOptionNames),
                                                 std::end(launcher::kRepeatableOptionNames)}};
+  syntax.repeatable.emplace_back("unset");
   std::ranges::copy(kSetupFlags, std::back_inserter(syntax.flags));
   std::ranges::copy(kRunFlags, std::back_inserter(syntax.flags));
   std::ranges::copy(launcher::kSingleFlagNames, std::back_inserter(syntax.flags));
@@ -77,6 +80,10 @@ Status add_run_option(const std::string& name, const std::string& typed, RunOpti
   if (name == "may_host")
     return {Code::kInvalid, invalid + ": the node gets a unit of its own; omit the option"};
   if (typed.empty()) return {Code::kInvalid, invalid + ": the value is empty"};
+  if (belongs_to_single(name) && name != "single" && name != "files_exclude" &&
+      vfs::is_switch_word(vfs::lower_case(typed)))
+    return {Code::kInvalid,
+            invalid + " '" + typed + "'; to remove the option, write --unset " + option_text(name).substr(2)};
 
   const Result<std::string> value = with_absolute_path(name, typed);
   if (!value.is_ok()) return {Code::kInvalid, value.status().in(invalid).message()};
@@ -87,26 +94,54 @@ Status add_run_option(const std::string& name, const std::string& typed, RunOpti
   return Status::ok();
 }
 
-Result<std::string> service_named(const std::vector<std::string>& words) {
+// A timer stands for the service of its name.
+Result<std::string> unit_named(const std::string& word) {
   constexpr std::string_view kUnitCharacters =
       "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789:_.-@\\";
-  if (words.empty()) return std::string();
-  if (words.size() > 1) {
+  std::string name = vfs::clean_value(word);
+  if (name.empty() || name.find_first_not_of(kUnitCharacters) != std::string::npos ||
+      name.find_first_not_of("0123456789.:") == std::string::npos) {
     return Status(
         Code::kInvalid,
-        "wrong number of arguments: '" + words[1] +
-            "' is one too many; name one service, whose unit has the program, and write lists with commas only");
+        "'" + name +
+            "' is not the name of a unit; expected a name such as wiki.service, and write lists with commas only");
   }
 
-  const std::string name = vfs::clean_value(words[0]);
-  if (name.empty() || name.find_first_not_of(kUnitCharacters) != std::string::npos)
-    return Status(Code::kInvalid,
-                  "'" + name + "' is not the name of a unit; expected a name such as wiki.service");
+  if (name.ends_with(".timer")) name.erase(name.rfind('.'));
   return name.ends_with(".service") ? name : name + ".service";
 }
 
+Status add_unset_names(const std::string& list, SetupRequest& request) {
+  const launcher::CommandSyntax syntax = setup_syntax();
+  for (std::string name : parts_of(list, ", ")) {
+    name.erase(0, name.find_first_not_of('-'));
+    std::ranges::replace(name, '-', '_');
+    const bool is_known = is_one_of(name, syntax.options) || is_one_of(name, syntax.flags);
+    if (!is_known || is_one_of(name, kSetupFlags))
+      return {Code::kInvalid, "invalid --unset: there is no option " + option_text(name) + "; " +
+                                  syntax.advise(option_text(name))};
+    if (request.options.has(name))
+      return {Code::kInvalid, option_text(name) + " is both given and unset; omit one of them"};
+    request.unset.push_back(name);
+  }
+  return Status::ok();
+}
+
+// Returns an empty text if the option can be removed.
+std::string obstacle_to_unset(const std::string& name, const RunOptions& options) {
+  const std::string undo = "run 'dqlite-ctl setup --undo' on every machine, and set the service up again";
+  if (name == "join") return "to take this machine out of its cluster, run 'dqlite-ctl setup --undo'";
+  if (name == "tls") return "give the path of another key, or --tls off";
+  if (name == "role")
+    return "a replica keeps its role; run 'dqlite-ctl setup --undo' here, and join again with the token";
+  if (name == "database" || name == "subdirectories") return "it selects the databases; " + undo;
+
+  const bool needs_option = name == "paged" || name == "single" || name == "files" || name == "forward";
+  return needs_option && options.has("paged") ? "the database is stored page by page; " + undo : "";
+}
+
 Status check_combination(const SetupRequest& request) {
-  if (request.undoes && (request.reads_token || !request.options.empty()))
+  if (request.undoes && (request.reads_token || !request.options.empty() || !request.unset.empty()))
     return {Code::kInvalid, "--undo takes no other option but --yes"};
 
   if (!request.reads_token) return Status::ok();
@@ -141,7 +176,13 @@ std::string RunOptions::value(const std::string& name) const {
   return found == values_.end() ? "" : found->second;
 }
 
-RunOptions RunOptions::without(std::initializer_list<std::string> names) const {
+RunOptions::Words RunOptions::values(const std::string& name) const {
+  Words all;
+  for (auto [each, end] = values_.equal_range(name); each != end; ++each) all.push_back(each->second);
+  return all;
+}
+
+RunOptions RunOptions::without(const Words& names) const {
   return selected([&](const std::string& name) { return !is_one_of(name, names); });
 }
 
@@ -152,8 +193,7 @@ RunOptions RunOptions::with(const RunOptions& others) const {
 }
 
 RunOptions RunOptions::for_node() const {
-  return selected(
-      [](const std::string& name) { return name != "allow_unreplicated" && !belongs_to_single(name); });
+  return without_single().without({"allow_unreplicated"});
 }
 
 RunOptions RunOptions::for_connections() const {
@@ -162,6 +202,10 @@ RunOptions RunOptions::for_connections() const {
 
 RunOptions RunOptions::for_single() const {
   return selected(belongs_to_single);
+}
+
+RunOptions RunOptions::without_single() const {
+  return selected(std::not_fn(belongs_to_single));
 }
 
 // An address without a host suits every machine.
@@ -177,13 +221,18 @@ RunOptions RunOptions::local() const {
   return selected([others = shared()](const std::string& name) { return !others.has(name); });
 }
 
+RunOptions::Words RunOptions::erased() const {
+  Words names;
+  for (const char* name : kErasableParameters) {
+    if (has(name) && value(name).empty()) names.emplace_back(name);
+  }
+  return names;
+}
+
 std::vector<launcher::HostAndPort> RunOptions::machines() const {
   std::vector<launcher::HostAndPort> addresses;
-  for (const std::string& item : parts_of(value("join"), ", ")) {
-    const std::string host = item.starts_with('[') ? item.substr(1, item.find(']') - 1) : item;
-    addresses.push_back(
-        launcher::parse_host_and_port(item).value_or(launcher::HostAndPort{host, raft::net::kDefaultPort}));
-  }
+  for (const std::string& item : parts_of(value("join"), ", "))
+    addresses.push_back(launcher::host_with_port(item, raft::net::kDefaultPort));
   return addresses;
 }
 
@@ -217,11 +266,13 @@ Result<SetupRequest> read_setup_request(const RunOptions::Words& arguments) {
   }
 
   DQLITE_TRY_VALUE(const launcher::CommandLine line, launcher::read_command_line(arguments, setup_syntax()));
-  if (line.wants_help || line.wants_version)
-    return SetupRequest{.service = {}, .options = {}, .wants_help = true};
+  if (line.wants_help || line.wants_version) return SetupRequest{.wants_help = true};
 
   SetupRequest request;
-  DQLITE_TRY_VALUE(request.service, service_named(line.words));
+  for (const std::string& word : line.words) {
+    DQLITE_TRY_VALUE(request.units.emplace_back(), unit_named(word));
+  }
+  request.compares = line.flags.contains("compare");
   request.undoes = line.flags.contains("undo");
   request.reads_token = line.flags.contains("token");
   request.wants_json = line.flags.contains("json");
@@ -232,11 +283,38 @@ Result<SetupRequest> read_setup_request(const RunOptions::Words& arguments) {
     if (!is_one_of(flag, kSetupFlags) && flag != "serve" && flag != "import") request.options.add(flag);
   }
   for (const auto& [name, first] : line.values) {
+    if (name == "unset") continue;
     for (const std::string& value : line.lists.contains(name) ? line.lists.at(name) : std::vector{first})
       DQLITE_TRY(add_run_option(name, value, request.options));
   }
+  if (line.lists.contains("unset")) {
+    for (const std::string& list : line.lists.at("unset")) DQLITE_TRY(add_unset_names(list, request));
+  }
   DQLITE_TRY(check_combination(request));
   return request;
+}
+
+Result<RunOptions> without_unset(RunOptions options, const std::vector<std::string>& names) {
+  const std::map<std::string, std::string> stored_defaults{
+      {"archive", "off"}, {"file_delay", "1s"},     {"grace", "10s"},
+      {"http", "on"},     {"on_delete", "restore"}, {"remove_after", "off"},
+      {"standbys", "99"}, {"voters", "3"},          {"weight", "0"}};
+  const std::map<std::string, RunOptions::Words> dependents{
+      {"files", {"files_exclude"}},
+      {"forward", {"forward_to", "forward_as_remote"}},
+      {"health_check", {"health_timeout", "health_start_period"}},
+      {"archive", {"restore", "restore_from"}}};
+  for (const std::string& name : names) {
+    if (const std::string obstacle = obstacle_to_unset(name, options); !obstacle.empty())
+      return Status(Code::kRefused, "cannot remove " + option_text(name) + ": " + obstacle);
+
+    options = options.without({name});
+    if (name == "single") options = options.without_single();
+    if (dependents.contains(name)) options = options.without(dependents.at(name));
+    if (stored_defaults.contains(name)) options.add(name, stored_defaults.at(name));
+    if (is_one_of(name, kErasableParameters)) options.add(name);
+  }
+  return options;
 }
 
 Result<RunOptions> complete_options(RunOptions options) {

@@ -10,6 +10,9 @@
 
 namespace dqlite::ctl {
 
+// The node stores these parameters, and forgets them only if they are empty. Without a value, they stand for that.
+inline constexpr const char* kErasableParameters[] = {"advertise", "failure_domain", "url"};
+
 // Options of dqlite-run, in a canonical order.
 class RunOptions {
  public:
@@ -23,7 +26,9 @@ class RunOptions {
   [[nodiscard]] bool has(const std::string& name) const { return values_.contains(name); }
   // Returns an empty text if the option is missing.
   [[nodiscard]] std::string value(const std::string& name) const;
-  [[nodiscard]] RunOptions without(std::initializer_list<std::string> names) const;
+  // Returns all values of a repeatable option.
+  [[nodiscard]] Words values(const std::string& name) const;
+  [[nodiscard]] RunOptions without(const Words& names) const;
   // Returns these options, of which `others` replace those of the same name.
   [[nodiscard]] RunOptions with(const RunOptions& others) const;
 
@@ -31,10 +36,13 @@ class RunOptions {
   [[nodiscard]] RunOptions for_node() const;
   [[nodiscard]] RunOptions for_connections() const;
   [[nodiscard]] RunOptions for_single() const;
+  [[nodiscard]] RunOptions without_single() const;
   // Returns those that must not differ between the machines.
   [[nodiscard]] RunOptions shared() const;
   [[nodiscard]] RunOptions local() const;
 
+  // Returns those of kErasableParameters that have no value.
+  [[nodiscard]] Words erased() const;
   // True if the setup has to provide the cluster key.
   [[nodiscard]] bool needs_key() const { return has("join") && !has("tls"); }
   // Returns the addresses in `join`, each with a port.
@@ -53,17 +61,21 @@ class RunOptions {
 };
 
 struct SetupRequest {
-  std::string service;  // with ".service"; empty if none was named
-  RunOptions options;   // paths are absolute
+  std::vector<std::string> units{};  // each with ".service"
+  RunOptions options{};              // paths are absolute
+  std::vector<std::string> unset{};  // the names of options
   bool wants_help = false;
   bool wants_json = false;
   bool undoes = false;
+  bool compares = false;
   bool reads_token = false;
   bool is_confirmed = false;
 };
 
 // Reads the words after "setup". Returns kInvalid for wrong usage.
 Result<SetupRequest> read_setup_request(const RunOptions::Words& arguments);
+// Returns the options without these, and without those that depend on them. A parameter that the node stores gets its default instead.
+Result<RunOptions> without_unset(RunOptions options, const std::vector<std::string>& names);
 // Checks that the options describe a setup, and adds the default of `listen`.
 Result<RunOptions> complete_options(RunOptions options);
 

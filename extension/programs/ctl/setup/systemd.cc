@@ -178,14 +178,16 @@ Result<Service> load_service(const std::string& name) {
                   "cannot use " + name + ": " + cause + "; install the service, or correct the name");
   }
   service.name = service.property("Id");
+  const Result<std::string> timeout = systemctl({"show", "--value", "--property=DefaultTimeoutStopUSec"});
+  if (timeout.is_ok()) service.properties["DefaultTimeoutStopUSec"] = timeout->substr(0, timeout->find('\n'));
   service.companions = companions_of(service);
 
   DQLITE_TRY(add_unit_file(service.property("FragmentPath"), service));
   for (const std::string& path : split_unit_words(service.property("DropInPaths")))
     DQLITE_TRY(add_unit_file(path, service));
 
-  for (const char* setting : kCommandSettings) {
-    std::vector<UnitCommand>& commands = service.commands[setting] = commands_of(service.settings, setting);
+  read_commands(service);
+  for (auto& [setting, commands] : service.commands) {
     if (service.property("ExecSearchPath").empty()) std::ranges::for_each(commands, find_program);
   }
   return service;
@@ -198,7 +200,8 @@ Status stop_service(const Service& service) {
 // A service that has failed too often is started only after a reset.
 Status start_service(const Service& service) {
   (void)systemctl({"reset-failed"}, {service.name});
-  return systemctl({"start", "--no-block"}, with_companions(service)).status();
+  const std::vector<std::string> units = service.is_job() ? service.companions : with_companions(service);
+  return units.empty() ? Status::ok() : systemctl({"start", "--no-block"}, units).status();
 }
 
 }  // namespace dqlite::ctl

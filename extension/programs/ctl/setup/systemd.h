@@ -25,7 +25,7 @@ std::string as_error_lines(const std::string& output);
 
 // `name` may be an alias.
 Result<Service> load_service(const std::string& name);
-// Both include the service's companions. The start does not wait.
+// Both include the service's companions. The start does not wait, and leaves a job to its timer.
 Status stop_service(const Service& service);
 Status start_service(const Service& service);
 

@@ -54,9 +54,11 @@ std::string token_checksum(std::string_view content) {
 }  // namespace
 
 std::string encode_token(const Token& token) {
-  std::string content = token.service + "\n" + token.first_machine + "\n";
+  std::string content = token.units + "\n" + token.first_machine + "\n";
   for (const std::string& option : token.options) content += option + "\n";
   content += "\n" + token.key;
+  if (!token.layout.empty()) content += '\0';
+  for (const std::string& line : token.layout) content += line + "\n";
   return std::string(kTokenPrefix) + to_base64(token_checksum(content) + "\n" + content);
 }
 
@@ -76,10 +78,11 @@ Result<Token> decode_token(std::string_view text) {
     return Status(Code::kRefused, "invalid token: it is incomplete or altered; copy the whole line again");
 
   Token token;
-  std::getline(lines, token.service);
+  std::getline(lines, token.units);
   std::getline(lines, token.first_machine);
   for (std::string option; std::getline(lines, option) && !option.empty();) token.options.push_back(option);
   std::getline(lines, token.key, '\0');
+  for (std::string line; std::getline(lines, line);) token.layout.push_back(line);
   return token;
 }
 

@@ -12,10 +12,11 @@
 namespace dqlite::ctl {
 
 struct Token {
-  std::string service;
-  std::string first_machine;         // its address in --join; empty if that is unknown
-  std::vector<std::string> options;  // such as "--join=a,b,c"; none is empty or has a line feed
-  std::string key;                   // the content of the key file; empty if the operator provides the key
+  std::string units;                  // the service and its further units, separated by spaces
+  std::string first_machine;          // its address in --join; empty if that is unknown
+  std::vector<std::string> options;   // such as "--join=a,b,c"; none is empty or has a line feed
+  std::string key;                    // the content of the key file; empty if the operator provides the key
+  std::vector<std::string> layout{};  // see data_layout.h; versions before 0.29 neither write nor read it
 
   bool operator==(const Token&) const = default;
 };

@@ -7,11 +7,14 @@
 #include <cerrno>
 #include <csignal>
 #include <cstring>
+#include <fstream>
 
+#include "extension/programs/ctl/setup/local_processes.h"
 #include "extension/programs/ctl/setup/setup_files.h"
 #include "extension/programs/ctl/setup/systemd.h"
 #include "extension/programs/ctl/table.h"
 #include "extension/programs/ctl/wording.h"
+#include "vfs/options/parameter_names.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -82,28 +85,6 @@ class ScratchDirectory {
   const std::string path_;
 };
 
-// Expands the specifiers that would give the name of the trial's unit. That unit has the service's instance.
-std::string with_service_names(const std::string& value, const std::string& service) {
-  const std::string stem = service.substr(0, service.rfind('.'));
-  const std::string prefix = stem.substr(0, stem.find('@'));
-  std::string unescaped_prefix = prefix;
-  std::ranges::replace(unescaped_prefix, '-', '/');
-  const std::string last_part = prefix.substr(prefix.rfind('-') + 1);
-  const std::map<char, std::string> names{{'n', service},          {'N', stem},      {'p', prefix},
-                                          {'P', unescaped_prefix}, {'j', last_part}, {'J', last_part}};
-
-  std::string expanded;
-  for (size_t index = 0; index < value.size(); index++) {
-    if (value[index] != '%') {
-      expanded += value[index];
-      continue;
-    }
-    const auto name = names.find(value[++index]);
-    expanded += name != names.end() ? name->second : value.substr(index - 1, 2);
-  }
-  return expanded;
-}
-
 std::string explain_trial_failure(const std::string& unit) {
   std::string output = as_error_lines(read_text_file(kTrialOutput).value_or(""));
   std::map<std::string, std::string> properties = unit_properties(unit);
@@ -114,7 +95,7 @@ std::string explain_trial_failure(const std::string& unit) {
   return output + (was_filtered ? as_error_lines(hint) : journal_lines(unit));
 }
 
-// Runs the commands in the settings as a unit that looks like `service` to its specifiers. Returns their output.
+// Runs the commands in the settings as a unit that looks like `service` to its specifiers, with its instance. Returns their output.
 Result<std::string> run_trial_unit(const std::string& service, UnitSettings settings,
                                    const std::string& failure) {
   const size_t instance = std::min(service.find('@'), service.rfind('.'));
@@ -140,17 +121,26 @@ Result<std::string> run_trial_unit(const std::string& service, UnitSettings sett
   return output;
 }
 
+// A service that was set up by hand has variables with which a scratch node would take the real one's address and archive.
+UnitSetting without_node_variables() {
+  std::string names = "DQLITE_DATABASE DQLITE_IMPORT";
+  for (const std::string_view name : vfs::kParameterNames) names += " " + vfs::variable_of(name);
+  return {"UnsetEnvironment", names};
+}
+
 // A running node has the ports already, and would refuse other options for its own directory.
 Status try_node(const Setup& setup, const Service& service, const Machine& machine, NodeStart start,
                 const RunOptions& scratch) {
-  RunOptions options = setup.options;
+  RunOptions options = setup.options.without(setup.options.erased());
   if (start != NodeStart::kWithOwnData) options = options.without({"paged"}).with(scratch);
   if (start == NodeStart::kAsBefore)
     options = options.without({"listen", "advertise", "http", "join", "role", "remove_after", "archive",
                                "restore", "restore_from"});
   options.add("check");
+  if (setup.shares_environment) options.add("may_host", "1");
 
-  UnitSettings settings = node_settings(service, machine);
+  UnitSettings settings = node_settings(setup, service, machine);
+  if (start == NodeStart::kAsBefore) settings.push_back(without_node_variables());
   settings.push_back({"ExecStart", command_value(launcher_words(machine, options))});
   return run_trial_unit(service.name, settings,
                         "the node would not start as the user " + machine.account.user + ":")
@@ -158,20 +148,18 @@ Status try_node(const Setup& setup, const Service& service, const Machine& machi
 }
 
 // Runs the `commands`, which are values of ExecStart=, with the service's own settings. Returns their output.
-Result<std::string> run_as_service(const Service& service, const std::vector<std::string>& commands) {
+Result<std::string> run_as_service(const Service& service, const std::vector<std::string>& commands,
+                                   const UnitSettings& added = {without_node_variables()}) {
   UnitSettings settings = service.settings;
   std::erase_if(settings, [](const UnitSetting& setting) {
     return std::ranges::any_of(kLifeCycleSettings,
                                [&](std::string_view start) { return setting.name.starts_with(start); });
   });
 
+  settings.insert(settings.end(), added.begin(), added.end());
   for (const std::string& command : commands) settings.push_back({"ExecStart", command});
   return run_trial_unit(service.name, settings,
                         service.name + " would not work under dqlite-run with its settings:");
-}
-
-std::string ctl_path(const Machine& machine) {
-  return std::filesystem::path(machine.launcher).replace_filename("dqlite-ctl");
 }
 
 Status try_service(const Setup& setup, const Service& service, const Machine& machine,
@@ -188,22 +176,56 @@ Status try_service(const Setup& setup, const Service& service, const Machine& ma
   RunOptions options = scratch;
   options.add("single");
   std::vector<std::string> words = launcher_words(machine, options);
-  words.insert(words.end(), {"--", ctl_path(machine), "sql", "CREATE TABLE trial(x)"});
+  words.insert(words.end(), {"--", machine.ctl_path(), "sql", "CREATE TABLE IF NOT EXISTS trial(x)"});
   commands.push_back(command_value(words));
   return run_as_service(service, commands).status();
 }
 
+// A waiting machine creates files and sets their owners and modes, which hardening may forbid. The second run must restore the file.
+Status try_placing_file(const Service& service, const Machine& machine, const ScratchDirectory& directory,
+                        RunOptions options) {
+  const std::filesystem::path file = directory.path() + "/files/directory/file";
+  options.add("single");
+  options.add("files", directory.path() + "/files");
+  std::vector<std::string> words = launcher_words(machine, options);
+  words.insert(words.end(), {"--", machine.ctl_path(), "--version"});
+
+  // Root must not follow a link that the service's user could put there.
+  const Credentials owner =
+      credentials_of(machine.account.user, machine.account.group).value_or(Credentials{machine.account.uid});
+  std::error_code failure;
+  const auto create = [&] {
+    return std::filesystem::create_directories(file.parent_path(), failure) &&
+           (std::ofstream(file) << "text").good();
+  };
+  const auto remove = [&] { return std::filesystem::remove_all(file.parent_path(), failure) != 0; };
+
+  if (!succeeds_as(owner, create))
+    return {Code::kRefused, "the user " + machine.account.user + " cannot write to " + machine.directory +
+                                "; correct its owner"};
+  DQLITE_TRY(run_as_service(service, {command_value(words)}));
+  const bool is_removed = succeeds_as(owner, remove);
+  DQLITE_TRY_VALUE(const std::string output, run_as_service(service, {command_value(words)}));
+
+  if (is_removed && std::filesystem::exists(file, failure)) return Status::ok();
+  return {Code::kRefused,
+          "the settings of " + service.name +
+              " keep dqlite-run from creating the files of --files:" + as_error_lines(output)};
+}
+
 // Returns the warnings. This is a trial of its own, because the warnings of the other trials concern the scratch database.
-Result<std::vector<std::string>> try_files(const Setup& setup, const Service& service, const Machine& machine,
-                                           const RunOptions& scratch) {
+Result<std::vector<std::string>> try_launcher(const Setup& setup, const Service& service,
+                                              const Machine& machine, const RunOptions& scratch) {
   constexpr std::string_view kPrefix = "dqlite-run: warning: ";
   std::vector<std::string> warnings;
-  if (!setup.options.has("files")) return warnings;
+  if (!setup.options.has("files") && !setup.options.has("forward")) return warnings;
 
   std::vector<std::string> words =
       launcher_words(machine, setup.options.for_single().without({"paged"}).with(scratch));
-  words.insert(words.end(), {"--check", "--", ctl_path(machine)});
-  DQLITE_TRY_VALUE(const std::string output, run_as_service(service, {command_value(words)}));
+  words.insert(words.end(), {"--check", "--unit", "--", "ExecStart=", machine.ctl_path()});
+  std::string privileges = service.commands.at("ExecStart").front().prefixes;
+  std::erase_if(privileges, [](char prefix) { return prefix != '+' && prefix != '!'; });
+  DQLITE_TRY_VALUE(const std::string output, run_as_service(service, {privileges + command_value(words)}));
 
   for (const std::string& line : parts_of(output, "\n")) {
     if (line.starts_with(kPrefix)) warnings.push_back(line.substr(kPrefix.size()));
@@ -217,7 +239,7 @@ Result<std::vector<std::string>> try_files(const Setup& setup, const Service& se
 
 }  // namespace
 
-Result<std::vector<std::string>> run_trials(const Setup& setup, const Service& service,
+Result<std::vector<std::string>> run_trials(const Setup& setup, const std::vector<Service>& services,
                                             const Machine& machine, NodeStart start) {
   const ScratchDirectory directory(machine.directory);
   DQLITE_TRY(directory.create());
@@ -226,9 +248,26 @@ Result<std::vector<std::string>> run_trials(const Setup& setup, const Service& s
   RunOptions scratch;
   scratch.add("database", directory.path() + "/" + (name.empty() ? "trial.db" : name));
 
+  const Service& service = services.front();
   DQLITE_TRY(try_node(setup, service, machine, start, scratch));
-  DQLITE_TRY(try_service(setup, service, machine, scratch));
-  return try_files(setup, service, machine, scratch);
+  for (const Service& each : services) DQLITE_TRY(try_service(setup, each, machine, scratch));
+
+  DQLITE_TRY_VALUE(std::vector<std::string> warnings, try_launcher(setup, service, machine, scratch));
+  if (setup.options.has("files")) DQLITE_TRY(try_placing_file(service, machine, directory, scratch));
+  return warnings;
+}
+
+Result<ExpandedCommand> expand_as_service(const Service& service, const std::string& arguments) {
+  const std::string command =
+      command_value({"/bin/sh", "-c", R"(printf '%s\n' "$PWD" "$@" --; env)", "sh"}) + arguments;
+  DQLITE_TRY_VALUE(const std::string output, run_as_service(service, {command}, {}));
+
+  const std::vector<std::string> lines = parts_of(output, "\n");
+  const auto end = std::ranges::find(lines, "--");
+  if (end == lines.begin() || end == lines.end())
+    return Status(Code::kRefused,
+                  "cannot read the options of dqlite-run in " + service.name + "; give them to this command");
+  return ExpandedCommand{lines.front(), {lines.begin() + 1, end}, {end + 1, lines.end()}};
 }
 
 }  // namespace dqlite::ctl

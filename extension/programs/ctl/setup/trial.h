@@ -13,7 +13,17 @@ enum class NodeStart : uint8_t { kWithOwnData, kEmpty, kAsBefore };
 
 // Returns the warnings about --files.
 // Returns kRefused, with the output of the trial, if the node or the service would not work.
-Result<std::vector<std::string>> run_trials(const Setup& setup, const Service& service,
+Result<std::vector<std::string>> run_trials(const Setup& setup, const std::vector<Service>& services,
                                             const Machine& machine, NodeStart start);
+
+// What a command of a service gets from systemd.
+struct ExpandedCommand {
+  std::string directory;
+  std::vector<std::string> arguments;
+  std::vector<std::string> environment;
+};
+
+// `arguments` are written as in a unit.
+Result<ExpandedCommand> expand_as_service(const Service& service, const std::string& arguments);
 
 }  // namespace dqlite::ctl

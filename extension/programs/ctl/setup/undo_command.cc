@@ -1,6 +1,7 @@
 // Returns a machine to plain SQLite. Each step can be repeated, and the record of the setup is removed last.
 #include <unistd.h>
 
+#include <algorithm>
 #include <iostream>
 
 #include "codec/base/node_files.h"
@@ -54,7 +55,11 @@ Result<bool> has_stored_files(const std::string& store_path, const std::string& 
 
 class Undo {
  public:
-  explicit Undo(Setup setup) : setup_(std::move(setup)), service_(load_service(setup_.service)) {
+  explicit Undo(Setup setup) : setup_(std::move(setup)) {
+    for (const std::string& unit : setup_.units()) {
+      if (Result<Service> service = load_service(unit); service.is_ok())
+        services_.push_back(std::move(*service));
+    }
     if (!setup_.options.empty()) data_.emplace(setup_.options);
   }
 
@@ -64,8 +69,13 @@ class Undo {
   [[nodiscard]] bool has_node() const { return data_ && vfs::has_node(data_->directory()); }
   [[nodiscard]] bool is_member() const { return !own_id_.empty(); }
   // An operator stops the service on a machine that is given up, so that it does not serve a separate copy.
+  // A unit that has dqlite-run in its own command would not use plain SQLite.
+  [[nodiscard]] bool restarts(const Service& service) const {
+    return !(service.is_stopped() && had_cluster_data_ && !service.is_job()) && !lacks_files_ &&
+           !service.launcher_options;
+  }
   [[nodiscard]] bool restarts_service() const {
-    return service_.is_ok() && !(service_->is_stopped() && had_cluster_data_) && !lacks_files_;
+    return !services_.empty() && services_.front().name == setup_.service && restarts(services_.front());
   }
 
   Status examine_node();
@@ -76,7 +86,7 @@ class Undo {
   Status remove_files();
 
   const Setup setup_;
-  const Result<Service> service_;  // a failure if the service has been uninstalled
+  std::vector<Service> services_;  // without those that have been uninstalled
   std::optional<ServiceData> data_;
   std::optional<Target> node_;
   bool had_cluster_data_ = false;
@@ -90,16 +100,24 @@ Status Undo::run(bool is_confirmed) {
   show_plan();
   DQLITE_TRY(confirm(is_confirmed, "Make these changes?"));
 
-  if (service_.is_ok()) DQLITE_TRY(stop_service(*service_));
+  for (auto service = services_.rbegin(); service != services_.rend(); ++service)
+    DQLITE_TRY(stop_service(*service));
   if (const Status left = leave_cluster(); !left.is_ok()) {
-    if (restarts_service()) (void)start_service(*service_);
+    for (const Service& service : services_) {
+      if (!service.is_stopped() || service.is_job()) (void)start_service(service);
+    }
     return {Code::kRefused, "cannot leave the cluster, so the service stays replicated: " +
                                 in_command_words(left.message(), "")};
   }
 
   DQLITE_TRY(stop_node());
   DQLITE_TRY(remove_files());
-  if (restarts_service()) DQLITE_TRY(start_service(*service_));
+  for (const Service& service : services_) {
+    if (restarts(service)) DQLITE_TRY(start_service(service));
+    if (service.launcher_options)
+      std::cerr << "warning: the own commands of " << service.name
+                << " have dqlite-run; remove it there before you start that unit or reboot\n";
+  }
   std::cerr << setup_.service << " now uses plain SQLite"
             << (restarts_service() ? "" : ", and is not running") << ".\n";
   return Status::ok();
@@ -108,7 +126,7 @@ Status Undo::run(bool is_confirmed) {
 // Without the drop-in, the service may have written to the plain file, so a stopped node must not start again.
 Status Undo::examine_node() {
   if (!has_node()) return Status::ok();
-  DQLITE_TRY(data_->check_other_users(setup_));
+  DQLITE_TRY(data_->check_other_users(setup_, /*allows_guests=*/false));
 
   had_cluster_data_ = data_->has_cluster_data();
   if (!is_unit_started(setup_.node_unit()) && !(had_cluster_data_ && has_drop_in(setup_)))
@@ -147,7 +165,10 @@ void Undo::show_plan() const {
   }
 
   std::cerr << "These files will be removed:\n";
-  for (const std::string& path : {setup_.drop_in_path(), setup_.key_path(), setup_.node_unit_path()}) {
+  std::vector<std::string> paths;
+  std::ranges::transform(setup_.units(), std::back_inserter(paths), drop_in_path);
+  paths.insert(paths.end(), {setup_.key_path(), setup_.node_unit_path()});
+  for (const std::string& path : paths) {
     if (::access(path.c_str(), F_OK) == 0) std::cerr << "  " << path << "\n";
   }
 }
@@ -215,7 +236,7 @@ Status Undo::retire_node_directory() {
 Status Undo::remove_files() {
   if (data_ && !had_cluster_data_ && !setup_.kept_suffix.empty())
     DQLITE_TRY(data_->restore_databases(setup_.kept_suffix));
-  DQLITE_TRY(uninstall_file(setup_.drop_in_path()));
+  for (const std::string& unit : setup_.units()) DQLITE_TRY(uninstall_file(drop_in_path(unit)));
 
   if (has_node()) DQLITE_TRY(retire_node_directory());
 
@@ -224,11 +245,42 @@ Status Undo::remove_files() {
   return systemctl({"daemon-reload"}).status();
 }
 
+// The unit stays stopped and disabled, because it could not write without the node.
+Status remove_further_units(Setup setup, const std::vector<std::string>& units, bool is_confirmed) {
+  std::cerr << listed(units, "and") << " will be stopped and disabled, and will no longer use the node. "
+            << setup.service << " stays replicated.\n";
+  DQLITE_TRY(confirm(is_confirmed, "Make these changes?"));
+
+  for (const std::string& unit : units) {
+    if (const Result<Service> service = load_service(unit); service.is_ok()) {
+      DQLITE_TRY(systemctl({"disable", "--now"},
+                           service->triggers().empty() ? std::vector{unit} : service->triggers()));
+      DQLITE_TRY(stop_service(*service));
+    }
+    DQLITE_TRY(uninstall_file(drop_in_path(unit)));
+    std::erase(setup.further_units, unit);
+  }
+
+  const std::string text = without_record(read_text_file(setup.node_unit_path()).value_or(""));
+  DQLITE_TRY(install_file({setup.node_unit_path(), text + record_text(setup)}));
+  return systemctl({"daemon-reload"}).status();
+}
+
 }  // namespace
 
 Status undo_setup(const SetupRequest& request) {
   DQLITE_TRY(begin_managing_units());
-  DQLITE_TRY_VALUE(Setup setup, setup_to_undo(request.service));
+  DQLITE_TRY_VALUE(Setup setup, setup_to_undo(request.units.empty() ? "" : request.units.front()));
+
+  std::vector<std::string> units;
+  for (const std::string& typed : request.units) {
+    units.push_back(unit_properties(typed)["Id"]);
+    if (std::ranges::count(setup.units(), units.back()) == 0)
+      return {Code::kNotFound,
+              typed + " does not belong to the setup of " + setup.service + "; nothing was changed"};
+  }
+  if (!units.empty() && std::ranges::count(units, setup.service) == 0)
+    return remove_further_units(setup, units, request.is_confirmed);
   return Undo(std::move(setup)).run(request.is_confirmed);
 }
 

@@ -1,7 +1,11 @@
 #include "extension/programs/ctl/setup/unit_syntax.h"
 
 #include <algorithm>
+#include <cctype>
 #include <charconv>
+#include <csignal>
+#include <cstdlib>
+#include <map>
 #include <utility>
 
 namespace dqlite::ctl {
@@ -137,6 +141,12 @@ std::string quote_unit_word(std::string_view text) {
   return word + "\"";
 }
 
+std::string joined_unit_words(const std::vector<std::string>& words) {
+  std::string text;
+  for (const std::string& word : words) text += (text.empty() ? "" : " ") + quote_unit_word(word);
+  return text;
+}
+
 std::string with_doubled(std::string_view text, char special) {
   std::string doubled;
   for (const char c : text) doubled.append(c == special ? 2 : 1, c);
@@ -148,6 +158,40 @@ std::string UnitCommand::wrapped_in(const std::vector<std::string>& wrapper) con
   const bool expands_variables = !has_prefix(':');
   const std::string argument = expands_variables ? with_doubled(program, '$') : program;
   return prefixes + command_value(wrapper, expands_variables) + " " + quote_unit_word(argument) + arguments;
+}
+
+std::optional<std::pair<std::string, UnitCommand>> UnitCommand::split_launcher() const {
+  const std::vector<UnitWord> words = unit_words_of(arguments);
+  const auto separator = std::ranges::find(words, "--", &UnitWord::text);
+  if (!is_launcher() || words.end() - separator < 2) return std::nullopt;
+
+  // An argument has `$$` where a program has `$`. With a variable, the program is not known.
+  const UnitWord& inner = separator[1];
+  if (inner.text.find('$') != std::string::npos) return std::nullopt;
+
+  const auto offset_of = [this](const UnitWord& word) {
+    return static_cast<size_t>(word.written.data() - arguments.data());
+  };
+  return std::pair(
+      arguments.substr(0, offset_of(*separator)),
+      UnitCommand{prefixes, inner.text, arguments.substr(offset_of(inner) + inner.written.size())});
+}
+
+std::string UnitCommand::as_arguments() const {
+  constexpr std::string_view kMainProcess = "${MAINPID}";
+  std::string text = " " + quote_unit_word(with_doubled(program, '$'));
+  if (has_prefix(':')) return text + with_doubled(arguments, '$');
+
+  for (const UnitWord& word : unit_words_of(arguments)) {
+    const std::string_view written = word.text == "$MAINPID" ? kMainProcess : word.written;
+    text += ' ';
+    for (size_t index = 0; index < written.size(); index++) {
+      if (written.substr(index).starts_with(kMainProcess)) text += '$';
+      if (written.substr(index).starts_with("$$")) text += written[index++];
+      text += written[index];
+    }
+  }
+  return text;
 }
 
 std::vector<UnitCommand> commands_of(const UnitSettings& settings, std::string_view name) {
@@ -171,21 +215,78 @@ std::string command_value(const std::vector<std::string>& words, bool expands_va
   return value;
 }
 
-std::optional<std::chrono::seconds> parse_time_span(std::string_view text) {
-  constexpr std::pair<std::string_view, int> kSeconds[] = {
-      {"s", 1}, {"min", 60}, {"h", 3600}, {"d", 86400}, {"w", 604800}, {"month", 2629800}, {"y", 31557600}};
-  if (text == "infinity") return std::nullopt;
+std::string with_service_names(const std::string& value, const std::string& service) {
+  const std::string stem = service.substr(0, service.rfind('.'));
+  const std::string prefix = stem.substr(0, stem.find('@'));
+  std::string unescaped_prefix = prefix;
+  std::ranges::replace(unescaped_prefix, '-', '/');
+  const std::string last_part = prefix.substr(prefix.rfind('-') + 1);
+  const std::map<char, std::string> names{{'n', service},          {'N', stem},      {'p', prefix},
+                                          {'P', unescaped_prefix}, {'j', last_part}, {'J', last_part}};
 
-  std::chrono::seconds span{};
-  for (const std::string& part : split_unit_words(text)) {
-    int64_t number = 0;
-    std::from_chars(part.data(), part.data() + part.size(), number);
-    const std::string unit = part.substr(part.find_last_of("0123456789") + 1);
-    for (const auto& [name, seconds] : kSeconds) {
-      if (name == unit) span += std::chrono::seconds(number * seconds);
+  std::string expanded;
+  for (size_t index = 0; index < value.size(); index++) {
+    if (value[index] != '%') {
+      expanded += value[index];
+      continue;
+    }
+    const auto name = names.find(value[++index]);
+    expanded += name != names.end() ? name->second : value.substr(index - 1, 2);
+  }
+  return expanded;
+}
+
+std::vector<std::string> mount_units_of(const std::string& path) {
+  constexpr std::string_view kHexadecimal = "0123456789abcdef";
+  std::vector<std::string> units;
+  std::string name;
+  for (const char c : path + "/") {
+    const auto byte = static_cast<uint8_t>(c);
+    if (c == '/') {
+      if (name.empty() || name.ends_with('-')) continue;
+      units.push_back(name + ".mount");
+      name += '-';
+    } else if ((byte < 128 && std::isalnum(byte) != 0) || c == '_' || c == ':' ||
+               (c == '.' && !name.empty())) {
+      name += c;
+    } else {
+      name.append("\\x").append({kHexadecimal[byte / 16], kHexadecimal[byte % 16]});
     }
   }
-  return span;
+  return units;
+}
+
+int signal_number(std::string_view name) {
+  constexpr std::pair<std::string_view, int> kSignals[] = {
+      {"HUP", SIGHUP},   {"INT", SIGINT},   {"QUIT", SIGQUIT},   {"ABRT", SIGABRT},
+      {"KILL", SIGKILL}, {"USR1", SIGUSR1}, {"USR2", SIGUSR2},   {"ALRM", SIGALRM},
+      {"TERM", SIGTERM}, {"CONT", SIGCONT}, {"WINCH", SIGWINCH}, {"PWR", SIGPWR}};
+  if (name.starts_with("SIG")) name.remove_prefix(3);
+
+  for (const auto& [known, number] : kSignals) {
+    if (name == known || name == std::to_string(number)) return number;
+  }
+  return 0;
+}
+
+std::optional<std::chrono::seconds> parse_time_span(std::string_view text) {
+  // A unit is recognized by its first letters.
+  constexpr std::pair<std::string_view, double> kSeconds[] = {
+      {"us", 1e-6}, {"ms", 1e-3}, {"mo", 2629800}, {"M", 2629800},  {"m", 60},
+      {"h", 3600},  {"d", 86400}, {"w", 604800},   {"y", 31557600}, {"", 1}};
+  constexpr std::string_view kDigits = "0123456789";
+  if (text == "infinity") return std::nullopt;
+
+  double seconds = 0;
+  for (std::string_view rest = text; rest.find_first_of(kDigits) != std::string_view::npos;) {
+    rest.remove_prefix(rest.find_first_of(kDigits));
+    const std::string number(rest.substr(0, rest.find_first_not_of("0123456789.")));
+    rest = without_unit_space(rest.substr(number.size()));
+    const auto* unit =
+        std::ranges::find_if(kSeconds, [rest](const auto& each) { return rest.starts_with(each.first); });
+    seconds += std::strtod(number.c_str(), nullptr) * unit->second;
+  }
+  return std::chrono::seconds(static_cast<int64_t>(std::min(seconds, 1e9)));
 }
 
 }  // namespace dqlite::ctl

@@ -5,6 +5,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 namespace dqlite::ctl {
@@ -22,6 +23,7 @@ UnitSettings settings_of_section(std::string_view file, std::string_view section
 std::vector<std::string> split_unit_words(std::string_view value);
 // Returns the word that `split_unit_words` reads as `text`.
 std::string quote_unit_word(std::string_view text);
+std::string joined_unit_words(const std::vector<std::string>& words);
 // Returns `text` with each `special` character doubled, which is how % and $ are escaped.
 std::string with_doubled(std::string_view text, char special);
 
@@ -32,6 +34,11 @@ struct UnitCommand {
   std::string arguments;  // as written
 
   [[nodiscard]] bool has_prefix(char prefix) const { return prefixes.find(prefix) != std::string::npos; }
+  [[nodiscard]] bool is_launcher() const { return program.ends_with("dqlite-run"); }
+  // Splits a command of dqlite-run at `--`. Returns its options as written, and the command that it runs. Unset without those.
+  [[nodiscard]] std::optional<std::pair<std::string, UnitCommand>> split_launcher() const;
+  // Returns the command as further arguments of a command without the prefix `:`. systemd leaves ${MAINPID} in them.
+  [[nodiscard]] std::string as_arguments() const;
   // Returns the value of a setting in which the command `wrapper` runs this command. Nothing in `wrapper` is expanded.
   [[nodiscard]] std::string wrapped_in(const std::vector<std::string>& wrapper) const;
 };
@@ -41,7 +48,14 @@ std::vector<UnitCommand> commands_of(const UnitSettings& settings, std::string_v
 // Returns the value of a setting that runs exactly these words.
 std::string command_value(const std::vector<std::string>& words, bool expands_variables = true);
 
-// Reads a time as `systemctl show` prints it, such as "1min 30s". Drops fractions of a second. Returns nothing for "infinity".
+// Expands the specifiers that stand for the name of a service, such as %n.
+std::string with_service_names(const std::string& value, const std::string& service);
+// Returns the names of the mount units of an absolute path and of the directories above it, except the root.
+std::vector<std::string> mount_units_of(const std::string& path);
+// Returns 0 for an unknown name.
+int signal_number(std::string_view name);
+
+// Reads a time of systemd.time(7), such as "90" or "1min 30s". Drops fractions of a second. Returns nothing for "infinity".
 std::optional<std::chrono::seconds> parse_time_span(std::string_view text);
 
 }  // namespace dqlite::ctl

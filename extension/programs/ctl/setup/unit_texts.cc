@@ -7,9 +7,6 @@
 namespace dqlite::ctl {
 namespace {
 
-constexpr const char* kRecordSection = "X-Setup";  // systemd ignores sections that begin with X-
-constexpr const char* kMigrationLock = "pre-start";
-
 // Returns "wiki" for "wiki.service", and "app-blue" for "app@blue.service".
 std::string short_name_of(const std::string& service) {
   std::string name = service.substr(0, service.rfind('.'));
@@ -18,18 +15,14 @@ std::string short_name_of(const std::string& service) {
   return name;
 }
 
-std::string file_heading(const Setup& setup) {
-  return "# Written by 'dqlite-ctl setup " + setup.service +
-         "', which replaces this file, or removes it with --undo.\n";
-}
-
 bool is_system_directory(const std::string& directory) {
   const std::string path = directory + "/";
   return path.starts_with("/etc/") || path.starts_with("/usr/") || path.starts_with("/boot/");
 }
 
 RunOptions node_options(const Setup& setup, const Machine& machine) {
-  RunOptions options = setup.options.for_node();
+  RunOptions options = setup.options.for_node().without(setup.options.erased());
+  if (setup.shares_environment) options.add("may_host", "1");
   if (options.needs_key()) options.add("tls", setup.key_path());
   if (!options.has("log")) options.add("log", "stderr");
 
@@ -45,24 +38,28 @@ RunOptions node_options(const Setup& setup, const Machine& machine) {
   return options;
 }
 
-// A move gives the program as much time to exit as systemd does.
-RunOptions single_options(const Setup& setup, const Service& service) {
-  constexpr std::chrono::seconds kMinTimeout{1};
-  constexpr std::chrono::seconds kMaxTimeout = std::chrono::hours(24);
-  RunOptions options = setup.options.for_single();
-  const std::optional<std::chrono::seconds> timeout = parse_time_span(service.property("TimeoutStopUSec"));
-  if (options.has("single") && !options.has("stop_timeout") && timeout)
-    options.add("stop_timeout", std::to_string(std::clamp(*timeout, kMinTimeout, kMaxTimeout).count()) + "s");
-  return options;
+// A network file system must stay mounted until the node has made its last upload. The node does not require it, so that it also
+// starts while the server is down.
+std::string units_before_node(const Setup& setup) {
+  std::string units = "network-online.target";
+  const std::string archive = setup.options.value("archive");
+  if (!archive.starts_with('/')) return units;
+
+  for (const std::string& mount : mount_units_of(archive)) units += " " + mount;
+  return units + " remote-fs.target";
 }
 
-// The service never runs the node, because its sandbox may cut the node off from the other machines.
-RunOptions command_options(const Setup& setup, const Service& service, const std::string& setting) {
-  RunOptions options = setup.options.for_connections();
-  options.add("may_host", "0");
-  if (setting == "ExecStartPre") options.add("single", kMigrationLock);
-  if (setting == "ExecStart") return options.with(single_options(setup, service));
-  return options;
+UnitSettings record_of(const Setup& setup) {
+  UnitSettings record{{"Service", setup.service},
+                      {"FurtherUnits", joined_unit_words(setup.further_units)},
+                      {"Options", joined_unit_words(setup.options.words())},
+                      {"FirstMachine", setup.first_machine},
+                      {"KeptSuffix", setup.kept_suffix},
+                      {"Ports", joined_unit_words(setup.ports)},
+                      {"SharesEnvironment", setup.shares_environment ? "yes" : ""}};
+  std::erase_if(record, [](const UnitSetting& setting) { return setting.value.empty(); });
+  for (const std::string& line : setup.layout) record.push_back({"Layout", line});
+  return record;
 }
 
 }  // namespace
@@ -75,15 +72,21 @@ std::string Setup::node_unit_path() const {
   return std::string(kUnitDirectory) + "/" + node_unit();
 }
 
-std::string Setup::drop_in_path() const {
-  return std::string(kUnitDirectory) + "/" + service + ".d/" + kDropInName;
+std::vector<std::string> Setup::units() const {
+  std::vector<std::string> all = further_units;
+  all.insert(all.begin(), service);
+  return all;
+}
+
+std::string drop_in_path(const std::string& unit) {
+  return std::string(kUnitDirectory) + "/" + unit + ".d/" + kDropInName;
 }
 
 std::string Setup::key_path() const {
   return "/etc/dqlite/" + short_name_of(service) + ".key";
 }
 
-UnitSettings node_settings(const Service& service, const Machine& machine) {
+UnitSettings node_settings(const Setup& setup, const Service& service, const Machine& machine) {
   UnitSettings settings{{"User", machine.account.user},
                         {"Group", machine.account.group},
                         {"SupplementaryGroups", service.property("SupplementaryGroups")},
@@ -93,18 +96,21 @@ UnitSettings node_settings(const Service& service, const Machine& machine) {
                         {"ProtectSystem", is_system_directory(machine.directory) ? "" : "full"}};
   std::erase_if(settings, [](const UnitSetting& setting) { return setting.value.empty(); });
   if (machine.account.uid != 0) settings.push_back({"CapabilityBoundingSet", ""});
+
+  for (const UnitSetting& setting : service.settings) {
+    if (setup.shares_environment && setting.name.starts_with("Environment"))
+      settings.push_back({setting.name, with_service_names(setting.value, service.name)});
+  }
+  if (const RunOptions::Words erased = setup.options.erased(); !erased.empty())
+    settings.push_back({"Environment", quote_unit_word("DQLITE_RUN_UNSET=" + joined_unit_words(erased))});
   return settings;
 }
 
 std::string node_unit_text(const Setup& setup, const Service& service, const Machine& machine) {
-  std::string options;
-  for (const std::string& word : setup.options.words())
-    options += (options.empty() ? "" : " ") + quote_unit_word(word);
-
   std::string text = file_heading(setup) + "[Unit]\n";
   text += settings_text({{"Description", "Database node of " + setup.service},
                          {"Wants", "network-online.target"},
-                         {"After", "network-online.target"},
+                         {"After", units_before_node(setup)},
                          {"RequiresMountsFor", quote_unit_word(with_doubled(machine.directory, '%'))},
                          {"StartLimitIntervalSec", "0"}});
 
@@ -114,47 +120,30 @@ std::string node_unit_text(const Setup& setup, const Service& service, const Mac
                          {"ExecStart", command_value(launcher_words(machine, node_options(setup, machine)))},
                          {"Restart", "always"},
                          {"RestartSec", "1"}});
-  text += settings_text(node_settings(service, machine));
+  text += settings_text(node_settings(setup, service, machine));
 
-  text += "\n[Install]\nWantedBy=multi-user.target\n\n[" + std::string(kRecordSection) + "]\n";
-  text += settings_text(
-      {{"Service", setup.service}, {"Options", options}, {"FirstMachine", setup.first_machine}});
-  if (!setup.kept_suffix.empty()) text += settings_text({{"KeptSuffix", setup.kept_suffix}});
-  return text;
+  return text + "\n[Install]\nWantedBy=multi-user.target\n" + record_text(setup);
 }
 
-std::string drop_in_text(const Setup& setup, const Service& service, const Machine& machine) {
-  UnitSettings settings;
-  for (const char* name : kCommandSettings) {
-    // The other commands use a database that is stored page by page as the plain file that it is.
-    if (setup.options.has("paged") && std::string_view(name) != "ExecStart") continue;
-
-    std::vector<std::string> wrapper = launcher_words(machine, command_options(setup, service, name));
-    wrapper.emplace_back("--");
-
-    const std::vector<UnitCommand>& commands = service.commands.at(name);
-    if (!commands.empty()) settings.push_back({name, ""});
-    for (const UnitCommand& command : commands) settings.push_back({name, command.wrapped_in(wrapper)});
-  }
-
-  // Only the launcher gets the stop signal. It releases the lock when the program's processes have exited.
-  if (setup.options.has("single")) settings.push_back({"KillMode", "mixed"});
-
-  // Not Requires=, with which a restart of the node would also restart the service.
-  return file_heading(setup) +
-         "# Run that command again after the service's own commands have changed.\n[Unit]\n" +
-         settings_text({{"Wants", setup.node_unit()}, {"After", setup.node_unit()}}) + "\n[Service]\n" +
-         settings_text(settings);
+std::string record_text(const Setup& setup) {
+  return "\n[" + std::string(kRecordSection) + "]\n" + settings_text(record_of(setup));
 }
 
 std::optional<Setup> setup_in(const std::string& text) {
   std::map<std::string, std::string> record;
-  for (const UnitSetting& setting : settings_of_section(text, kRecordSection))
+  std::vector<std::string> layout;
+  for (const UnitSetting& setting : settings_of_section(text, kRecordSection)) {
     record[setting.name] = setting.value;
+    if (setting.name == "Layout") layout.push_back(setting.value);
+  }
 
   Setup setup{.service = record["Service"],
               .first_machine = record["FirstMachine"],
-              .kept_suffix = record["KeptSuffix"]};
+              .kept_suffix = record["KeptSuffix"],
+              .further_units = split_unit_words(record["FurtherUnits"]),
+              .layout = layout,
+              .ports = split_unit_words(record["Ports"]),
+              .shares_environment = record.contains("SharesEnvironment")};
   for (const std::string& word : split_unit_words(record["Options"])) setup.options.add_word(word);
   if (setup.service.empty() || !setup.options.has("database")) return std::nullopt;
   return setup;
@@ -164,6 +153,15 @@ std::vector<std::string> launcher_words(const Machine& machine, const RunOptions
   std::vector<std::string> words = options.words();
   words.insert(words.begin(), machine.launcher);
   return words;
+}
+
+std::string file_heading(const Setup& setup) {
+  return "# Written by 'dqlite-ctl setup " + setup.service +
+         "', which replaces this file, or removes it with --undo.\n";
+}
+
+std::string without_record(const std::string& text) {
+  return text.substr(0, text.find("\n[" + std::string(kRecordSection) + "]\n"));
 }
 
 std::string settings_text(const UnitSettings& settings) {

@@ -6,7 +6,7 @@
 #include <charconv>
 #include <cstring>
 
-#include "extension/programs/run/single/kernel_sockets.h"
+#include "extension/programs/common/kernel_sockets.h"
 #include "vfs/options/path_values.h"
 
 namespace dqlite::launcher {

@@ -177,4 +177,21 @@ void PortForwarder::forget_relay() {
   ::close(std::exchange(socket_, -1));
 }
 
+Status check_forward_permission(const std::vector<ForwardRule>& rules) {
+  for (const ForwardRule& rule : rules) {
+    errno = 0;
+    const int socket = bind_tcp_socket(numeric_tcp_addresses({"", rule.listen.port}));
+    const int error = socket < 0 ? errno : 0;
+    if (socket >= 0) ::close(socket);
+    if (error != EACCES && error != EPERM && error != EAFNOSUPPORT) continue;
+
+    return {Code::kRefused,
+            "cannot listen on " + rule.listen.text() + " for --forward: " + std::strerror(error) +
+                (error == EACCES
+                     ? "; use a port above 1023, or give the service AmbientCapabilities=CAP_NET_BIND_SERVICE"
+                     : "; allow that in the service's RestrictAddressFamilies= and SocketBindDeny=")};
+  }
+  return Status::ok();
+}
+
 }  // namespace dqlite::launcher

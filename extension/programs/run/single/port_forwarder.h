@@ -16,6 +16,9 @@ namespace dqlite::launcher {
 
 struct RelayCommand;
 
+// Binds the port of each rule for a moment, and fails if this process is not permitted to.
+Status check_forward_permission(const std::vector<ForwardRule>& rules);
+
 class PortForwarder {
  public:
   // Without rules, no call has an effect.

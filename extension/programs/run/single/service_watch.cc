@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "extension/programs/run/single/kernel_sockets.h"
+#include "extension/programs/common/kernel_sockets.h"
 
 namespace dqlite::launcher {
 namespace {

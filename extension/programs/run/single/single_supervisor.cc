@@ -7,7 +7,6 @@
 #include <string>
 
 #include "codec/base/standard_streams.h"
-#include "extension/programs/common/installed_files.h"
 #include "extension/programs/run/files/mounts.h"
 #include "extension/programs/run/first_import.h"
 #include "extension/programs/run/first_restore.h"
@@ -20,13 +19,11 @@
 namespace dqlite::launcher {
 namespace {
 
-void export_single_variables(const std::string& directory, const codec::Fence& fence,
-                             const std::optional<files::FilesTask>& files) {
-  note_archive_compared(directory);
+void export_single_variables(const RunDetails& run) {
+  note_archive_compared(run.directory);
   note_import_done();
 
-  export_fence(directory, fence);
-  if (files) ::setenv("DQLITE_RUN_FILES", files->state_path(".socket").c_str(), 1);  // see vfs::await_files
+  export_run(run);
   // The node must survive when the program is killed.
   ::setenv("DQLITE_MAY_HOST", "0", 0);
   // The service goes on waiting after the program has stopped, so only the launcher notifies systemd.
@@ -50,7 +47,8 @@ void name_mount_points(const files::FilesTask& task) {
 }  // namespace
 
 Status supervise_single(const NodeTask& task, const SingleOptions& options,
-                        const std::optional<files::FilesTask>& files, const std::function<int()>& execute) {
+                        const std::optional<files::FilesTask>& files,
+                        const std::function<int(const RunDetails&)>& execute) {
   base::fill_standard_streams();
   warn_if_hidden_behind_shell();
   drop_messages_that_would_block();  // a blocked supervisor could not stop the program
@@ -70,8 +68,9 @@ Status supervise_single(const NodeTask& task, const SingleOptions& options,
   NodeKeeper node(task, {.owns_group = true, .dies_with_supervisor = true});
   SingleProgram program(options, files, node, task.may_be_script, [&](const codec::Fence& fence) {
     signals.restore();
-    export_single_variables(task.directory, fence, files);
-    return execute();
+    const RunDetails run{task.directory, options.name, fence, files.has_value()};
+    export_single_variables(run);
+    return execute(run);
   });
 
   node.start();

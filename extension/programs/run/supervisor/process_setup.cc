@@ -27,22 +27,32 @@ ssize_t receive(int socket, void* buffer, size_t size, int flags) {
   }
 }
 
+std::vector<int> possible_descriptors() {
+  std::vector<int> descriptors;
+  std::error_code ignored;
+  for (const auto& entry : std::filesystem::directory_iterator("/proc/self/fd", ignored))
+    descriptors.push_back(std::stoi(entry.path().filename()));
+  if (descriptors.empty()) {  // there is no /proc
+    descriptors.resize(static_cast<size_t>(std::clamp(::sysconf(_SC_OPEN_MAX), 0L, 65536L)));
+    std::iota(descriptors.begin(), descriptors.end(), 0);
+  }
+  return descriptors;
+}
+
 }  // namespace
 
 void give_up_descriptors(std::initializer_list<int> kept) {
   const int nothing = ::open("/dev/null", O_RDWR);
   ::dup2(nothing, STDIN_FILENO);
   ::dup2(STDERR_FILENO, STDOUT_FILENO);
-  std::vector<int> inherited;
-  std::error_code ignored;
-  for (const auto& entry : std::filesystem::directory_iterator("/proc/self/fd", ignored))
-    inherited.push_back(std::stoi(entry.path().filename()));
-  if (inherited.empty()) {  // there is no /proc
-    inherited.resize(static_cast<size_t>(std::clamp(::sysconf(_SC_OPEN_MAX), 0L, 65536L)));
-    std::iota(inherited.begin(), inherited.end(), 0);
-  }
-  for (const int descriptor : inherited) {
+  for (const int descriptor : possible_descriptors()) {
     if (descriptor > STDERR_FILENO && std::ranges::count(kept, descriptor) == 0) ::close(descriptor);
+  }
+}
+
+void close_descriptors_as_exec_would() {
+  for (const int descriptor : possible_descriptors()) {
+    if (::fcntl(descriptor, F_GETFD) == FD_CLOEXEC) ::close(descriptor);
   }
 }
 

@@ -15,6 +15,8 @@ namespace dqlite::launcher {
 // Closes all descriptors but standard error and `kept`. Otherwise whoever waits for the end of the program's output,
 // or has passed it a socket, would wait for this process, too.
 void give_up_descriptors(std::initializer_list<int> kept);
+// For a forked child that continues without exec(), and must not keep the sockets of its parent open.
+void close_descriptors_as_exec_would();
 // Raises the soft limit of descriptors towards the hard limit, and returns it. Only for a process that never starts or
 // becomes the program, because that may use select(), or close every number up to its limit.
 rlim_t raise_descriptor_limit();

@@ -1,4 +1,4 @@
-#include "extension/programs/run/single/kernel_sockets.h"
+#include "extension/programs/common/kernel_sockets.h"
 
 #include <arpa/inet.h>
 #include <netinet/tcp.h>
@@ -71,6 +71,15 @@ std::optional<std::vector<HostAndPort>> listening_addresses() {
     return socket.state == TCP_LISTEN;
   });
   return is_known ? std::optional(addresses) : std::nullopt;
+}
+
+std::map<uint64_t, HostAndPort> listening_sockets() {
+  std::map<uint64_t, HostAndPort> sockets;
+  read_socket_tables([&sockets](const KernelSocket& socket) {
+    if (socket.state == TCP_LISTEN) sockets.emplace(socket.inode, socket.local);
+    return socket.state == TCP_LISTEN;
+  });
+  return sockets;
 }
 
 // A socket that its process has closed has no inode either, but is in another state.

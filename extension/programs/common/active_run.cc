@@ -1,0 +1,115 @@
+#include "extension/programs/common/active_run.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <array>
+#include <cerrno>
+#include <cstdlib>
+#include <sstream>
+#include <utility>
+
+#include "codec/base/file_error.h"
+#include "codec/base/node_files.h"
+#include "codec/base/posix_io.h"
+#include "codec/file_store.h"
+#include "extension/programs/common/installed_files.h"
+
+namespace dqlite::launcher {
+namespace {
+
+constexpr off_t kRunByte = 0;
+constexpr off_t kFollowerByte = 1;
+constexpr off_t kExpiryByte = 2;
+
+struct flock byte_lock(int16_t type, off_t byte) {
+  struct flock lock {};
+  lock.l_type = type;
+  lock.l_start = byte;
+  lock.l_len = 1;
+  return lock;
+}
+
+bool set_byte_lock(int file, int16_t type, off_t byte) {
+  struct flock lock = byte_lock(type, byte);
+  return ::fcntl(file, F_OFD_SETLK, &lock) == 0;
+}
+
+bool is_byte_locked(int file, off_t byte) {
+  struct flock lock = byte_lock(F_WRLCK, byte);
+  return ::fcntl(file, F_OFD_GETLK, &lock) == 0 && lock.l_type != F_UNLCK;
+}
+
+}  // namespace
+
+std::string run_path(const std::string& directory, const std::string& lock) {
+  return directory + "/dqlite-node/run-" + lock;
+}
+
+void export_run(const RunDetails& run) {
+  export_fence(run.directory, run.fence);
+  if (!run.has_files) return;
+
+  // See vfs::await_files.
+  ::setenv("DQLITE_RUN_FILES", codec::files_state_path(run.directory, run.lock, ".socket").c_str(), 1);
+}
+
+Result<ActiveRun> ActiveRun::announce(const RunDetails& details) {
+  const std::string path = run_path(details.directory, details.lock);
+  ::unlink(path.c_str());
+  ActiveRun run(details, base::create_node_file(path, O_RDWR));
+
+  const std::string text = std::to_string(details.fence.epoch) + " " + std::to_string(details.fence.claim) +
+                           (details.has_files ? " 1\n" : " 0\n");
+  int error = run.file_ < 0 ? errno : base::write_at(run.file_, 0, Bytes(text.begin(), text.end())).error;
+  if (error == 0 &&
+      !(set_byte_lock(run.file_, F_WRLCK, kExpiryByte) && set_byte_lock(run.file_, F_WRLCK, kRunByte)))
+    error = errno;
+  if (error == 0) return run;
+  return Status(base::code_of(error), "cannot write " + path + ": " + base::file_error_text(error, path));
+}
+
+std::optional<ActiveRun> ActiveRun::find(const std::string& directory, const std::string& lock) {
+  ActiveRun run({directory, lock},
+                ::open(run_path(directory, lock).c_str(), O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
+  std::array<char, 64> text{};
+  if (!run.is_active() || ::pread(run.file_, text.data(), text.size() - 1, 0) <= 0) return std::nullopt;
+
+  RunDetails& details = run.details_;
+  std::istringstream(text.data()) >> details.fence.epoch >> details.fence.claim >> details.has_files;
+  if (!details.fence.is_set()) return std::nullopt;
+  return run;
+}
+
+ActiveRun::ActiveRun(ActiveRun&& other) noexcept
+    : details_(std::move(other.details_)), file_(std::exchange(other.file_, -1)) {}
+
+ActiveRun::~ActiveRun() {
+  if (file_ >= 0) ::close(file_);
+}
+
+void ActiveRun::end() const {
+  set_byte_lock(file_, F_UNLCK, kRunByte);
+}
+
+void ActiveRun::expire() const {
+  set_byte_lock(file_, F_UNLCK, kExpiryByte);
+}
+
+bool ActiveRun::has_expired() const {
+  return !is_byte_locked(file_, kExpiryByte);
+}
+
+bool ActiveRun::has_followers() const {
+  return is_byte_locked(file_, kFollowerByte);
+}
+
+void ActiveRun::follow() const {
+  set_byte_lock(file_, F_RDLCK, kFollowerByte);
+}
+
+bool ActiveRun::is_active() const {
+  return is_byte_locked(file_, kRunByte);
+}
+
+}  // namespace dqlite::launcher

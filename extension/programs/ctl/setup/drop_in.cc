@@ -1,0 +1,261 @@
+#include "extension/programs/ctl/setup/drop_in.h"
+
+#include <algorithm>
+#include <csignal>
+#include <filesystem>
+
+namespace dqlite::ctl {
+namespace {
+
+constexpr const char* kMigrationLock = "pre-start";
+// Besides the commands, the files of a setup depend on these settings.
+constexpr std::string_view kAccountSettings[] = {"User", "Group", "SupplementaryGroups", "UMask",
+                                                 "SyslogIdentifier"};
+constexpr std::string_view kLifeCycleOfRun[] = {
+    "Type",        "PIDFile",    "KillMode",       "KillSignal",
+    "SendSIGKILL", "TimeoutSec", "TimeoutStopSec", "PermissionsStartOnly"};
+
+std::string written_command(const UnitCommand& command) {
+  return command.prefixes + quote_unit_word(command.program) + command.arguments;
+}
+
+std::vector<std::string> written_commands(const std::vector<UnitCommand>& commands) {
+  std::vector<std::string> texts;
+  std::ranges::transform(commands, std::back_inserter(texts), written_command);
+  return texts;
+}
+
+// A move gives each step of a stop as much time as systemd does.
+std::optional<std::chrono::seconds> stop_timeout_of(const Service& service, size_t steps) {
+  constexpr std::chrono::seconds kMinTimeout{1};
+  constexpr std::chrono::seconds kMaxTimeout = std::chrono::hours(24);
+  const std::optional<std::chrono::seconds> timeout = service.stop_timeout();
+  if (!timeout || service.property("SendSIGKILL") == "no") return std::nullopt;
+  return std::clamp(*timeout * static_cast<int64_t>(steps), kMinTimeout, kMaxTimeout);
+}
+
+// The path keeps its specifiers.
+std::string pid_file_of(const Service& service) {
+  const std::string path = service.setting("PIDFile");
+  const bool is_absolute = path.starts_with('/') || path.starts_with("%t") || path.starts_with("%S");
+  return path.empty() || is_absolute ? path : "/run/" + path;
+}
+
+class DropIn {
+ public:
+  DropIn(const Setup& setup, const Service& service, const Machine& machine)
+      : setup_(setup), service_(service), machine_(machine) {}
+
+  [[nodiscard]] UnitSettings service_settings() const;
+  [[nodiscard]] UnitSettings record() const;
+
+ private:
+  [[nodiscard]] bool is_single() const { return setup_.options.has("single"); }
+  // True if a launcher is the unit's main process, and runs the program only at times.
+  [[nodiscard]] bool has_launcher() const { return is_single() && !service_.is_job(); }
+  [[nodiscard]] bool is_run_by_launcher(const std::string& setting) const {
+    return has_launcher() && (setting == "ExecStartPost" || setting == "ExecStop") &&
+           service_.shares_privileges(setting);
+  }
+  [[nodiscard]] bool needs_lock(const std::string& setting) const;
+  // Returns the number of the launcher's stop commands, plus one for the signal.
+  [[nodiscard]] size_t stop_steps() const {
+    return 1 + (is_run_by_launcher("ExecStop") ? service_.commands.at("ExecStop").size() : 0);
+  }
+
+  [[nodiscard]] std::vector<std::string> wrapper(const RunOptions& extra) const;
+  [[nodiscard]] std::vector<std::string> commands(const std::string& setting) const;
+  [[nodiscard]] RunOptions launcher_options() const;
+  [[nodiscard]] std::string launcher_command() const;
+  [[nodiscard]] UnitSettings launcher_settings() const;
+
+  const Setup& setup_;
+  const Service& service_;
+  const Machine& machine_;
+};
+
+// systemd kills whatever the other commands of a server leave running.
+bool DropIn::needs_lock(const std::string& setting) const {
+  const bool surrounds_run =
+      setting == "ExecCondition" || setting == "ExecStartPre" || setting == "ExecStopPost";
+  return is_single() && (service_.is_job() || !surrounds_run);
+}
+
+// The service never runs the node, because its sandbox may cut the node off from the other machines.
+std::vector<std::string> DropIn::wrapper(const RunOptions& extra) const {
+  RunOptions options = setup_.options.for_connections().with(extra);
+  options.add("may_host", "0");
+  std::vector<std::string> words = launcher_words(machine_, options);
+  words.emplace_back("--");
+  return words;
+}
+
+std::vector<std::string> DropIn::commands(const std::string& setting) const {
+  if (setting == "ExecStart" && has_launcher()) return {launcher_command()};
+  if (is_run_by_launcher(setting)) return {};
+
+  // These commands use a database that is stored page by page as the plain file that it is.
+  const bool is_paged = setup_.options.has("paged");
+  if (is_paged && !needs_lock(setting)) return written_commands(service_.commands.at(setting));
+
+  RunOptions options;
+  if (is_paged) options.add("paged");
+  if (needs_lock(setting)) {
+    options.add("if_active", setup_.options.lock_name());
+  } else if (setting == "ExecStartPre") {
+    options.add("single", kMigrationLock);
+  }
+
+  std::vector<std::string> values;
+  for (const UnitCommand& command : service_.commands.at(setting))
+    values.push_back(command.wrapped_in(wrapper(options)));
+  return values;
+}
+
+RunOptions DropIn::launcher_options() const {
+  RunOptions options;
+  if (service_.name == setup_.service) {
+    options = setup_.options.for_single();
+    const std::optional<std::chrono::seconds> timeout = stop_timeout_of(service_, stop_steps());
+    if (timeout && !options.has("stop_timeout"))
+      options.add("stop_timeout", std::to_string(timeout->count()) + "s");
+  } else {
+    options.add("while_active", setup_.options.lock_name());
+    if (setup_.options.has("paged")) options.add("paged");
+  }
+  options.add("unit");
+  return options;
+}
+
+// extension/programs/run/unit/unit_description.h reads these words.
+std::string DropIn::launcher_command() const {
+  std::vector<std::string> words = wrapper(launcher_options());
+  const std::string type = service_.type();
+  const std::string kill_mode = service_.setting("KillMode");
+  if (type == "forking" || type == "notify") words.push_back("Type=" + type);
+  if (!kill_mode.empty() && kill_mode != "control-group") words.emplace_back("KillMode=mixed");
+  if (service_.kill_signal() != SIGTERM)
+    words.push_back("KillSignal=" + std::to_string(service_.kill_signal()));
+
+  const std::optional<std::chrono::seconds> timeout = stop_timeout_of(service_, 1);
+  const bool has_own_timeout = service_.name == setup_.service && setup_.options.has("stop_timeout");
+  if (timeout && (!has_own_timeout || stop_steps() > 1))
+    words.push_back("TimeoutStopSec=" + std::to_string(timeout->count()));
+
+  std::string value = service_.commands.at("ExecStart").front().prefixes;
+  std::erase(value, ':');
+  value += command_value(words);
+
+  if (const std::string path = pid_file_of(service_); !path.empty())
+    value += " " + quote_unit_word("PIDFile=" + with_doubled(path, '$'));
+
+  for (const std::string setting : {"ExecStart", "ExecStartPost", "ExecStop"}) {
+    if (setting != "ExecStart" && !is_run_by_launcher(setting)) continue;
+    for (const UnitCommand& command : service_.commands.at(setting))
+      value.append(" ")
+          .append(setting)
+          .append(command.has_prefix('-') ? "=-" : "=")
+          .append(command.as_arguments());
+  }
+  return value;
+}
+
+// Only the launcher gets the stop signal. It releases the lock when the program's processes have exited.
+UnitSettings DropIn::launcher_settings() const {
+  UnitSettings settings{{"PIDFile", ""}, {"KillMode", "mixed"}, {"KillSignal", "SIGTERM"}};
+  if (service_.type() == "forking") settings.push_back({"Type", "simple"});
+  if (const std::string path = pid_file_of(service_); !path.empty())
+    settings.push_back({"Environment", quote_unit_word("PIDFILE=" + path)});
+
+  const std::optional<std::chrono::seconds> timeout = stop_timeout_of(service_, stop_steps());
+  if (timeout && stop_steps() > 1) settings.push_back({"TimeoutStopSec", std::to_string(timeout->count())});
+  return settings;
+}
+
+UnitSettings DropIn::service_settings() const {
+  UnitSettings settings;
+  for (const std::string name : kCommandSettings) {
+    // A command that the unit gets later must not run without the lock.
+    if (!service_.commands.at(name).empty() || needs_lock(name)) settings.push_back({name, ""});
+    // It has no more privileges than the service, whose variables it gets.
+    if (name == "ExecCondition")
+      settings.push_back(
+          {name, "-" + command_value({machine_.ctl_path(), "setup", "--compare", setup_.service})});
+    for (const std::string& value : commands(name)) settings.push_back({name, value});
+  }
+
+  // Otherwise the journal would name dqlite-run.
+  const std::string program =
+      std::filesystem::path(service_.commands.at("ExecStart").front().program).filename();
+  if (service_.setting("SyslogIdentifier").empty()) settings.push_back({"SyslogIdentifier", program});
+
+  if (has_launcher()) std::ranges::copy(launcher_settings(), std::back_inserter(settings));
+  return settings;
+}
+
+// Has the unit's own settings, with a line even for those that it lacks, unless they are commands.
+UnitSettings DropIn::record() const {
+  UnitSettings record;
+  for (const std::string name : kCommandSettings) {
+    for (const std::string& value : written_commands(service_.commands.at(name)))
+      record.push_back({name, value});
+  }
+
+  std::vector<std::string_view> names(std::begin(kAccountSettings), std::end(kAccountSettings));
+  if (is_single()) names.insert(names.end(), std::begin(kLifeCycleOfRun), std::end(kLifeCycleOfRun));
+  std::string values;
+  for (const std::string_view name : names)
+    values.append(values.empty() ? "" : " ")
+        .append(quote_unit_word(std::string(name) + "=" + service_.setting(name)));
+  record.push_back({"Settings", values});
+  return record;
+}
+
+// Before version 0.29, a drop-in had no record, and each of its commands was one of the unit's behind dqlite-run.
+std::string changed_command_of_old_drop_in(const std::string& drop_in, const Service& service) {
+  Service earlier{.name = service.name, .settings = settings_of_section(drop_in, "Service")};
+  read_commands(earlier);
+  const bool has_only_start = earlier.launcher_options.value_or("").find("--paged") != std::string::npos;
+
+  for (const auto& [name, commands] : earlier.commands) {
+    const bool is_comparable =
+        (!has_only_start || name == "ExecStart") && std::ranges::none_of(commands, &UnitCommand::is_launcher);
+    if (is_comparable && written_commands(commands) != written_commands(service.commands.at(name)))
+      return name;
+  }
+  return "";
+}
+
+}  // namespace
+
+// Not Requires=, with which a restart of the node would also restart the service.
+std::string drop_in_text(const Setup& setup, const Service& service, const Machine& machine) {
+  const DropIn drop_in(setup, service, machine);
+  return file_heading(setup) +
+         "# Run that command again after the service's own commands have changed.\n[Unit]\n" +
+         settings_text({{"Wants", setup.node_unit()}, {"After", setup.node_unit()}}) + "\n[Service]\n" +
+         settings_text(drop_in.service_settings()) + "\n[" + kRecordSection + "]\n" +
+         settings_text(drop_in.record());
+}
+
+std::string changed_setting(const std::string& drop_in, const Service& service) {
+  const UnitSettings record = settings_of_section(drop_in, kRecordSection);
+  if (record.empty()) return changed_command_of_old_drop_in(drop_in, service);
+
+  for (const auto& [name, commands] : service.commands) {
+    std::vector<std::string> recorded;
+    for (const UnitSetting& setting : record) {
+      if (setting.name == name) recorded.push_back(setting.value);
+    }
+    if (recorded != written_commands(commands)) return name;
+  }
+
+  for (const std::string& word :
+       split_unit_words(Service{.name = service.name, .settings = record}.setting("Settings"))) {
+    std::string name = word.substr(0, word.find('='));
+    if (word != name + "=" + service.setting(name)) return name;
+  }
+  return "";
+}
+
+}  // namespace dqlite::ctl

@@ -1,0 +1,15 @@
+// The drop-in that runs the commands of a unit under dqlite-run, and its comparison with a unit that has changed since. Pure.
+#pragma once
+
+#include <string>
+
+#include "extension/programs/ctl/setup/unit_texts.h"
+
+namespace dqlite::ctl {
+
+// `service` is the setup's service, or one of its further units.
+std::string drop_in_text(const Setup& setup, const Service& service, const Machine& machine);
+// Returns the name of a setting that has changed since `drop_in` was written by this or an earlier version, or an empty text.
+std::string changed_setting(const std::string& drop_in, const Service& service);
+
+}  // namespace dqlite::ctl

@@ -1,0 +1,14 @@
+// The end of a setup: waits until the units have started, and reports what works and what could not be checked.
+#pragma once
+
+#include "extension/programs/ctl/setup/service_check.h"
+#include "extension/programs/ctl/target.h"
+
+namespace dqlite::ctl {
+
+// Fails if the service does not work. Does not wait for machines that are not set up yet.
+Status check_started_units(const Setup& setup, Target& node);
+// Returns the first failure instead, if there is one.
+Status print_report(const Setup& setup, const ServiceReport& report);
+
+}  // namespace dqlite::ctl

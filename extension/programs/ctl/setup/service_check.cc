@@ -1,0 +1,317 @@
+#include "extension/programs/ctl/setup/service_check.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <ctime>
+#include <set>
+
+#include "codec/base/node_files.h"
+#include "codec/base/posix_io.h"
+#include "codec/base/quoting.h"
+#include "codec/setup_warning.h"
+#include "extension/programs/common/active_run.h"
+#include "extension/programs/ctl/setup/drop_in.h"
+#include "extension/programs/ctl/setup/local_processes.h"
+#include "extension/programs/ctl/setup/service_data.h"
+#include "extension/programs/ctl/setup/setup_files.h"
+#include "extension/programs/ctl/setup/systemd.h"
+#include "extension/programs/ctl/wording.h"
+
+namespace dqlite::ctl {
+namespace {
+
+using base::shell_word;
+
+// A program that has not listened after this time has failed, as for --forward.
+constexpr std::chrono::seconds kListenTime{45};
+
+std::string journal_command(const std::string& unit) {
+  return "sudo journalctl -u " + shell_word(unit);
+}
+
+// RuntimeMaxSec= ends a run with the result `timeout`.
+bool has_crashed(const Service& service) {
+  const std::string result = service.property("Result");
+  const bool is_recycled = result == "timeout" && service.property("RuntimeMaxUSec") != "infinity";
+  const std::string state = service.property("ActiveState");
+  const bool is_between_runs =
+      state == "deactivating" || service.property("SubState").starts_with("auto-restart");
+  return state == "failed" || (is_between_runs && result != "success" && !is_recycled);
+}
+
+class UnitsCheck {
+ public:
+  explicit UnitsCheck(const Setup& setup)
+      : setup_(setup),
+        data_(setup.options),
+        databases_(data_.databases()),
+        processes_(::geteuid() == 0 ? local_processes() : std::vector<LocalProcess>()) {}
+
+  ServiceReport run();
+
+ private:
+  [[nodiscard]] bool needs_library() const {
+    return !setup_.options.has("paged") && !setup_.options.has("allow_unreplicated");
+  }
+  void add_problem(std::string text, bool is_failure = true) {
+    report_.problems.push_back({std::move(text), is_failure});
+  }
+
+  // Returns true if the unit is running.
+  bool check_state(const Service& service);
+  bool check_run(const Service& service);
+  [[nodiscard]] std::optional<std::chrono::seconds> program_age(const std::string& unit) const;
+  void check_database_users(const std::string& unit);
+  void check_write_access(const Service& service);
+  void check_ports(const Service& service);
+  void check_outsiders();
+
+  const Setup& setup_;
+  const ServiceData data_;
+  const std::vector<std::string> databases_;
+  const std::vector<LocalProcess> processes_;
+  ServiceReport report_;
+};
+
+ServiceReport UnitsCheck::run() {
+  for (const std::string& unit : setup_.units()) {
+    if (unit_properties(unit).empty()) continue;  // systemd does not answer this user
+
+    const Result<Service> service = load_service(unit);
+    if (!service.is_ok()) {
+      add_problem(service.status().message() + "; if it was removed, run: sudo dqlite-ctl setup --undo " +
+                  shell_word(unit));
+      continue;
+    }
+    if (!check_state(*service) || processes_.empty()) continue;
+
+    check_database_users(unit);
+    check_write_access(*service);
+    if (unit == setup_.service) check_ports(*service);
+  }
+
+  check_outsiders();
+  return report_;
+}
+
+bool UnitsCheck::check_state(const Service& service) {
+  const std::string& unit = service.name;
+  if (base::inode_at(drop_in_path(unit)) == 0) {
+    add_problem(unit + " does not use the node, because " + drop_in_path(unit) +
+                " is missing; run: sudo dqlite-ctl setup " + shell_word(unit));
+    return false;
+  }
+
+  if (has_crashed(service)) {
+    add_problem(unit + " has failed on this machine; for the cause, run: " + journal_command(unit),
+                !service.is_job());
+  } else if (service.is_job() || (service.is_stopped() && !service.triggers().empty())) {
+    report_.unchecked.push_back(unit + " runs only at times");
+  } else if (service.is_stopped() ||
+             (service.property("SubState") == "exited" && setup_.options.has("single"))) {
+    // A disabled service is meant to be stopped, as on a machine that only votes.
+    add_problem(unit + " is not running on this machine; run: sudo systemctl restart " + shell_word(unit),
+                service.property("UnitFileState") != "disabled");
+  } else if (service.property("ActiveState") != "active") {
+    report_.is_starting = true;
+    report_.unchecked.push_back(unit + " has not finished its start");
+  } else if (!setup_.options.has("single") || check_run(service)) {
+    report_.confirmed.push_back(unit + " is running");
+    return true;
+  }
+  return false;
+}
+
+// Returns nothing if only dqlite-run is running.
+std::optional<std::chrono::seconds> UnitsCheck::program_age(const std::string& unit) const {
+  std::optional<std::chrono::seconds> oldest;
+  for (const LocalProcess& process : processes_) {
+    if (process.is_program_of(unit) && process.name != "(sd-pam)")
+      oldest = std::max(oldest, std::optional(process.age()));
+  }
+  return oldest;
+}
+
+// Returns true if the launcher runs the program. The drop-in of a version before 0.29 announces no run.
+bool UnitsCheck::check_run(const Service& service) {
+  const std::string lock = setup_.options.lock_name();
+  if (launcher::ActiveRun::find(data_.directory(), lock)) return true;
+
+  const std::optional<std::chrono::seconds> age = program_age(service.name);
+  if (!age) {
+    report_.confirmed.push_back(service.name + " is waiting for its turn on this machine");
+    report_.unchecked.push_back("the program of " + service.name + " does not run here now");
+    return false;
+  }
+  if (service.property("ExecStart").find(" --unit ") == std::string::npos) return true;
+
+  struct stat announced {};
+  const bool is_stopping = ::stat(launcher::run_path(data_.directory(), lock).c_str(), &announced) == 0 &&
+                           announced.st_mtime + 1 >= ::time(nullptr) - age->count();
+  const std::optional<std::chrono::seconds> limit = parse_time_span(service.property("TimeoutStartUSec"));
+  if (!is_stopping && limit && *age > *limit) {
+    add_problem(service.name +
+                " has not finished its start within its TimeoutStartSec=; for the cause, run: " +
+                journal_command(service.name));
+  } else {
+    report_.is_starting = true;
+    report_.unchecked.push_back("the program of " + service.name + " is starting or stopping");
+  }
+  return false;
+}
+
+void UnitsCheck::check_database_users(const std::string& unit) {
+  std::string opened;
+  for (const LocalProcess& process : processes_) {
+    const std::string file = process.is_program_of(unit) ? process.opened_file(databases_) : "";
+    if (file.empty()) continue;
+
+    opened = file;
+    if (!needs_library() || process.uses_node(data_.directory()) || !process.has_opened_for_writing(file))
+      continue;
+
+    const std::string cause = process.why_unreachable();
+    return add_problem(
+        (process.description() + " of " + unit).append(" has opened ").append(file) +
+        " without the node, so its writes fail: " +
+        (cause.empty()
+             ? "it has not loaded the library, as happens to a setuid program or one with file capabilities"
+             : cause + "; " + remedy_for_unreachable(setup_)));
+  }
+
+  if (!opened.empty())
+    return report_.confirmed.push_back(unit + " has " + opened + " open" +
+                                       (needs_library() ? " through the node" : ""));
+  report_.unchecked.push_back("no process of " + unit +
+                              " has the database open now, as is usual between requests");
+}
+
+// A service that starts as root does its work in other processes, of which some may have nothing to do with the database.
+void UnitsCheck::check_write_access(const Service& service) {
+  const std::string& unit = service.name;
+  std::set<Credentials> workers;
+  for (const LocalProcess& process : processes_) {
+    if (!process.is_program_of(unit)) continue;
+    if (process.credentials.user == 0 && !process.opened_file(databases_).empty()) return;
+    if (process.credentials.user != 0) workers.insert(process.credentials);
+  }
+
+  std::vector<std::string> paths{data_.directory() + "/dqlite-node"};
+  if (!databases_.empty()) paths.push_back(databases_.front());
+  for (const Credentials& worker : workers) {
+    if (std::ranges::all_of(paths, [&](const std::string& path) { return may_write(worker, path); }))
+      return report_.confirmed.push_back("its user " + user_name(worker.user) + " may write the database");
+  }
+
+  // If the data has an owner, the workers of that user may be idle, as in a pool of PHP-FPM that starts them on demand.
+  struct stat node {};
+  if (workers.empty() || ::stat(paths.front().c_str(), &node) != 0) return;
+  if (node.st_uid != 0 && !has_own_user(service))
+    return report_.unchecked.push_back("no process of " + unit + " works as " + user_name(node.st_uid) +
+                                       " now");
+
+  const std::string user = user_name(workers.begin()->user);
+  add_problem(unit + " works as the user " + user + ", who may not write the database; run: sudo chown -R " +
+              shell_word(user + ":") + " " + shell_word(data_.directory()) + " && sudo dqlite-ctl setup " +
+              shell_word(setup_.service));
+}
+
+// The program may have been given other ports since the setup, so any port counts. The launcher reports on those of --forward itself.
+void UnitsCheck::check_ports(const Service& service) {
+  const std::vector<std::string> ports = ports_of(processes_, service.name);
+  if (!ports.empty()) return report_.confirmed.push_back("it listens on port " + listed(ports, "and"));
+  if (setup_.ports.empty()) return;
+
+  const std::string problem = service.name + " does not listen on port " + listed(setup_.ports, "or");
+  report_.is_without_port = program_age(service.name) >= kListenTime;
+  if (report_.is_without_port)
+    return add_problem(problem + ", as it did before the setup; for the cause, run: " +
+                       journal_command(service.name) + "; if it needs no port now, repeat the setup");
+  report_.is_starting = true;
+  report_.unchecked.push_back(problem + " yet");
+}
+
+void UnitsCheck::check_outsiders() {
+  for (const LocalProcess& process : processes_) {
+    const std::string file =
+        needs_library() && !process.belongs_to_any(setup_.units()) ? process.opened_file(databases_) : "";
+    if (file.empty() || !process.has_opened_for_writing(file) || process.uses_node(data_.directory()))
+      continue;
+
+    std::string text = process.description() + " has opened " + file +
+                       " without the node, so it cannot write; run it with: " + tool_command(setup_) +
+                       " PROGRAM";
+    if (const std::string unit = process.service(); !unit.empty())
+      text += "; or if it is the program of its unit, run: sudo dqlite-ctl setup " +
+              shell_word(setup_.service) + " " + shell_word(unit);
+    return add_problem(text, /*is_failure=*/false);
+  }
+}
+
+}  // namespace
+
+bool ServiceReport::has_failure() const {
+  return std::ranges::any_of(problems, &ServiceProblem::is_failure);
+}
+
+ServiceReport check_units(const Setup& setup) {
+  return UnitsCheck(setup).run();
+}
+
+std::string changed_units_warning(const Setup& setup) {
+  for (const std::string& unit : setup.units()) {
+    const Result<Service> service = load_service(unit);
+    const std::optional<std::string> drop_in = read_text_file(drop_in_path(unit));
+    if (!service.is_ok() || !drop_in) continue;
+
+    const std::string remedy = "; run on this machine: sudo dqlite-ctl setup " + shell_word(setup.service);
+    if (!service->overriding_file.empty())
+      return service->overriding_file + " overrides the commands of the setup" + remedy;
+    if (const std::string setting = changed_setting(*drop_in, *service); !setting.empty())
+      return (setting + "= of ")
+          .append(unit)
+          .append(" has changed since the setup, which still has the old value")
+          .append(remedy);
+  }
+  return "";
+}
+
+// The service's user owns the directory, so the file is never opened by a name that exists.
+void store_setup_warning(const Setup& setup, const std::string& warning) {
+  const std::string path = ServiceData(setup.options).directory() + codec::kSetupWarningFile;
+  ::unlink(path.c_str());
+  const int file = warning.empty() ? -1 : base::create_node_file(path, O_WRONLY);
+  if (file < 0) return;
+
+  (void)base::write_at(file, 0, Bytes(warning.begin(), warning.end()));  // `status` repeats the comparison
+  ::close(file);
+}
+
+std::string remedy_for_unreachable(const Setup& setup) {
+  return "or set the service up with these options, which store the database page by page: --single --files " +
+         shell_word(ServiceData(setup.options).directory()) + " --forward PORT:PROGRAM_PORT --paged";
+}
+
+std::string tool_command(const Setup& setup) {
+  const std::string directory = ServiceData(setup.options).directory();
+  struct stat owner {};
+  if (::stat((directory + "/dqlite-node").c_str(), &owner) != 0) ::stat(directory.c_str(), &owner);
+
+  std::string command = "sudo -u " + shell_word(user_name(owner.st_uid));
+  if (setup.options.has("paged")) return command;
+  return command + " dqlite-run --database " + shell_word(setup.options.value("database")) +
+         (setup.options.has("subdirectories") ? " --subdirectories" : "") + " --may-host 0 --";
+}
+
+std::string remedy_for_stopped_node(const std::string& directory) {
+  const std::optional<Setup> setup = setup_of_directory(directory);
+  if (!setup) return "";
+  return "start it with 'sudo systemctl start " + setup->node_unit() +
+         "'; if it does not start or is still starting, '" + journal_command(setup->node_unit()) +
+         "' says why";
+}
+
+}  // namespace dqlite::ctl

@@ -1,0 +1,442 @@
+#include "extension/programs/ctl/setup/setup_plan.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <set>
+
+#include "codec/base/key_text.h"
+#include "codec/base/name_list.h"
+#include "codec/base/quoting.h"
+#include "extension/programs/common/installed_files.h"
+#include "extension/programs/ctl/setup/drop_in.h"
+#include "extension/programs/ctl/setup/listed_machines.h"
+#include "extension/programs/ctl/setup/local_processes.h"
+#include "extension/programs/ctl/setup/service_check.h"
+#include "extension/programs/ctl/setup/systemd.h"
+#include "extension/programs/ctl/setup/takeover.h"
+#include "extension/programs/ctl/setup/trial.h"
+#include "extension/programs/ctl/terminal.h"
+#include "extension/programs/ctl/wording.h"
+#include "vfs/options/path_values.h"
+#include "vfs/os/database_path.h"
+
+extern "C" {
+#include "extension/programs/common/binaries/program_file.h"
+#include "extension/programs/common/binaries/reachability.h"
+}
+
+namespace dqlite::ctl {
+namespace {
+
+using Origin = SetupPlan::Origin;
+
+constexpr size_t kMaxShownFiles = 10;
+
+bool has_unreachable_program(const Service& service) {
+  const std::vector<UnitCommand>& commands = service.commands.at("ExecStart");
+  Reachability found{};
+  if (commands.empty() || find_command(commands.front().program.c_str(), kInPath, found.file) == 0 ||
+      follow_interpreters(found.file, kProgramOfEnv) == 0)
+    return false;
+
+  examine_program(&found, nullptr);
+  return found.reach == kUnreachable;
+}
+
+bool overlaps(const launcher::HostAndPort& one, const launcher::HostAndPort& other) {
+  const auto is_any = [](const launcher::HostAndPort& address) {
+    return address.host.empty() || address.is_wildcard();
+  };
+  return one.port == other.port && (is_any(one) || is_any(other) || one.host == other.host);
+}
+
+class Planner {
+ public:
+  Planner(const SetupRequest& request, const std::optional<Token>& token, SetupPlan& plan)
+      : request_(request), token_(token), plan_(plan), setup_(plan.setup), installed_(plan.installed) {}
+
+  Status run();
+
+ private:
+  [[nodiscard]] const Service& service() const { return plan_.services.front(); }
+  [[nodiscard]] Status refusal(const std::string& obstacle) const {
+    return {Code::kRefused, "cannot set up " + setup_.service + ": " + obstacle};
+  }
+  [[nodiscard]] bool was_in_cluster() const { return installed_ && installed_->options.has("join"); }
+  [[nodiscard]] bool begins_cluster() const {
+    return !token_ && setup_.options.has("join") && !was_in_cluster() &&
+           plan_.origin != Origin::kNodeSetUpByHand;
+  }
+
+  Status choose_units();
+  Status choose_options();
+  [[nodiscard]] Status check_lock_name() const;
+  Status choose_paging(const ServiceData& data);
+  Status choose_account(const ServiceData& data);
+  [[nodiscard]] Status check_data(const ServiceData& data) const;
+  [[nodiscard]] Status check_earlier_setup(const Setup& earlier, const ServiceData& data) const;
+  Status check_services();
+  Status check_ports();
+  Status check_first_machine();
+  [[nodiscard]] Status check_further_machine(const Token& token) const;
+  Status choose_key();
+  void choose_layout(const ServiceData& data);
+  void warn_of_units(const ServiceData& data);
+  Status plan_files(const ServiceData& data);
+
+  const SetupRequest& request_;
+  const std::optional<Token>& token_;
+  SetupPlan& plan_;
+  Setup& setup_;
+  std::optional<Setup>& installed_;
+  const std::vector<LocalProcess> processes_ = local_processes();
+  Account account_;
+};
+
+Status Planner::run() {
+  DQLITE_TRY(choose_units());
+  DQLITE_TRY(choose_options());
+  DQLITE_TRY(check_services());
+
+  const ServiceData data(setup_.options);
+  const bool is_by_hand = service().launcher_options && vfs::has_node(data.directory()) && !token_;
+  plan_.origin = token_ ? Origin::kToken : Origin::kOwnData;
+  if (is_by_hand) plan_.origin = Origin::kNodeSetUpByHand;
+  if (installed_) plan_.origin = Origin::kEarlierSetup;
+
+  DQLITE_TRY(choose_paging(data));
+  DQLITE_TRY(choose_account(data));
+  DQLITE_TRY(check_data(data));
+  if (installed_) DQLITE_TRY(check_earlier_setup(*installed_, data));
+  DQLITE_TRY(check_ports());
+  if (begins_cluster()) DQLITE_TRY(check_first_machine());
+  if (token_ && !installed_) DQLITE_TRY(check_further_machine(*token_));
+  DQLITE_TRY(choose_key());
+  choose_layout(data);
+  warn_of_units(data);
+  return plan_files(data);
+}
+
+// --- what is wanted ---
+
+// A unit whose database has a node of a setup already becomes a further unit of that setup.
+Status Planner::choose_units() {
+  std::vector<std::string> names = token_ ? parts_of(token_->units, " ") : std::vector<std::string>();
+  for (const std::string& typed : request_.units) {
+    DQLITE_TRY_VALUE(const Service named, load_service(typed));
+    if (token_ && std::ranges::count(names, named.name) == 0 && typed == request_.units.front())
+      return {Code::kRefused,
+              "the token is for " + token_->units + ", not for " + named.name + "; check both"};
+    names.push_back(named.name);
+  }
+
+  for (const std::string& name : names) {
+    const std::optional<Setup> found = installed_setup(name);
+    if (found && installed_ && found->service != installed_->service)
+      return {Code::kRefused, name + " belongs to another setup than " + installed_->service +
+                                  "; a unit can use only one node"};
+    if (found) installed_ = found;
+  }
+  if (!installed_ && request_.options.has("database"))
+    installed_ = setup_of_directory(ServiceData(request_.options).directory());
+
+  setup_ = installed_.value_or(Setup{names.front()});
+  for (const std::string& name : names) {
+    if (std::ranges::count(setup_.units(), name) == 0) setup_.further_units.push_back(name);
+  }
+  for (const std::string& name : setup_.units()) {
+    DQLITE_TRY_VALUE(plan_.services.emplace_back(), load_service(name));
+  }
+  return Status::ok();
+}
+
+// An option that is not given again stays, as it does in the node.
+Status Planner::choose_options() {
+  DQLITE_TRY(check_lock_name());
+  if (service().launcher_options && !installed_) {
+    DQLITE_TRY_VALUE(setup_.options, options_of_own_launcher(service(), request_.options));
+    setup_.shares_environment = true;
+  }
+
+  if (token_) {
+    RunOptions shared;
+    for (const std::string& word : token_->options) shared.add_word(word);
+    setup_.options = setup_.options.with(shared).with(setup_.options.local());
+    setup_.first_machine = token_->first_machine;
+  }
+  DQLITE_TRY_VALUE(const RunOptions kept, without_unset(setup_.options, request_.unset));
+  DQLITE_TRY_VALUE(setup_.options, complete_options(kept.with(request_.options)));
+  return Status::ok();
+}
+
+Status Planner::check_lock_name() const {
+  const std::string name = request_.options.value("single");
+  const std::string word = vfs::lower_case(name);
+  const bool is_switch = vfs::means_off(word) || word == "none";
+  if (!is_switch || setup_.options.value("single") == name) return Status::ok();
+  return {
+      Code::kInvalid,
+      "--single=" + name + " would take a lock named '" + name +
+          "'; did you mean --unset single, to run the service on every machine, or --single, to run it on one at a time?"};
+}
+
+// The node's unit and the other machines must know what dqlite-run would find out by itself. The trial checks the options further.
+Status Planner::choose_paging(const ServiceData& data) {
+  RunOptions& options = setup_.options;
+  if (token_ || options.has("paged") || options.has("allow_unreplicated")) return Status::ok();
+
+  // A script may start the program.
+  std::string cause;
+  const std::vector<std::string> databases = data.databases();
+  for (const LocalProcess& process : processes_) {
+    if (cause.empty() && process.belongs_to_any(setup_.units()) && !process.opened_file(databases).empty())
+      cause = process.why_unreachable();
+  }
+
+  const bool may_page = options.has("files") && options.has("forward");
+  if (may_page && (!cause.empty() || has_unreachable_program(service()))) options.add("paged");
+  if (may_page || cause.empty()) return Status::ok();
+  return refusal(cause + "; " + remedy_for_unreachable(setup_));
+}
+
+// A service that starts as root has no account of its own, and on a further machine there may be no data whose owner would show it.
+Status Planner::choose_account(const ServiceData& data) {
+  if (token_ && (!token_->layout.empty() || !installed_)) setup_.layout = token_->layout;
+
+  const std::optional<Account> known = account_in(setup_.layout);
+  const bool follows_first_machine =
+      known && !has_own_user(service()) && (plan_.origin == Origin::kToken || data.databases().empty());
+  DQLITE_TRY_VALUE(account_, follows_first_machine ? *known : data.account(service()));
+  return token_ ? plan_.directories.provide(setup_.layout, account_) : Status::ok();
+}
+
+// --- checks ---
+
+Status Planner::check_services() {
+  for (const Service& each : plan_.services) {
+    DQLITE_TRY(check_service(each, setup_.options, each.name == setup_.service));
+    std::string setting = ineffective_setting(each, setup_.options);
+    if (setting.empty()) continue;
+
+    // Earlier versions accepted such a setting, and their setups must stay repeatable.
+    if (!installed_ || !installed_->options.has("single")) return refusal(setting);
+    plan_.warnings.push_back(std::move(setting));
+  }
+  return Status::ok();
+}
+
+Status Planner::check_earlier_setup(const Setup& earlier, const ServiceData& data) const {
+  const std::string undo = "; run 'dqlite-ctl setup --undo' first";
+  const std::string database = earlier.options.value("database");
+  if (database != setup_.options.value("database"))
+    return refusal("it is set up for " + database +
+                   "; give that as --database, or omit the option; to change it" + undo);
+  if (token_ && !was_in_cluster())
+    return refusal("it has a node with its own data, which cannot join another cluster" + undo);
+  if (data.has_cluster_data() && !has_drop_in(setup_))
+    return refusal("its drop-in was removed, so it may have written to the plain file" + undo);
+  return Status::ok();
+}
+
+Status Planner::check_data(const ServiceData& data) const {
+  const std::string remedy =
+      "; correct --database, or start " + setup_.service + " once so that it creates its data";
+  if (std::error_code ignored; !std::filesystem::is_directory(data.directory(), ignored))
+    return {Code::kNotFound, "the directory " + data.directory() + " does not exist" + remedy};
+  if (installed_) return Status::ok();
+
+  if (::access(setup_.node_unit_path().c_str(), F_OK) == 0)
+    return {Code::kRefused,
+            "cannot write " + setup_.node_unit_path() + ": it is another unit; rename that unit"};
+  if (plan_.origin == Origin::kNodeSetUpByHand) return data.check_other_users(setup_, /*allows_guests=*/true);
+
+  const std::string node = vfs::locate_database(data.directory() + "/database").directory;
+  if (vfs::has_node(node) && service().launcher_options)
+    return refusal(node +
+                   " has a node already; to take it over, run this without --token: dqlite-ctl setup " +
+                   base::shell_word(setup_.service));
+  if (vfs::has_node(node)) {
+    return refusal(
+        node +
+        " has a node already, but the service's ExecStart= does not begin with dqlite-run. If that node is left over, rename " +
+        node +
+        "/dqlite-node. If it has the current data, put dqlite-run before the command, and repeat the setup, which then takes the node over");
+  }
+
+  const bool needs_data = !token_ && !setup_.options.has("restore");
+  if (needs_data && data.databases().empty())
+    return {Code::kNotFound, "there is no SQLite database at " + setup_.options.value("database") + remedy};
+  return data.check_other_users(setup_, /*allows_guests=*/false);
+}
+
+Status Planner::check_ports() {
+  for (const LocalProcess& process : processes_) {
+    for (const launcher::ForwardRule& rule : setup_.options.forward_rules()) {
+      const auto takes_port = [&](const launcher::HostAndPort& listener) {
+        return overlaps(listener, rule.listen);
+      };
+      if (std::ranges::none_of(process.listeners, takes_port) || process.belongs_to(setup_.service)) continue;
+      return refusal(process.description() + " listens on " + rule.listen.text() +
+                     ", which --forward needs; stop it, or choose another port");
+    }
+  }
+
+  // An operator who repeats the setup for a program without any port confirms that it needs none.
+  if (!installed_) setup_.ports = ports_of(processes_, setup_.service);
+  if (installed_ && check_units(*installed_).is_without_port) setup_.ports.clear();
+  return Status::ok();
+}
+
+// Prevents a second cluster.
+Status Planner::check_first_machine() {
+  const std::vector<launcher::HostAndPort> machines = setup_.options.machines();
+  if (const std::string running = first_running_machine(machines); !running.empty()) {
+    return {
+        Code::kRefused,
+        running +
+            " is in use already. If that machine has the data, run 'dqlite-ctl setup --token' here; if this one "
+            "has, run 'dqlite-ctl setup --undo' there; for another service, give the addresses another port"};
+  }
+
+  setup_.first_machine = own_machine(machines);
+  if (machines.size() > 1 && (setup_.options.has("advertise") || !setup_.first_machine.empty()))
+    return Status::ok();
+  return {
+      Code::kInvalid,
+      "invalid --join '" + setup_.options.value("join") +
+          "': it must list this machine and all others; if they reach this machine through NAT, add --advertise"};
+}
+
+// Requires a running machine, so that no cluster is formed only of machines that have renamed their databases.
+Status Planner::check_further_machine(const Token& token) const {
+  const std::vector<launcher::HostAndPort> machines = setup_.options.machines();
+  if (first_running_machine(machines).empty()) {
+    return {Code::kRefused,
+            "no machine of the cluster can be reached at " + setup_.options.value("join") +
+                "; check that the first machine is running, and open the port in the firewalls"};
+  }
+
+  const bool is_first_machine =
+      !setup_.first_machine.empty() && own_machine(machines) == setup_.first_machine;
+  if (!is_first_machine || cluster_has_database(machines, token.key, setup_.options.value("tls")))
+    return Status::ok();
+  return {
+      Code::kRefused,
+      "the token is this machine's own, and no other machine reports that it has the data; run 'dqlite-ctl setup --undo' on "
+      "the other machines, and begin again here without --token"};
+}
+
+// --- the files ---
+
+Status Planner::choose_key() {
+  if (!setup_.options.needs_key()) return Status::ok();
+
+  std::string& key = plan_.key;
+  key = read_text_file(setup_.key_path()).value_or("");
+  if (token_ && installed_ && !key.empty() && key != token_->key) {
+    return {Code::kRefused,
+            "the token does not have the key in " + setup_.key_path() +
+                "; print a current token on the first machine, or run --undo here to join another cluster"};
+  }
+  if (token_) key = token_->key;
+  if (!key.empty()) return Status::ok();
+
+  if (!begins_cluster())
+    return {
+        Code::kRefused,
+        setup_.key_path() + " is missing; run 'dqlite-ctl setup --token' with the token of another machine"};
+  DQLITE_TRY_VALUE(const std::string text, new_key_text());
+  key = base::key_file_of(text);
+  return Status::ok();
+}
+
+void Planner::choose_layout(const ServiceData& data) {
+  const bool has_other_files =
+      installed_ && installed_->options.values("files") != setup_.options.values("files");
+  if (!token_ && (setup_.layout.empty() || has_other_files))
+    setup_.layout = describe_layout(setup_.options, account_);
+  if (!setup_.options.has("join")) return;
+
+  const std::string examples =
+      "Copy those that the service needs, such as keys or an .htaccess that protects the database";
+  if (const auto names = begins_cluster() ? unreplicated_names(setup_.options) : Layout(); !names.empty()) {
+    plan_.warnings.push_back("these files in " + data.directory() +
+                             " stay on this machine only: " + base::name_list(names, kMaxShownFiles) + ". " +
+                             examples + ", or replicate them with --single --files " +
+                             base::shell_word(data.directory()));
+  }
+  if (const auto paths =
+          plan_.origin == Origin::kToken ? missing_files(setup_.layout, data.directory()) : Layout();
+      !paths.empty())
+    plan_.warnings.push_back("this machine lacks files that the first machine has: " +
+                             base::name_list(paths, kMaxShownFiles) + ". " + examples);
+}
+
+void Planner::warn_of_units(const ServiceData& data) {
+  const bool is_single = setup_.options.has("single");
+  for (const Service& each : plan_.services) {
+    if (each.is_job() && setup_.options.has("join")) {
+      plan_.warnings.push_back(
+          each.name + (is_single
+                           ? " will run only on the active machine, so enable its timer on every machine"
+                           : " will run on every machine on which its timer is enabled"));
+    }
+    if (is_single && !each.is_job() && !each.shares_privileges("ExecStop"))
+      plan_.warnings.push_back(
+          "ExecStop= of " + each.name +
+          " has other privileges than ExecStart=, so a move to another machine sends only KillSignal=");
+    if (setup_.options.has("paged") && !each.is_job() && !each.commands.at("ExecStartPre").empty())
+      plan_.warnings.emplace_back(
+          "ExecStartPre= also runs on waiting machines, where its changes of the database are undone; start a migration from ExecStart=");
+  }
+
+  std::set<std::string> others;
+  for (const LocalProcess& process : processes_) {
+    const bool is_other_launcher =
+        process.name == "dqlite-run" && !process.belongs_to_any(setup_.units()) && !process.service().empty();
+    if (plan_.origin == Origin::kNodeSetUpByHand && is_other_launcher &&
+        process.has_file_of_node(data.directory()))
+      others.insert(process.service());
+  }
+  for (const std::string& unit : others)
+    plan_.warnings.push_back(unit +
+                             " also uses this node; if it only runs the node, stop and remove it afterwards");
+}
+
+Status Planner::plan_files(const ServiceData& data) {
+  for (const Service& each : plan_.services) {
+    if (each.property("NeedDaemonReload") == "yes")
+      return {Code::kRefused,
+              "the files of " + each.name + " have changed; run 'systemctl daemon-reload' first"};
+  }
+  if (plan_.origin == Origin::kToken) setup_.kept_suffix = data.free_suffix();
+
+  DQLITE_TRY_VALUE(const std::string launcher, launcher::find_library("dqlite-run"));
+  const Machine machine{launcher, data.directory(), account_};
+
+  std::vector<SetupFile>& changes = plan_.changes;
+  if (!plan_.key.empty()) changes.push_back({setup_.key_path(), plan_.key, account_.uid});
+  for (const Service& each : plan_.services)
+    changes.push_back({drop_in_path(each.name), drop_in_text(setup_, each, machine)});
+  changes.push_back({setup_.node_unit_path(), node_unit_text(setup_, service(), machine)});
+  std::erase_if(changes, is_installed);
+  if (changes.empty()) return Status::ok();
+
+  NodeStart start = NodeStart::kAsBefore;
+  if (plan_.origin == Origin::kOwnData) start = NodeStart::kWithOwnData;
+  if (plan_.origin == Origin::kToken) start = NodeStart::kEmpty;
+  const Progress progress("checking " + setup_.service);
+  DQLITE_TRY_VALUE(const std::vector<std::string> warnings,
+                   run_trials(setup_, plan_.services, machine, start));
+  plan_.warnings.insert(plan_.warnings.end(), warnings.begin(), warnings.end());
+  return Status::ok();
+}
+
+}  // namespace
+
+Status make_plan(const SetupRequest& request, const std::optional<Token>& token, SetupPlan& plan) {
+  return Planner(request, token, plan).run();
+}
+
+}  // namespace dqlite::ctl

@@ -1,0 +1,30 @@
+// Finds out what a setup should be, and checks and tries it. Nothing is changed, except that missing directories are created.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "extension/programs/ctl/setup/data_layout.h"
+#include "extension/programs/ctl/setup/setup_files.h"
+#include "extension/programs/ctl/setup/token.h"
+
+namespace dqlite::ctl {
+
+struct SetupPlan {
+  // Where the data of this machine's node comes from.
+  enum class Origin : uint8_t { kOwnData, kToken, kNodeSetUpByHand, kEarlierSetup };
+
+  Origin origin = Origin::kOwnData;
+  std::optional<Setup> installed;
+  Setup setup;
+  std::vector<Service> services;  // in the order of Setup::units
+  std::string key;
+  std::vector<SetupFile> changes;  // in the order in which they are written
+  CreatedDirectories directories;
+  std::vector<std::string> warnings;
+};
+
+Status make_plan(const SetupRequest& request, const std::optional<Token>& token, SetupPlan& plan);
+
+}  // namespace dqlite::ctl

@@ -1,0 +1,88 @@
+#include "extension/programs/ctl/setup/takeover.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+
+#include "codec/base/node_files.h"
+#include "extension/programs/ctl/setup/trial.h"
+#include "extension/programs/ctl/wording.h"
+#include "vfs/options/settings.h"
+#include "vfs/os/database_path.h"
+
+namespace dqlite::ctl {
+namespace {
+
+using Words = RunOptions::Words;
+
+Words options_in_variables(const Words& environment) {
+  std::vector<const char*> pointers;
+  for (const std::string& variable : environment) pointers.push_back(variable.c_str());
+  pointers.push_back(nullptr);
+
+  Words words;
+  for (const auto& [name, value] : vfs::settings_in(pointers.data())) {
+    const bool is_option = name == "database" || std::ranges::count(vfs::kParameterNames, name) != 0;
+    if (is_option) words.push_back(launcher::option_text(name) + "=" + value);
+  }
+  return words;
+}
+
+// Relative paths are those of the service.
+Result<RunOptions> read_service_options(Words words, const std::string& working_directory) {
+  for (auto word = words.begin(); word != words.end();) {
+    const bool has_separate_value = *word == "--may-host" && word + 1 != words.end();
+    word =
+        word->starts_with("--may-host") ? words.erase(word, word + (has_separate_value ? 2 : 1)) : word + 1;
+  }
+
+  std::error_code ignored;
+  const std::filesystem::path own_directory = std::filesystem::current_path(ignored);
+  std::filesystem::current_path(working_directory, ignored);
+  const Result<SetupRequest> request = read_setup_request(words);
+  std::filesystem::current_path(own_directory, ignored);
+  DQLITE_TRY(request);
+  return request->options;
+}
+
+// Without these, the setup would create a second key, and would not know the archive.
+RunOptions stored_options(const std::string& directory) {
+  RunOptions options;
+  for (const std::string& line : parts_of(base::read_note(directory + "/dqlite-node/parameters"), "\n")) {
+    if (line.starts_with("tls=") || line.starts_with("archive=")) options.add_word(line);
+  }
+  if (!options.has("tls")) options.add("tls", "off");
+  return options;
+}
+
+}  // namespace
+
+Result<RunOptions> options_of_own_launcher(const Service& service, const RunOptions& given) {
+  const std::string failure = "cannot take over the node of " + service.name;
+  DQLITE_TRY_VALUE(const ExpandedCommand command,
+                   expand_as_service(service, service.launcher_options.value_or("")));
+
+  Words variables = options_in_variables(command.environment);
+  const bool has_key_in_variable = std::erase(variables, std::string("--tls=") + base::kKeyInVariable) != 0;
+  if (has_key_in_variable)
+    return Status(
+        Code::kRefused,
+        failure +
+            ": DQLITE_TLS has the key itself; save the key in a file, and set the variable to its path");
+
+  const Result<RunOptions> inherited = read_service_options(variables, command.directory);
+  const Result<RunOptions> written = read_service_options(command.arguments, command.directory);
+  if (!inherited.is_ok() || !written.is_ok())
+    return (written.is_ok() ? inherited : written).status().in(failure);
+
+  RunOptions options = inherited->with(*written).with(given);
+  const std::string directory = vfs::without_links(options.value("database")).parent_path();
+  if (!options.has("database") || !vfs::has_node(directory)) return options;
+
+  if (options.has("join") && !options.has("listen"))
+    return Status(Code::kInvalid,
+                  failure + ": its address is unknown; add --listen with the address that the node has now");
+  return stored_options(directory).with(options);
+}
+
+}  // namespace dqlite::ctl

@@ -1,0 +1,10 @@
+// Reads the token from the terminal or from standard input. Main thread.
+#pragma once
+
+#include "extension/programs/ctl/setup/token.h"
+
+namespace dqlite::ctl {
+
+Result<Token> read_token();
+
+}  // namespace dqlite::ctl

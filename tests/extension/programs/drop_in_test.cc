@@ -1,0 +1,96 @@
+// The drop-ins of `dqlite-ctl setup`, and the words with which they describe a service to dqlite-run.
+#include "extension/programs/ctl/setup/drop_in.h"
+
+#include <CppUTest/TestHarness.h>
+
+#include "extension/programs/run/unit/unit_description.h"
+
+namespace dqlite::ctl {
+namespace {
+
+Service service_with(const std::string& lines) {
+  Service service{.name = "app.service", .settings = settings_of_section("[Service]\n" + lines, "Service")};
+  read_commands(service);
+  return service;
+}
+
+std::string single_drop_in(const Service& service) {
+  Setup setup{"app.service"};
+  setup.options.add("database", "/data/app.db");
+  setup.options.add("single");
+  return drop_in_text(setup, service, {"/bin/dqlite-run", "/data", {}});
+}
+
+// Returns the drop-in's commands of one setting, without their common beginning.
+std::string commands_in(const std::string& lines, const char* setting) {
+  constexpr std::string_view kDatabase = " --database=/data/app.db ";
+  std::string text;
+  for (const UnitCommand& command :
+       commands_of(settings_of_section(single_drop_in(service_with(lines)), "Service"), setting))
+    text += command.prefixes + command.arguments.substr(kDatabase.size()) + "\n";
+  return text;
+}
+
+TEST_GROUP(DropIn){};
+
+TEST(DropIn, the_launcher_gets_the_commands_of_a_run) {
+  const std::string unit =
+      "TimeoutSec=1min\nType=forking\nPIDFile=a/%i.pid\nKillSignal=QUIT\nExecStart=:/a $B\nExecStop=-/kill $MAINPID x${MAINPID} $${MAINPID} $C";
+  STRCMP_EQUAL(
+      "--may-host=0 --single --stop-timeout=120s --unit -- Type=forking KillSignal=3 TimeoutStopSec=60 PIDFile=/run/a/%i.pid ExecStart= /a $$B "
+      "ExecStop=- /kill $${MAINPID} x$${MAINPID} $${MAINPID} $C\n",
+      commands_in(unit, "ExecStart").c_str());
+  STRCMP_EQUAL("", commands_in(unit, "ExecStop").c_str());
+  STRCMP_CONTAINS("Environment=PIDFILE=/run/a/%i.pid\nTimeoutStopSec=120\n",
+                  single_drop_in(service_with(unit)).c_str());
+}
+
+TEST(DropIn, a_reload_and_a_privileged_stop_need_the_lock) {
+  const std::string unit = "ExecStart=/a\nExecReload=/reload\nExecStop=+/stop";
+  STRCMP_EQUAL("--if-active=default --may-host=0 -- /reload\n", commands_in(unit, "ExecReload").c_str());
+  STRCMP_EQUAL("+--if-active=default --may-host=0 -- /stop\n", commands_in(unit, "ExecStop").c_str());
+}
+
+TEST(DropIn, a_changed_setting_is_named) {
+  const std::string unit = "User=a\nExecStart=/a \"b c\"\n";
+  const std::string drop_in = single_drop_in(service_with(unit));
+  STRCMP_EQUAL("", changed_setting(drop_in, service_with(unit + "Restart=always")).c_str());
+  for (const std::string name : {"ExecStart", "ExecStartPre", "User", "Type", "PIDFile"})
+    STRCMP_EQUAL(name.c_str(), changed_setting(drop_in, service_with((unit + name).append("=x"))).c_str());
+}
+
+TEST(DropIn, the_commands_of_a_drop_in_without_a_record_are_compared) {
+  const std::string drop_in =
+      "[Service]\nExecStart=\nExecStart=-/bin/dqlite-run --single -- /a \"b c\"\nKillMode=mixed\n";
+  STRCMP_EQUAL("", changed_setting(drop_in, service_with("ExecStart=-/a \"b c\"")).c_str());
+  STRCMP_EQUAL("ExecStart", changed_setting(drop_in, service_with("ExecStart=-/a b c")).c_str());
+}
+
+TEST(DropIn, mount_units_have_escaped_names) {
+  const std::vector<std::string> expected{"\\x2emnt.mount", "\\x2emnt-a\\x2db\\x20.c.mount"};
+  CHECK(mount_units_of("/.mnt//a-b .c/") == expected);
+}
+
+TEST_GROUP(UnitDescription){};
+
+TEST(UnitDescription, commands_follow_the_settings) {
+  using Words = std::vector<std::string>;
+  const auto unit = launcher::read_unit_description(
+      {"Type=notify", "ExecStart=", "a", "Type=x", "ExecStop=-", "b", "${MAINPID}", "-${MAINPID}"});
+  CHECK(unit.is_ok() && unit->type == launcher::UnitDescription::Type::kNotify);
+  CHECK((unit->start.words == Words{"a", "Type=x"}));
+  CHECK(unit->stop.at(0).may_fail);
+  CHECK((launcher::with_main_process(unit->stop.at(0).words, 7) == Words{"b", "7", "-7"}));
+  CHECK((launcher::with_main_process(unit->stop.at(0).words, 0) == Words{"b", "-"}));
+}
+
+TEST(UnitDescription, unknown_settings_and_empty_commands_are_refused) {
+  for (const std::vector<std::string>& words : {std::vector<std::string>{"a"},
+                                                {"ExecStart="},
+                                                {"KillSignal=0", "ExecStart=", "a"},
+                                                {"ExecStart=", "a", "ExecStop="}})
+    CHECK(launcher::read_unit_description(words).status().code() == Code::kInvalid);
+}
+
+}  // namespace
+}  // namespace dqlite::ctl
