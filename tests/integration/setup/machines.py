@@ -3,6 +3,8 @@
 import contextlib
 import os
 import pathlib
+import pty
+import select
 import shlex
 import signal
 import subprocess
@@ -37,6 +39,9 @@ class Machine:
             (directory / part).mkdir(parents=True)
         layers = f"lowerdir={WORK}/product:{WORK}/image,upperdir={directory}/upper,workdir={directory}/work"
         call("mount", "-t", "overlay", "overlay", "-o", layers, self.root)
+        # In a container with cgroup v1, systemd may miss the exit of a unit's last process, and then waits for this time.
+        with (self.root / "etc/systemd/system.conf").open("a") as settings:
+            settings.write("DefaultTimeoutStopSec=15s\n")
 
         call("ip", "netns", "add", self.name)
         call("ip", "link", "add", f"port{number}", "master", "lan", "up", "type", "veth", "peer", "name", "eth0", "netns", self.name)
@@ -112,6 +117,10 @@ class Machine:
             echo "$output"
         """)
 
+    def said(self, script: str, stdin: str = "") -> str:
+        """Returns both outputs of commands, which must all succeed."""
+        return self.run(f"exec 2>&1\n{script}", stdin)
+
     def journal(self, lines: int | str = "all") -> str:
         return self.attempt(f"journalctl --quiet --lines={lines}").stdout
 
@@ -124,6 +133,25 @@ class Machine:
     def fingerprint(self, *units: str) -> str:
         """Returns a text that changes with any file in /etc, and with any start of the units."""
         return self.run(f"find /etc -printf '%p %s %C@\\n' | sort | sha256sum; systemctl show -p InvocationID -p ActiveState {' '.join(units)}")
+
+
+def converse(machine: Machine, command: str, *answers: tuple[str, str]) -> str:
+    """Runs a command on a terminal, and types each answer after its prompt. Returns all that the terminal has shown."""
+    ours, theirs = pty.openpty()
+    shown = b""
+    with subprocess.Popen(machine.command(command), stdin=theirs, stdout=theirs, stderr=theirs, env=ENVIRONMENT) as process:
+        os.close(theirs)
+        pending = list(answers)
+        while select.select([ours], [], [], TIMEOUT_S)[0]:
+            try:
+                shown += os.read(ours, 65536)
+            except OSError:
+                break
+            if pending and shown.endswith(pending[0][0].encode()):
+                os.write(ours, pending.pop(0)[1].encode() + b"\n")
+        os.close(ours)
+    assert process.returncode == 0, shown.decode()
+    return shown.decode().replace("\r\n", "\n")
 
 
 class MachinesTest(unittest.TestCase):

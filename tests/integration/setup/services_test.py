@@ -1,13 +1,9 @@
 """Real services on three machines: existing data, a killed machine, a reboot and --undo."""
 
-import os
-import pty
 import re
-import select
 import shutil
-import subprocess
 
-from machines import ENVIRONMENT, JOIN, TIMEOUT_S, MachinesTest
+from machines import JOIN, MachinesTest, converse
 from manual import blocks
 from static_program import WAL, insert_rows, static_server
 
@@ -52,25 +48,6 @@ ExecStart=python3 /srv/uploads.py
 [Install]
 WantedBy=multi-user.target
 """
-
-
-def converse(machine, command, *answers):
-    """Runs a command on a terminal, and types each answer after its prompt. Returns all that the terminal has shown."""
-    ours, theirs = pty.openpty()
-    shown = b""
-    with subprocess.Popen(machine.command(command), stdin=theirs, stdout=theirs, stderr=theirs, env=ENVIRONMENT) as process:
-        os.close(theirs)
-        pending = list(answers)
-        while select.select([ours], [], [], TIMEOUT_S)[0]:
-            try:
-                shown += os.read(ours, 65536)
-            except OSError:
-                break
-            if pending and shown.endswith(pending[0][0].encode()):
-                os.write(ours, pending.pop(0)[1].encode() + b"\n")
-        os.close(ours)
-    assert process.returncode == 0, shown.decode()
-    return shown.decode().replace("\r\n", "\n")
 
 
 class ExampleTest(MachinesTest):
@@ -322,7 +299,7 @@ class StaticProgramTest(MachinesTest):
             self.ask(machine, 8000, f"INSERT INTO t VALUES('{'old' if machine is first else 'fresh'}')")
         self.ask(first, 8000, insert_rows(2500, 4000))
 
-        self.assertIn("--files DIR", self.refusal(first, f"dqlite-ctl setup {self.OPTIONS} --yes", "static"))
+        self.assertIn("--files /var/lib/static", self.refusal(first, f"dqlite-ctl setup {self.OPTIONS} --yes", "static"))
         self.set_up_all(f"{self.OPTIONS} --files /var/lib/static --forward 8080:8000 --health-check 8000 --health-timeout 6s")
         self.ask(third, 8080, "INSERT INTO t VALUES('answered')")
         self.assertNotIn("app.db", third.run("dqlite-ctl databases"))

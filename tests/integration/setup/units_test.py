@@ -1,45 +1,9 @@
 """Units with unusual commands and settings, refusals, mistakes and interruptions."""
 
-import shlex
-
-from machines import MachinesTest
-
-UNIT = "/etc/systemd/system/app.service"
-DATABASE = "/var/lib/app/app.db"
-ALONE = f"dqlite-ctl setup app --database {DATABASE} --archive /var/tmp/archive --yes"
-PAIR = f"app --database {DATABASE} --join 10.0.0.1,10.0.0.2"
-# Records its arguments in the database that the first one names, and whether that is replicated.
-PROGRAM = """#!/usr/bin/python3
-import signal, sqlite3, sys
-database = sqlite3.connect(sys.argv[1], timeout=60)
-is_replicated = database.execute("SELECT count(*) FROM pragma_function_list WHERE name = 'dqlite_leader'").fetchone()[0] > 0
-with database:
-    database.execute("CREATE TABLE IF NOT EXISTS run(is_replicated, arguments)")
-    database.execute("INSERT INTO run VALUES(?, ?)", (is_replicated, repr(sys.argv)))
-if "once" not in sys.argv:
-    signal.pause()
-"""
+from app_service import ALONE, DATABASE, PAIR, PROGRAM, AppTest
 
 
-class UnitsTest(MachinesTest):
-    def boot(self, count):
-        for machine in super().boot(count):
-            machine.run("install -d -m 777 /var/tmp/archive")
-        return self.machines
-
-    def install(self, machine, *settings, start=True):
-        machine.write("/usr/local/bin/app", PROGRAM)
-        lines = ["[Install]", "WantedBy=multi-user.target", "[Service]", "User=www-data", "StateDirectory=app", f"ExecStart=app {DATABASE}", *settings]
-        machine.write(UNIT, "\n".join(lines) + "\n")
-        machine.run("chmod 755 /usr/local/bin/app; systemctl daemon-reload")
-        if start:
-            machine.run("systemctl enable --now app")
-            self.wait_for_runs(machine, 1)
-
-    def wait_for_runs(self, machine, count, database=DATABASE):
-        """Reads the plain file."""
-        machine.wait_for(f"test $(sqlite3 -readonly {shlex.quote(database)} 'SELECT count(*) FROM run') = {count}")
-
+class UnitsTest(AppTest):
     def test_commands_stay_what_they_are(self):
         machine, = self.boot(1)
         directory, database = "/srv/my 100% $HOME", "/srv/my 100% $HOME/a b.db"
@@ -95,9 +59,19 @@ class UnitsTest(MachinesTest):
             ("ExecStartPre=/missing", "", "cannot check /missing"),
             ("ExecStop=@/bin/true true", "", "the prefix @"),
             ("User=nobody\nStateDirectory=", "", "permission"),
-            ("Type=forking", "--single", "Type=forking"),
+            ("Type=oneshot", "", "Type=oneshot"),
+            ("RootDirectory=/", "", "RootDirectory="),
+            ("Type=dbus\nBusName=org.example.App", "--single", "Type=dbus"),
+            ("ExitType=cgroup", "--single", "ExitType=cgroup"),
+            ("FileDescriptorStoreMax=5", "--single", "FileDescriptorStoreMax="),
+            ("KillSignal=SIGTRAP", "--single", "KillSignal="),
+            ("RestartKillSignal=SIGUSR1", "--single", "RestartKillSignal="),
             ("WatchdogSec=10", "--single", "WatchdogSec="),
-            ("ExecStartPost=/bin/true", "--single", "ExecStartPost="),
+            ("ExecStartPost=+/bin/true", "--single", "ExecStartPost="),
+            ("PermissionsStartOnly=yes\nExecStartPost=/bin/true", "--single", "ExecStartPost="),
+            ("", "--single --forward 80:8000", "CAP_NET_BIND_SERVICE"),
+            ("RestrictAddressFamilies=AF_UNIX", "--single --forward 8080:8000", "RestrictAddressFamilies="),
+            ("SystemCallFilter=~symlinkat renameat renameat2 mkdirat", "--single --files /var/lib/app", "app.service would not work"),
             ("PrivateNetwork=yes", "--single --forward 8080:8000", "PrivateNetwork="),
             ("", "--forward 8080:8000", "--forward requires --single"),
             ("", "--join 10.0.0.1,10.0.0.2 --listen 192.0.2.1", "192.0.2.1"),
