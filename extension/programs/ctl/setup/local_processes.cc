@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <cerrno>
 #include <cstdio>
 #include <ctime>
@@ -75,6 +76,11 @@ bool LocalProcess::belongs_to(const std::string& unit) const {
 
 bool LocalProcess::belongs_to_any(const std::vector<std::string>& units) const {
   return std::ranges::any_of(units, [this](const std::string& unit) { return belongs_to(unit); });
+}
+
+bool LocalProcess::is_program_of(const std::string& unit) const {
+  constexpr std::array kOwnNames{"dqlite-run", "dqlite-files", "dqlite-forward", "dqlite-signals"};
+  return std::ranges::count(kOwnNames, name) == 0 && belongs_to(unit);
 }
 
 std::string LocalProcess::service() const {

@@ -34,9 +34,7 @@ struct LocalProcess {
   [[nodiscard]] bool belongs_to(const std::string& unit) const;
   [[nodiscard]] bool belongs_to_any(const std::vector<std::string>& units) const;
   // True if it belongs to the unit, and is no process of dqlite-run.
-  [[nodiscard]] bool is_program_of(const std::string& unit) const {
-    return name != "dqlite-run" && belongs_to(unit);
-  }
+  [[nodiscard]] bool is_program_of(const std::string& unit) const;
   // Returns an empty text for a process outside all services.
   [[nodiscard]] std::string service() const;
   // Returns a text such as "process 812 (php)".
