@@ -38,7 +38,7 @@ TEST_GROUP(ClaimantHealth) {
     start();
   }
   // Renews and checks each second. Returns the seconds until the program gets SIGTERM, or -1.
-  int run(int seconds, const std::string& failure) {
+  int run_for(int seconds, const std::string& failure) {
     for (int passed = 1; passed <= seconds; passed++) {
       second++;
       claimant->note_check(failure, now());
@@ -50,12 +50,12 @@ TEST_GROUP(ClaimantHealth) {
 
 TEST(ClaimantHealth, failures_are_reported_after_half_the_timeout_and_move_the_program_after_all_of_it) {
   start({kLimits, false});
-  LONGS_EQUAL(-1, run(1, ""));
-  LONGS_EQUAL(-1, run(14, "refused"));
+  LONGS_EQUAL(-1, run_for(1, ""));
+  LONGS_EQUAL(-1, run_for(14, "refused"));
   CHECK(report().service == Service::kServing);
-  LONGS_EQUAL(-1, run(1, "refused"));
+  LONGS_EQUAL(-1, run_for(1, "refused"));
   STRCMP_CONTAINS("fails (refused)", report().problem.c_str());
-  LONGS_EQUAL(15, run(100, "refused"));
+  LONGS_EQUAL(15, run_for(100, "refused"));
 
   second += 29;
   CHECK(claimant->advance(now()) == Claimant::Action::kNone);
@@ -68,32 +68,32 @@ TEST(ClaimantHealth, failures_are_reported_after_half_the_timeout_and_move_the_p
 TEST(ClaimantHealth, one_success_within_each_timeout_keeps_the_program) {
   start({kLimits, false});
   for (int round = 0; round < 10; round++) {
-    LONGS_EQUAL(-1, run(1, ""));
-    LONGS_EQUAL(-1, run(29, "overloaded"));
+    LONGS_EQUAL(-1, run_for(1, ""));
+    LONGS_EQUAL(-1, run_for(29, "overloaded"));
   }
 }
 
 TEST(ClaimantHealth, the_start_period_ends_with_the_first_success) {
   start({kLimits, false});
-  LONGS_EQUAL(130, run(1000, "refused"));
+  LONGS_EQUAL(130, run_for(1000, "refused"));
 
   start({kLimits, false});
-  LONGS_EQUAL(-1, run(10, "refused"));
+  LONGS_EQUAL(-1, run_for(10, "refused"));
   CHECK(report().service == Service::kStarting);
-  LONGS_EQUAL(-1, run(1, ""));
-  LONGS_EQUAL(30, run(1000, "refused"));
+  LONGS_EQUAL(-1, run_for(1, ""));
+  LONGS_EQUAL(30, run_for(1000, "refused"));
 }
 
 TEST(ClaimantHealth, each_failed_run_doubles_the_timeout_until_one_is_stable) {
   start({kLimits, false});
   for (const int timeout : {30, 60, 120, 240, 480, 960, 960}) {
-    run(1, "");
-    LONGS_EQUAL(timeout, run(2000, "overloaded"));
+    run_for(1, "");
+    LONGS_EQUAL(timeout, run_for(2000, "overloaded"));
     start(claimant->service().for_next_claim());
   }
 
-  LONGS_EQUAL(-1, run(601, ""));
-  LONGS_EQUAL(30, run(2000, "refused"));
+  LONGS_EQUAL(-1, run_for(601, ""));
+  LONGS_EQUAL(30, run_for(2000, "refused"));
 }
 
 TEST(ClaimantHealth, a_waiter_continues_the_count_of_the_holder) {
@@ -105,43 +105,43 @@ TEST(ClaimantHealth, a_waiter_continues_the_count_of_the_holder) {
 
   second++;
   start();
-  run(1, "");
-  LONGS_EQUAL(240, run(2000, "refused"));
+  run_for(1, "");
+  LONGS_EQUAL(240, run_for(2000, "refused"));
 }
 
 TEST(ClaimantHealth, time_without_the_cluster_does_not_count) {
   start({kLimits, false});
-  run(1, "");
+  run_for(1, "");
   second += 70;
-  LONGS_EQUAL(31, run(100, "status 500"));
+  LONGS_EQUAL(31, run_for(100, "status 500"));
 }
 
 TEST(ClaimantHealth, a_program_that_is_stopping_is_not_judged) {
   start({kLimits, false});
-  run(1, "");
+  run_for(1, "");
   claimant->program_stopping(now());
-  LONGS_EQUAL(-1, run(200, "refused"));
+  LONGS_EQUAL(-1, run_for(200, "refused"));
   CHECK(report().service == Service::kServing);
 }
 
 TEST(ClaimantHealth, a_switchover_does_not_wait_for_ever_for_a_checked_program) {
   start({kLimits, false});
   answer.lock.is_switching = true;
-  LONGS_EQUAL(1, run(1, ""));
+  LONGS_EQUAL(1, run_for(1, ""));
   second += 30;
   CHECK(claimant->advance(now()) == Claimant::Action::kKillProgram);
 }
 
 TEST(ClaimantHealth, closed_ports_are_reported_and_move_nothing) {
   start({std::nullopt, true});
-  LONGS_EQUAL(-1, run(44, ""));
+  LONGS_EQUAL(-1, run_for(44, ""));
   CHECK(report().service == Service::kStarting);
-  LONGS_EQUAL(-1, run(1, ""));
+  LONGS_EQUAL(-1, run_for(1, ""));
   CHECK(report().service == Service::kFailing);
-  LONGS_EQUAL(-1, run(5000, ""));
+  LONGS_EQUAL(-1, run_for(5000, ""));
 
   claimant->note_open_port(now());
-  run(1, "");
+  run_for(1, "");
   CHECK(report().service == Service::kServing);
 }
 
