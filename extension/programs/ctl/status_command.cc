@@ -134,6 +134,29 @@ std::string failover_of(const Table& health) {
   return answer;
 }
 
+// The members take two seconds to notice a dead machine, but this command has just failed to connect to it.
+std::string with_unreachable_members(const std::string& answer, const Table& health, const Table& locks) {
+  for (size_t lock = 0; lock < locks.rows.size() && answer == "yes"; lock++) {
+    size_t voters = 0;
+    size_t survivors = 0;
+    std::string missing;
+    for (size_t row = 0; row < health.rows.size(); row++) {
+      const std::string address = health.at(row, "address").text;
+      const bool is_holder = address == locks.at(lock, "address").text;
+      const bool is_unreachable = health.at(row, "state").text == "unreachable";
+      if (is_holder && is_unreachable) return "no: the active machine, " + address + ", is not responding";
+      if (health.at(row, "role").text != "voter") continue;
+
+      voters++;
+      if (is_unreachable) missing = address;
+      if (!is_unreachable && !is_holder) survivors++;
+    }
+    if (!missing.empty() && 2 * survivors <= voters)
+      return "no: the database would have no majority, because " + missing + " is not responding";
+  }
+  return answer;
+}
+
 // Returns no rows if the node cannot tell, because it is older. The members are shown in any case.
 Table known_locks(Target& target) {
   const Result<Table> locks = with_progress(
@@ -259,7 +282,8 @@ Status show_status(const Invocation& invocation) {
   DQLITE_TRY_VALUE(const bool are_members_healthy, judge_health(target, *health));
   const bool is_healthy = are_members_healthy && !units.has_failure();
   // Without locks, no machine is active, and scripts expect only the members.
-  const std::string failover = locks.rows.empty() ? "" : failover_of(*health);
+  const std::string failover =
+      locks.rows.empty() ? "" : with_unreachable_members(failover_of(*health), *health, locks);
 
   if (invocation.wants_json()) {
     std::string failover_json;

@@ -153,6 +153,12 @@ class FailoverAnswerTest(SiteTest):
         self.expect_answer("no: no launcher on another machine waits for the lock 'default'", *NODES)
         self.assertEqual(0, self.ctl(active, "status").returncode)
 
+    def test_status_does_not_wait_until_the_members_have_noticed_a_dead_machine(self):
+        active, waiter, other = self.launch_sites()
+        self.expect_answer("yes", waiter)
+        self.kill_machine(other)
+        self.assertNotIn("failover: yes", self.ctl(active, "status").stdout)
+
     def test_there_is_none_while_the_disk_of_a_waiting_machine_is_full(self):
         if self.execute("unshare", "--mount", "true").returncode != 0:
             self.skipTest("cannot create a mount namespace")
