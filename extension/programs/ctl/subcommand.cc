@@ -41,6 +41,7 @@ constexpr Subcommand kSubcommands[] = {
          "  --paged                   store the database page by page with those files; implied for a static or pure Go\n"
          "                            program, unless a script starts it\n"
          "  --archive LOCATION        also copy the transactions to a directory or a bucket\n"
+         "  --restore required        after the loss of all machines, begin with the data of that archive\n"
          "  --timeout TIME            how long the service's writes wait for the cluster, such as 30s\n"
          "  --unset OPTION            remove an option, such as single; may be repeated\n"
          "  --compare                 only warn if the service's unit has changed; the drop-in runs this at each start\n"

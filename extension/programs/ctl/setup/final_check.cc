@@ -39,7 +39,11 @@ std::string await_node(const Setup& setup, Target& node, Deadline deadline) {
     std::this_thread::sleep_for(kCheckInterval);
     if (is_ready(node)) return "";
   }
-  return has_all_machines ? "its node is not ready yet" : "its node waits for the other machines";
+  if (has_all_machines) return "its node is not ready yet";
+  // A further machine may be about to join a cluster that works.
+  const bool is_first = !was_member && own_machine(setup.options.machines()) == setup.first_machine;
+  return is_first ? "its node waits for the other machines"
+                  : "its node is not ready yet, and not all machines are running";
 }
 
 ServiceReport await_units(const Setup& setup, Deadline deadline) {

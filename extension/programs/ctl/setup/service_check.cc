@@ -143,7 +143,8 @@ bool UnitsCheck::check_run(const Service& service) {
   const std::optional<std::chrono::seconds> age = program_age(service.name);
   if (!age) {
     report_.confirmed.push_back(service.name + " is waiting for its turn on this machine");
-    report_.unchecked.push_back("the program of " + service.name + " does not run here now");
+    report_.unchecked.push_back("the program of " + service.name +
+                                " runs on one machine at a time, and not here now");
     return false;
   }
   if (service.property("ExecStart").find(" --unit ") == std::string::npos) return true;

@@ -131,13 +131,17 @@ void ServiceSetup::show_consequences() const {
     databases.push_back(path + " (" + size_text(size_of_file(path)) + ")");
   const std::string listed_databases = one_line(base::name_list(databases, kMaxShownDatabases));
 
-  if (plan_.origin == Origin::kToken && !databases.empty()) {
+  if (plan_.replaces_databases() && !databases.empty()) {
     std::cerr << "This machine's own data will not be used. It will be kept, with " << setup_.kept_suffix
               << " appended to the name: " << listed_databases << "\n";
+    if (setup_.options.has("files"))
+      std::cerr
+          << "Delete that copy afterwards. Within a directory of --files, 'status' warns about it until then.\n";
   }
   if (plan_.origin == Origin::kOwnData && !databases.empty())
     std::cerr << "The cluster will begin with this machine's data: " << listed_databases << "\n";
-  if (plan_.origin == Origin::kOwnData && setup_.options.has("join"))
+  if (plan_.origin == Origin::kArchive) std::cerr << "The cluster will begin with the data of the archive.\n";
+  if (plan_.is_first_machine() && setup_.options.has("join"))
     std::cerr
         << "The service stays down until all machines are set up, so install it and dqlite on them first.\n";
   if (plan_.origin == Origin::kNodeSetUpByHand)
@@ -165,7 +169,7 @@ Status ServiceSetup::change_files() {
 
   // From its drop-in on, a unit cannot create another plain database. From the node's unit on, the node may start.
   for (const SetupFile& file : plan_.changes) {
-    if (plan_.origin == Origin::kToken && file.path == setup_.node_unit_path())
+    if (plan_.replaces_databases() && file.path == setup_.node_unit_path())
       DQLITE_TRY(data_.rename_databases(setup_.kept_suffix));
     DQLITE_TRY(install_file(file));
     if (file.path.ends_with(kDropInName)) DQLITE_TRY(systemctl({"daemon-reload"}));
@@ -212,9 +216,10 @@ void ServiceSetup::show_next_steps() const {
   } else if (earlier.has("files") && changes_files) {
     std::cerr
         << "When all machines have the new options, run this on the machine that ran the service last: sudo dqlite-ctl files choose\n";
-  } else if (options.has("files") && options.has("join") && !plan_.changes.empty()) {
+  } else if (options.has("files") && options.has("join") &&
+             (plan_.is_first_machine() || !earlier.has("files"))) {
     std::cerr
-        << "If it is unclear which machine has the first files of --files, the service waits, and 'status' says what to do.\n";
+        << "If it is unclear whose files the cluster should begin with, the service waits, and 'status' says what to do.\n";
   }
 
   std::cerr << "Run command-line tools that use the database like this"
@@ -227,7 +232,7 @@ void ServiceSetup::show_token() const {
   if (request_.reads_token || !setup_.options.has("join")) return;
 
   std::cerr
-      << (plan_.origin == Origin::kOwnData ? "On each other machine" : "To add or replace a machine")
+      << (plan_.is_first_machine() ? "On each other machine" : "To add or replace a machine")
       << ", run 'sudo dqlite-ctl setup --token', and paste this line. Keep it secret, because it gives access to all data.\n\n";
   std::string units;
   for (const std::string& unit : setup_.units()) units += (units.empty() ? "" : " ") + unit;

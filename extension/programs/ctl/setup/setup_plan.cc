@@ -51,6 +51,14 @@ bool overlaps(const launcher::HostAndPort& one, const launcher::HostAndPort& oth
   return one.port == other.port && (is_any(one) || is_any(other) || one.host == other.host);
 }
 
+// With "latest", the machine's own data is used if the archive is empty.
+bool must_restore(const RunOptions& options) {
+  if (!options.has("restore")) return options.has("restore_from");
+
+  const std::string state = vfs::lower_case(options.value("restore"));
+  return state != "latest" && state != "none";
+}
+
 class Planner {
  public:
   Planner(const SetupRequest& request, const std::optional<Token>& token, SetupPlan& plan)
@@ -101,7 +109,8 @@ Status Planner::run() {
 
   const ServiceData data(setup_.options);
   const bool is_by_hand = service().launcher_options && vfs::has_node(data.directory()) && !token_;
-  plan_.origin = token_ ? Origin::kToken : Origin::kOwnData;
+  plan_.origin = must_restore(setup_.options) ? Origin::kArchive : Origin::kOwnData;
+  if (token_) plan_.origin = Origin::kToken;
   if (is_by_hand) plan_.origin = Origin::kNodeSetUpByHand;
   if (installed_) plan_.origin = Origin::kEarlierSetup;
 
@@ -264,7 +273,7 @@ Status Planner::check_data(const ServiceData& data) const {
         "/dqlite-node. If it has the current data, put dqlite-run before the command, and repeat the setup, which then takes the node over");
   }
 
-  const bool needs_data = !token_ && !setup_.options.has("restore");
+  const bool needs_data = !plan_.replaces_databases() && !setup_.options.has("restore");
   if (needs_data && data.databases().empty())
     return {Code::kNotFound, "there is no SQLite database at " + setup_.options.value("database") + remedy};
   return data.check_other_users(setup_, /*allows_guests=*/false);
@@ -410,7 +419,7 @@ Status Planner::plan_files(const ServiceData& data) {
       return {Code::kRefused,
               "the files of " + each.name + " have changed; run 'systemctl daemon-reload' first"};
   }
-  if (plan_.origin == Origin::kToken) setup_.kept_suffix = data.free_suffix();
+  if (plan_.replaces_databases()) setup_.kept_suffix = data.free_suffix();
 
   DQLITE_TRY_VALUE(const std::string launcher, launcher::find_library("dqlite-run"));
   const Machine machine{launcher, data.directory(), account_};
@@ -425,7 +434,7 @@ Status Planner::plan_files(const ServiceData& data) {
 
   NodeStart start = NodeStart::kAsBefore;
   if (plan_.origin == Origin::kOwnData) start = NodeStart::kWithOwnData;
-  if (plan_.origin == Origin::kToken) start = NodeStart::kEmpty;
+  if (plan_.replaces_databases()) start = NodeStart::kEmpty;
   const Progress progress("checking " + setup_.service);
   DQLITE_TRY_VALUE(const std::vector<std::string> warnings,
                    run_trials(setup_, plan_.services, machine, start));

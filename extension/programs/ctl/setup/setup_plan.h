@@ -13,7 +13,15 @@ namespace dqlite::ctl {
 
 struct SetupPlan {
   // Where the data of this machine's node comes from.
-  enum class Origin : uint8_t { kOwnData, kToken, kNodeSetUpByHand, kEarlierSetup };
+  enum class Origin : uint8_t { kOwnData, kArchive, kToken, kNodeSetUpByHand, kEarlierSetup };
+
+  [[nodiscard]] bool is_first_machine() const {
+    return origin == Origin::kOwnData || origin == Origin::kArchive;
+  }
+  // True if the databases that the service has created on this machine are renamed.
+  [[nodiscard]] bool replaces_databases() const {
+    return origin == Origin::kArchive || origin == Origin::kToken;
+  }
 
   Origin origin = Origin::kOwnData;
   std::optional<Setup> installed;

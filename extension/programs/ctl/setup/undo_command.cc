@@ -161,7 +161,7 @@ void Undo::show_plan() const {
   if (is_member() && other_members_ > 0) {
     std::cerr
         << "This machine will leave the cluster, and its data will then change independently. To return to one server, "
-           "first stop and disable the service on the other machines.\n";
+           "the service must be stopped and disabled on all machines except that one.\n";
   }
 
   std::cerr << "These files will be removed:\n";
