@@ -39,8 +39,9 @@ std::string unprotected_path_text(const UnprotectedPath& path) {
           "it was changed while it had several hard links, whose other names keep their old stored content",
           "replace the links with copies");
     case Cause::kLocalDatabase:
-      return unprotected("it is a database that only this machine has",
-                         "to store it, copy it to the active machine or run 'touch' on it there");
+      return unprotected(
+          "it is a database that the other machines lack",
+          "delete it if it is unused; to store it, copy it to the active machine or run 'touch' on it there");
     case Cause::kUnwritable:
       return unprotected("the user of dqlite-run cannot write to this directory",
                          "change its owner or permissions");
