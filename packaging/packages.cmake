@@ -26,6 +26,9 @@ install(FILES LICENSE DESTINATION ${documents} RENAME copyright)
 install(FILES packaging/NOTICES README.md DESTINATION ${documents})
 install(DIRECTORY docs DESTINATION ${documents})
 install(FILES packaging/debian/app.service DESTINATION ${documents}/examples)
+install(DIRECTORY examples/deploy examples/languages examples/link examples/web DESTINATION ${documents}/examples
+  PATTERN __pycache__ EXCLUDE)
+install(FILES examples/notes.go DESTINATION ${documents}/examples)
 
 set(CPACK_PACKAGE_NAME sqlite-quorum)
 set(CPACK_PACKAGE_VENDOR "sqlite-quorum")

@@ -1,5 +1,5 @@
 # Runs examples/web in three containers with TLS, at http://localhost:8001 to 8003. The status pages are on ports 8011 to 8013.
-# The README has the commands. For your own application, replace `build` and the health check's second address. Its image needs sh
+# See docs/containers.md. For your own application, replace `build` and the health check's second address. Its image needs sh
 # and curl, and its user must own /var/lib/app and /etc/app. Remove `read_only` and `cap_drop` if it cannot run with them.
 name: notes
 

@@ -5,6 +5,7 @@ import re
 import shutil
 import textwrap
 import types
+import typing
 
 from cluster import EXTENSION, REPOSITORY
 
@@ -39,3 +40,25 @@ def run_blocks(text: str, **variables: object) -> types.SimpleNamespace:
     """Runs Python code of the manual, and returns what it has defined."""
     exec(text, variables)
     return types.SimpleNamespace(**variables)
+
+
+class Command(typing.NamedTuple):
+    machine: str  # the name in the prompt, which may be empty
+    text: str
+    output: list[str]
+
+
+def console_commands(page: str, heading: str) -> list[Command]:
+    """Returns the commands of a section's `console` blocks. A command continues after a backslash, and within double quotes."""
+    found = []
+    for block in blocks(page, heading, "console"):
+        for machine, text, output in re.findall(r'^(\w*)\$ ((?:[^"\\\n]|\\[\s\S]|"[^"]*")*)\n((?:(?!\w*\$ ).*\n)*)', block, re.M):
+            found.append(Command(machine, text, output.splitlines()))
+    return found
+
+
+def commands_without_setup(page: str, heading: str) -> list[str]:
+    """Returns the dqlite-ctl commands of a section in the form that the manual gives for a machine without `setup`."""
+    texts = [command.text.removeprefix("sudo ") for command in console_commands(page, heading) if command.text.startswith("sudo dqlite-ctl ")]
+    texts = [re.sub(r"^dqlite-ctl (remove|restore(?! --at)|recover)", r"\g<0> --yes", text) for text in texts if "dqlite-ctl setup" not in text]
+    return [text if "--node" in text else f"{text} --database /var/lib/app/app.db" for text in texts]

@@ -150,7 +150,7 @@ class WrongLibraryTest(MuslTest):
         self.assertFalse((self.directory / "app.db").exists())
 
     def test_the_loader_of_musl_refuses_the_library_for_glibc(self):
-        """docs/troubleshooting.md explains these messages."""
+        """docs/messages.md explains these messages."""
         said = self.output(WITH_OWN_SQLITE, ":memory:", str(EXTENSION).removesuffix(".so"), code=1)
         self.assertRegex(said, "Error loading shared library ld-linux|Error relocating .*: symbol not found")
 

@@ -5,6 +5,7 @@ import re
 from cluster import REPOSITORY
 from installed import HERE, VERSION, debian_package
 from linked import LinkedTest
+from manual import blocks
 
 
 def routines_in(text):
@@ -52,6 +53,12 @@ class LinkTest(LinkedTest):
         self.check_is_static(program)
         self.output(self.prefix / "bin/dqlite-ctl", "key", "cluster.key")
         self.check_survives_a_killed_leader(program, host="localhost", parameters="&tls=cluster.key")
+
+    def test_the_commands_of_the_manual(self):
+        self.output("sh", "-ec", *blocks("link.md", "Build"))
+        self.check_is_static("notes-static")
+        self.check_single_node("./notes")
+        self.assertEqual([(self.directory / "rust/build.rs").read_text()], blocks("link.md", "Build", "rust"))
 
     def test_a_program_keeps_its_own_libraries(self):
         self.output("c++", "-c", "-o", "own.o", HERE / "own_libraries.cc", *self.flags("sqlite-quorum"))

@@ -21,7 +21,7 @@ class WheelTest(InstalledTest):
     def test_the_lines_in_the_readme_write_to_a_new_cluster(self):
         self.pip_install(python_package())
         self.environment["DQLITE_TIMEOUT"] = f"{TIMEOUT_S}s"
-        lines, = re.findall(r"^```python\n(.*?)^```", (REPOSITORY / "README.md").read_text(), re.M | re.S)
+        lines, = code_blocks("applications.md", "Open the database")
         addresses = [f"127.0.0.1:{free_port()}" for _ in range(3)]
         others = []
         for number in range(3):

@@ -1,4 +1,4 @@
-"""The example units, and the procedure of examples/deploy/README.md with its archive on NFS, from the .deb under a real systemd.
+"""The example units, and the procedure of docs/own-unit.md with its archive on NFS, from the .deb under a real systemd.
 
 All tests share one virtual machine, and the tests of a class share one cluster. Each test leaves that cluster running.
 """
@@ -15,7 +15,7 @@ from virtual_machine import SYSTEMD, VirtualMachine, package_of
 
 DATABASE = "--database /var/lib/app/app.db"
 MACHINES = (1, 2, 3)
-INSTALL, CREATE_KEY, START, MIGRATE, CHECK = blocks("../examples/deploy/README.md", "Three machines with a unit of your own")
+INSTALL, CREATE_KEY, START, MIGRATE, CHECK = blocks("own-unit.md", "Three machines")
 
 
 def setUpModule():
@@ -192,7 +192,7 @@ class PackagedUnitTest(AnyUnit, unittest.TestCase):
 
 
 class SingleInstanceTest(unittest.TestCase):
-    """The units of docs/single.md. Each machine has a node, and one of them runs the application."""
+    """The units for one instance. Each machine has a node, and one of them runs the application."""
 
     nodes = ("app-node", "app-node2", "app-node3")
     launchers = ("app-single", "app-single2", "app-single3")

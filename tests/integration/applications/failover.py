@@ -17,7 +17,7 @@ from manual import code_blocks, section
 from processes import ScratchTest
 from web import fetch
 
-PAGE = "../examples/applications/README.md"  # relative to the manual
+PAGE = "recipes/everywhere.md"
 DEBIAN = REPOSITORY / "build" / "applications" / "debian"  # filled by run
 CONDA = DEBIAN.with_name("gitea")
 PATH = ":".join(map(str, [EXTENSION.parent, DEBIAN / "usr" / "sbin", DEBIAN / "usr" / "bin", os.environ["PATH"], CONDA / "bin"]))

@@ -10,7 +10,7 @@ import signal
 from failover import Machine, SingleLockTest
 from manual import code_blocks
 
-PAGE = "../examples/applications/single.md"  # relative to the manual
+PAGE = "recipes/single.md"
 VARIABLES, NODE, SWITCHOVER = code_blocks(PAGE, "Common steps")
 # The applications run this script for each job, with the job's scheduled time as its argument.
 JOB = """

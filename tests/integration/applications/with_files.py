@@ -10,7 +10,7 @@ import threading
 from failover import Failed, Machine, SingleLockTest, WRITES
 from manual import code_blocks
 
-PAGE = "../examples/applications/files.md"  # relative to the manual
+PAGE = "recipes/files.md"
 VARIABLES, SWITCHOVER = code_blocks(PAGE, "Common steps")
 PORT = 8080
 

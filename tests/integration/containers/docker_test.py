@@ -1,4 +1,4 @@
-"""The images of docs/containers.md, and "With Docker" of the README."""
+"""The Compose file and the images of docs/containers.md."""
 
 import json
 import platform
@@ -51,7 +51,7 @@ class DockerTest(unittest.TestCase):
 class ComposeTest(DockerTest):
     def setUp(self):
         super().setUp()
-        self.start, self.kill = blocks("../README.md", "With Docker")
+        self.start, self.kill = blocks(PAGE, "Try it with Docker")
         shell(self.start)
         self.expect_note("1 hello")
 
@@ -75,7 +75,7 @@ class ComposeTest(DockerTest):
         for number in NUMBERS:
             load.check_stored(shell(f"curl -f http://localhost:800{number}/").split()[1::2])
 
-        shell(re.search("`(docker compose .*?)`", section("../README.md", "With Docker"))[1])
+        shell(re.search("`(docker compose .*?)`", section(PAGE, "Try it with Docker"))[1])
         self.assertEqual("", shell("docker ps -aq; docker volume ls -q; git status --porcelain ':!context'"))
 
     def test_start_and_restarts_cause_no_warning(self):

@@ -92,7 +92,7 @@ class MachinesTest(ScratchTest):
 
     def start_units(self):
         """Starts on each machine what notes.service says, with the variables of the README beside it."""
-        unit, steps = (EXAMPLES / "notes.service").read_text(), "".join(blocks("../examples/deploy/README.md"))
+        unit, steps = (EXAMPLES / "notes.service").read_text(), "".join(blocks("own-unit.md"))
         (self.directory / "archive").mkdir()
         variables = dict(re.findall(r"^(DQLITE_\w+)=(.*)", steps, re.MULTILINE))
         for machine in MACHINES:

@@ -3,10 +3,7 @@
 import shutil
 
 from app_service import ALONE, DATABASE, PAIR, AppTest
-from cluster import REPOSITORY
-from machines import JOIN
-
-EARLIER_RELEASE = REPOSITORY / "build" / "released" / "d2e9bfed"
+from machines import EARLIER_RELEASE, JOIN
 
 
 class ChangesTest(AppTest):

@@ -4,7 +4,7 @@ import json
 import shutil
 
 from app_service import ALONE, DATABASE, PAIR, AppTest
-from machines import converse
+from machines import type_command
 from static_program import WAL, static_server
 
 # Starts as root and works as www-data, like Apache.
@@ -161,5 +161,6 @@ class ChecksTest(AppTest):
         self.assertIn("64 kB", self.refusal(second, "yes | dqlite-ctl setup --token", "app"))
 
         lines = "\r\n".join(token[start:start + 72] for start in range(0, 216, 72))
-        converse(second, "dqlite-ctl setup --token", ("machine: ", lines), ("press Enter: ", token[216:]), ("[y/N] ", "y"))
+        status, shown = type_command(second, "dqlite-ctl setup --token", [("machine: ", lines), ("press Enter: ", token[216:]), ("[y/N] ", "y")])
+        self.assertEqual(0, status, shown)
         self.wait_for_health()

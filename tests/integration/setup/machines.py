@@ -4,6 +4,7 @@ import contextlib
 import os
 import pathlib
 import pty
+import re
 import select
 import shlex
 import signal
@@ -14,6 +15,7 @@ import unittest
 from cluster import REPOSITORY, wait_until
 
 WORK = REPOSITORY / "build" / "machines"
+EARLIER_RELEASE = REPOSITORY / "build" / "released" / "d2e9bfed"
 TIMEOUT_S = 180
 JOIN = "10.0.0.1,10.0.0.2,10.0.0.3"
 ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "LANG": "C.UTF-8", "HOME": "/root"}
@@ -28,9 +30,10 @@ def children_of(process: int) -> list[int]:
 
 
 class Machine:
-    """The clone is mounted at /clone, which is the working directory of commands."""
+    """The clone is mounted at /clone, which is the working directory of commands. `shared` is mounted at /mnt/backup."""
 
-    def __init__(self, number: int, directory: pathlib.Path):
+    def __init__(self, number: int, directory: pathlib.Path, shared: pathlib.Path):
+        self.shared = shared
         self.name, self.address = f"machine{number}", f"10.0.0.{number}"
         self.root, self.console = directory / "root", directory / "console"
         self.process: subprocess.Popen | None = None
@@ -39,6 +42,8 @@ class Machine:
             (directory / part).mkdir(parents=True)
         layers = f"lowerdir={WORK}/product:{WORK}/image,upperdir={directory}/upper,workdir={directory}/work"
         call("mount", "-t", "overlay", "overlay", "-o", layers, self.root)
+        (self.root / "etc/hostname").write_text(f"{self.name}\n")
+        (self.root / "etc/hosts").write_text(f"127.0.0.1 localhost\n127.0.1.1 {self.name}\n")
         # In a container with cgroup v1, systemd may miss the exit of a unit's last process, and then waits for this time.
         with (self.root / "etc/systemd/system.conf").open("a") as settings:
             settings.write("DefaultTimeoutStopSec=15s\n")
@@ -49,6 +54,8 @@ class Machine:
             call("ip", "-n", self.name, *command.split())
 
     def remove(self) -> None:
+        if not self.root.is_mount():
+            return
         self.kill()
         call("ip", "link", "delete", self.name.replace("machine", "port"))
         call("ip", "netns", "delete", self.name)
@@ -60,7 +67,7 @@ class Machine:
         group = tempfile.mkdtemp(dir=hierarchy / "systemd" if (hierarchy / "systemd").exists() else hierarchy)
         nspawn = ["systemd-nspawn", "--boot", "--register=no", "--keep-unit", "--console=passive", "--resolv-conf=off", "--timezone=off",
                   f"--directory={self.root}", f"--machine={self.name}", f"--network-namespace-path=/run/netns/{self.name}",
-                  f"--bind-ro={REPOSITORY}:/clone"]
+                  f"--bind-ro={REPOSITORY}:/clone", f"--bind={self.shared}:/mnt/backup"]
         with self.console.open("a") as console:
             self.process = subprocess.Popen(["sh", "-c", 'echo $$ >"$0/cgroup.procs" && exec "$@"', group, *nspawn],
                                             stdin=subprocess.DEVNULL, stdout=console, stderr=console)
@@ -135,23 +142,21 @@ class Machine:
         return self.run(f"find /etc -printf '%p %s %C@\\n' | sort | sha256sum; systemctl show -p InvocationID -p ActiveState {' '.join(units)}")
 
 
-def converse(machine: Machine, command: str, *answers: tuple[str, str]) -> str:
-    """Runs a command on a terminal, and types each answer after its prompt. Returns all that the terminal has shown."""
+def type_command(machine: Machine, command: str, answers: list[tuple[str, str]]) -> tuple[int, str]:
+    """Runs a command on a terminal, and types an answer after each prompt. Returns the exit status, and the lines that remain visible."""
     ours, theirs = pty.openpty()
     shown = b""
     with subprocess.Popen(machine.command(command), stdin=theirs, stdout=theirs, stderr=theirs, env=ENVIRONMENT) as process:
         os.close(theirs)
-        pending = list(answers)
-        while select.select([ours], [], [], TIMEOUT_S)[0]:
-            try:
+        with contextlib.suppress(OSError):
+            while select.select([ours], [], [], TIMEOUT_S)[0]:
                 shown += os.read(ours, 65536)
-            except OSError:
-                break
-            if pending and shown.endswith(pending[0][0].encode()):
-                os.write(ours, pending.pop(0)[1].encode() + b"\n")
+                for prompt, answer in answers:
+                    if shown.endswith(prompt.encode()):
+                        os.write(ours, answer.encode() + b"\n")
+            process.kill()
         os.close(ours)
-    assert process.returncode == 0, shown.decode()
-    return shown.decode().replace("\r\n", "\n")
+    return process.returncode, re.sub(r"(?m)^.*\r|\x1b\[[0-9;]*[A-Za-z]", "", shown.decode().replace("\r\n", "\n"))
 
 
 class MachinesTest(unittest.TestCase):
@@ -160,17 +165,22 @@ class MachinesTest(unittest.TestCase):
     def boot(self, count: int) -> list[Machine]:
         scratch = tempfile.TemporaryDirectory(dir=WORK)
         self.addCleanup(scratch.cleanup)
+        self.scratch = pathlib.Path(scratch.name)
+        (self.scratch / "shared").mkdir()
         call("ip", "link", "add", "lan", "up", "type", "bridge")
         self.addCleanup(call, "ip", "link", "delete", "lan")
 
-        self.machines = []
-        for number in range(1, count + 1):
-            self.machines.append(Machine(number, pathlib.Path(scratch.name) / str(number)))
-            self.addCleanup(self.machines[-1].remove)
-            self.machines[-1].power_on()
+        self.machines = [self.new_machine(number) for number in range(1, count + 1)]
         for machine in self.machines:
             machine.boot()
         return self.machines
+
+    def new_machine(self, number: int) -> Machine:
+        """Returns a machine with an empty disk, which has been powered on."""
+        machine = Machine(number, pathlib.Path(tempfile.mkdtemp(dir=self.scratch)), self.scratch / "shared")
+        self.addCleanup(machine.remove)
+        machine.power_on()
+        return machine
 
     def set_up_all(self, arguments: str) -> str:
         """Sets the first machine up with the arguments, and the others with its token, which is returned."""

@@ -3,12 +3,12 @@
 import re
 import shutil
 
-from machines import JOIN, MachinesTest, converse
-from manual import blocks
+from machines import JOIN, MachinesTest, type_command
+from manual import blocks, console_commands
 from static_program import WAL, insert_rows, static_server
 
-INSTALL, FIRST, OTHERS, CHECK = blocks("deploy.md", "Three machines")
-UNDO = blocks("migrate.md", "Back to plain SQLite")[0]
+INSTALL = "\n".join(command.text for command in console_commands("tutorial.md", "1. Install the service")[:3])
+FIRST, OTHERS, CHECK = blocks("setup.md", "Three machines")
 # Makes a key at its first start. POST /NAME stores the body as a file and then commits a row. GET / shows the key and each row's file.
 UPLOADS_PROGRAM = """
 import http.server, os, pathlib, sqlite3
@@ -67,22 +67,24 @@ class ExampleTest(MachinesTest):
     def test_the_manual(self):
         first, second, third = self.boot(3)
         for machine in self.machines:
-            machine.run(INSTALL.split("\n", 1)[1])  # the image has the packages
+            machine.run(INSTALL)
         self.write(first, "old")
         for note in ("fresh1", "fresh2"):
             self.write(second, note)
 
-        shown = converse(first, FIRST.removeprefix("sudo "), ("[y/N] ", "y"))
+        status, shown = type_command(first, FIRST.removeprefix("sudo "), [("[y/N] ", "y")])
+        self.assertEqual(0, status, shown)
         self.assertIn(first.run("cat /etc/systemd/system/notes.service.d/zz-dqlite.conf"), shown)
         token = shown.split()[-1]
-        self.assertNotIn(token, converse(second, OTHERS.removeprefix("sudo "), ("machine: ", token), ("[y/N] ", "y")))
+        status, shown = type_command(second, OTHERS.removeprefix("sudo "), [("machine: ", token), ("[y/N] ", "y")])
+        self.assertEqual((0, False), (status, token in shown), shown)
         third.run(OTHERS.strip() + " --yes --weight 1", token)
 
         for machine in self.machines:
             self.assertEqual(["old"], self.notes(machine))
         self.wait_for_health()
+        self.write(first, "hello")
         checked = third.run(CHECK)
-        self.assertIn("2 hello\n", checked)
         self.assertEqual(3, checked.count(" voter "), checked)
         self.assertNotIn("warning", checked)
         self.assertEqual("fresh1\nfresh2", second.run("sqlite3 /var/lib/app/app.db.orig 'SELECT text FROM note'"))
@@ -104,7 +106,7 @@ class ExampleTest(MachinesTest):
         expected = ["old", "hello", "killed", "returned", "rebooted"]
         for machine in self.machines:
             self.assertEqual("0", machine.show("notes", "NRestarts"))
-            machine.run(UNDO.strip() + " --yes")
+            machine.run("dqlite-ctl setup --undo --yes")
             self.assertEqual(expected, self.notes(machine))
             self.assertEqual("", machine.run("find /etc -name '*dqlite*'; pgrep dqlite || true"))
             self.write(machine, "plain")

@@ -1,6 +1,7 @@
 """The functions, status values and commands with which users read the archive. sql-tests/one_node/restore.test has the arguments."""
 
 import contextlib
+import re
 import signal
 import socket
 import sqlite3
@@ -10,7 +11,7 @@ import child
 import s3_servers  # noqa: F401  (the import removes the cloud settings of this machine)
 from clusters import ClusterTest
 from controlling import ControllingTest, Terminal
-from manual import blocks
+from manual import blocks, commands_without_setup
 from processes import EXTENSION, wait_until
 from sharing import URI, SharingTest
 from web import samples
@@ -141,7 +142,7 @@ class FullDiskTest(ArchivingTest):
 
 class CommandTest(ArchivingTest, ControllingTest):
     def test_the_first_steps_of_the_manual(self):
-        done = self.shell("mkdir first && cd first\n" + blocks("../README.md", "One server with an archive")[0])
+        done = self.shell("mkdir first && cd first\n" + blocks("archive.md", "One server")[0])
         self.assertEqual((0, "hello\n"), (done.returncode, done.stdout), done.stderr)
 
     def test_the_manual_finds_an_accident(self):
@@ -149,14 +150,13 @@ class CommandTest(ArchivingTest, ControllingTest):
         host.sql("CREATE TABLE note(text)")
         host.sql("INSERT INTO note VALUES('a'), ('b')")
         host.sql("DELETE FROM note")
-        command, heading, _ = blocks("archive.md", "Finding an accident", "console")[0].splitlines()
-        printed_heading, row = self.shell(command.removeprefix("$ ")).stdout.splitlines()[:2]
-        self.assertEqual(heading.split(), printed_heading.split())
+        search, restore, copy, _ = commands_without_setup("backup.md", "Undo a DELETE")
+        row = self.shell(search).stdout.splitlines()[1]
         *_, table, _, _, deleted, before = row.split()
         self.assertEqual(("note", "2"), (table, deleted))
-        for commands in blocks("archive.md", "Restoring"):
-            done = self.shell(commands.replace("/mnt/backup/app", "archive").replace("latest", before))
-            self.assertEqual(0, done.returncode, commands + done.stderr)
+        for command in (re.sub(r"p-\S+", before, restore), copy):
+            done = self.shell(command)
+            self.assertEqual(0, done.returncode, command + done.stderr)
         self.assertEqual(["a", "b"], host.sql("SELECT text FROM note"))
 
     def test_the_commands_of_the_manual(self):

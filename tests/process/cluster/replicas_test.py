@@ -7,7 +7,7 @@ import subprocess
 import child
 from clusters import NAMES
 from controlling import CTL, ControllingTest
-from manual import blocks
+from manual import blocks, commands_without_setup
 from processes import IS_LONG, TIMER_PAUSE_S, wait_until
 from sharing import TIMEOUT_S, begin_writing, end_writing
 
@@ -268,7 +268,7 @@ class ReplicaTest(ControllingTest):
 
     def test_two_machines_fail_over_by_hand_and_with_a_third_automatically(self):
         third, = blocks("deploy.md", "Two machines")
-        recover = blocks("operate.md", "Recover")[0].replace(" recover ", " recover --yes ")
+        recover = commands_without_setup("replace.md", "Recover")[0]
         self.founder().insert(1)
         standby = self.add("n2")
         self.expect_warning(standby, "one disk")

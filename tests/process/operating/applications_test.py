@@ -57,7 +57,7 @@ def run_requests(name):
 
 class ApplicationsOnOneMachineTest(ScratchTest):
     def test_the_page_has_no_other_blocks(self):
-        self.assertEqual(2 * 11, (REPOSITORY / "docs" / PAGE).read_text().count("```"))
+        self.assertEqual(2 * 12, (REPOSITORY / "docs" / PAGE).read_text().count("```"))  # readme_test.py runs the first
 
     def test_one_node_starts_empty_after_its_files_are_deleted(self):
         add_python_module(self.directory)

@@ -2,22 +2,16 @@
 
 import itertools
 import signal
-import unittest
 
 from manual import blocks
 from processes import IS_LONG, wait_until
 from slow_copies import SlowCopyTest
 
-RECIPE, = blocks("migrate.md", "From one server to three")
+RECIPE, = blocks("without-setup.md", "From one server to three")
 # The example's busy timeout is Python's five seconds. A worker must outlive that, or it would never get "database is locked".
 SHORT_TIMEOUTS = "DQLITE_TIMEOUT=1s GUNICORN_CMD_ARGS='--timeout 9'"
 CREATE = "sqlite3 /var/lib/app/app.db \"CREATE TABLE note AS SELECT 1 AS id, 'old' AS text; CREATE TABLE ballast AS SELECT randomblob(2e7)\""
 REPORTS = ["dqlite-ctl status --database /var/lib/app/app.db", "curl -s http://{}:9001/"]
-
-
-class RecipeTest(unittest.TestCase):
-    def test_the_readme_has_the_same_command(self):
-        self.assertIn(RECIPE, blocks("../README.md", "Your application on three machines"))
 
 
 class FirstStartTest(SlowCopyTest):

@@ -1,4 +1,4 @@
-"""The commands of docs/migrate.md run as they are printed, with gunicorn and the real Litestream."""
+"""The commands of docs/without-setup.md and docs/migrate.md run as they are printed, with gunicorn and the real Litestream."""
 
 import shutil
 import unittest
@@ -33,11 +33,11 @@ class MigrateTest(NetworkMachinesTest):
         first, second, server = machines = [self.installed(number) for number in (1, 2, 3)]
         server.run(CREATE)
         for machine in machines:
-            start(machine, *blocks("migrate.md", "From one server to three"))
+            start(machine, *blocks("without-setup.md", "From one server to three"))
         for machine in machines:
             machine.wait_for(READ, "1 old\n")
 
-        _, run_node, copy, replace = blocks("migrate.md", "Back to plain SQLite")
+        run_node, copy, replace = blocks("without-setup.md", "Back to plain SQLite")
         stop(first)
         second.wait_for(WRITE)  # the machine that stays misses this commit
         stop(second)

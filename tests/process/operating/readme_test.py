@@ -1,7 +1,6 @@
-"""The commands of the README, and the steps from there to three machines, run as they are printed.
+"""The commands of the README, and the first steps of the pages to which it leads, run as they are printed.
 
-sql-tests/scripts_test.py runs the tour, which is in the README's code blocks without a language, and tests/integration/containers
-runs "With Docker". tests/integration/setup runs the same commands of `dqlite-ctl setup` for another service.
+sql-tests/scripts_test.py runs the tour, which is in the README's code blocks without a language. tests/integration/setup runs the tutorial.
 """
 
 import re
@@ -13,6 +12,7 @@ from network_machines import NetworkMachinesTest
 from processes import PYTHON, REPOSITORY
 
 README = "../README.md"
+START, = blocks("without-setup.md", "From one server to three")
 DATABASE = "--database /var/lib/app/app.db"
 
 
@@ -24,10 +24,7 @@ def without_scripts_of_ci(commands):
 class CoverageTest(unittest.TestCase):
     def test_the_readme_has_only_the_code_blocks_that_tests_run(self):
         text, fenced = (REPOSITORY / "README.md").read_text(), re.compile(r"^```(\w*)\n.*?^```", re.MULTILINE | re.DOTALL)
-        self.assertEqual(["text", "sh", "sh", "sh", "python", "sh", "sh", "sh", "sh"], [language for language in fenced.findall(text) if language])
-        for_example = blocks(README)[1].replace("wiki.service", "notes.service").replace("wiki/wiki.db", "app/app.db")
-        for line, tested in zip(for_example.splitlines(), blocks("deploy.md", "Three machines")[1:3], strict=True):
-            self.assertIn(line.split("#")[0].strip(), tested)
+        self.assertEqual(["text", "sh"], [language for language in fenced.findall(text) if language])
         self.assertIn("+------", *blocks(README, language="text"))  # a diagram
         self.assertNotRegex(fenced.sub("", text), r"```|~~~|\n\n {4}")
 
@@ -44,12 +41,12 @@ class ReadmeTest(NetworkMachinesTest):
         for machine in machines:
             machine.run("sudo install -d -o nobody /var/lib/app")
         for machine in others:
-            machine.start("cd examples/web; " + blocks(README)[2].replace("--listen 10.0.0.1", f"--listen {machine.address}"))
+            machine.start("cd examples/web; " + START.replace("--listen 10.0.0.1", f"--listen {machine.address}"))
         add_python_module(first.home)
-        lines, = blocks(README, language="python")
+        lines, = blocks("applications.md", "Open the database", "python")
         first.run("sudo ln -sf ~/dqlite/build/dqlite.so ~/sqlite_quorum/")  # the user may be unable to read the repository's own path
         first.run(f"PYTHONPATH=~ DQLITE_TIMEOUT=100s {PYTHON} -c {shlex.quote(lines)}")
-        first.start("cd examples/web; " + blocks(README)[2])
+        first.start("cd examples/web; " + START)
         for machine in machines:
             machine.wait_for("curl -f http://127.0.0.1:8000/", "1 hello\n")
 
@@ -60,13 +57,13 @@ class ReadmeTest(NetworkMachinesTest):
         machines[1].run("sqlite3 /var/lib/app/app.db \"CREATE TABLE note AS SELECT 1 AS id, 'existing' AS text\"")
 
         for machine in machines:
-            machine.start("cd examples/web; " + blocks(README)[2].replace("--listen 10.0.0.1", f"--listen {machine.address}"))
+            machine.start("cd examples/web; " + START.replace("--listen 10.0.0.1", f"--listen {machine.address}"))
         for machine in machines:
             machine.wait_for("curl -f http://127.0.0.1:8000/", "1 existing\n")
 
     def test_one_server_starts_again_from_its_archive_and_undoes_an_accident(self):
         machine, = self.installed(1)
-        lose_the_disk, restore = blocks(README, "One server with an archive")
+        lose_the_disk, restore = blocks("archive.md", "One server")
         self.assertEqual("hello\n", machine.run(lose_the_disk))
         self.assertRegex(machine.run(restore), r" t +0 +0 +1 ")
         self.assertEqual("hello\n", machine.run("sqlite3 before.db 'SELECT x FROM t'"))
@@ -74,7 +71,7 @@ class ReadmeTest(NetworkMachinesTest):
 
     def deploy(self, before_start=lambda first: None):
         """Follows the steps up to the start of the services. Returns the machines, and the commands of the remaining steps."""
-        install, key, start, *remaining = blocks("../examples/deploy/README.md", "Three machines with a unit of your own")
+        install, key, start, *remaining = blocks("own-unit.md", "Three machines")
         machines = [self.machine(number) for number in (1, 2, 3)]
         for machine in machines:
             machine.run(without_scripts_of_ci(install))

@@ -1,14 +1,14 @@
-"""docs/troubleshooting.md quotes the product's own words, and its procedures work as they are written."""
+"""docs/messages.md quotes the product's own words, and its remedies work without `setup`."""
 
 import re
 import shutil
 import unittest
 
 from controlling import ControllingTest
-from manual import blocks
+from manual import commands_without_setup, console_commands
 from processes import REPOSITORY, wait_until
 
-PAGE = "troubleshooting.md"
+PAGE = "messages.md"
 LITERAL = r'"((?:[^"\\\n]|\\.)*)"'
 
 
@@ -38,9 +38,8 @@ class QuotationsTest(unittest.TestCase):
 
 
 class ProceduresTest(ControllingTest):
-    def follow(self, heading, page=PAGE):
-        """Gives the confirmation that an operator would type."""
-        done = self.shell("".join(blocks(page, heading)).replace("dqlite-ctl recover ", "dqlite-ctl recover --yes "))
+    def follow(self, command):
+        done = self.shell(command)
         self.assertEqual(0, done.returncode, done.stderr)
 
     def expect(self, message, subcommand="status"):
@@ -54,7 +53,7 @@ class ProceduresTest(ControllingTest):
         self.nodes["n1"].end()
         (self.node_directory / "identity").unlink()
         self.assertIn("identity is unknown", self.refusal(self.uri("n1")))
-        self.follow("Rejoin")
+        self.follow(console_commands("replace.md", "Rejoin")[1].text.removeprefix("sudo ").replace("/var/lib/app.old", "../old"))
         rejoined = self.enter(self.uri("n1") + "&join=" + ",".join(self.addresses.values()))
         self.ctl("wait", *self.here("n1"))
         self.assertEqual([1], rejoined.rows())
@@ -67,7 +66,7 @@ class ProceduresTest(ControllingTest):
         self.nodes["n2"].kill()
         self.expect("no leader is known")
         self.nodes["n1"].kill()
-        self.follow("Recover", "operate.md")
+        self.follow(commands_without_setup("replace.md", "Recover")[0])
         self.open("n1").insert(2)
         self.assertEqual([1, 2], self.nodes["n1"].rows())
 

@@ -81,7 +81,7 @@ class ControllingTest(ClusterTest):
     def shell(self, commands):
         """Runs commands of the manual on the machine n1. Each address and path in them becomes one of this test."""
         commands = re.sub(r"(?:10\.0\.0|127\.0\.0)\.(\d):9001", lambda found: self.addresses.get(f"n{found[1]}", self.addresses["n3"]), commands)
-        commands = commands.replace("/tmp/", "./").replace("/backup/", "./").replace("/var/lib/app", "n1")
+        commands = commands.replace("/tmp/", "./").replace("/var/backups/", "./").replace("/backup/", "./").replace("/var/lib/app", "n1")
         commands = re.sub(r"/etc/\w+/\w+\.key", "n1.key", commands)
         variables = {"PATH": f"{CTL.parent}:{os.environ['PATH']}", "LD_LIBRARY_PATH": str(CTL.parent)}
         return subprocess.run(["sh", "-ec", commands], cwd=self.directory, input="", capture_output=True, text=True, env={**os.environ, **variables})
