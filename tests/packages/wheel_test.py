@@ -18,7 +18,7 @@ class WheelTest(InstalledTest):
         for command in ("dqlite-run", "dqlite-ctl"):
             self.check_completion(f"site/share/bash-completion/completions/{command}", "site/bin/dqlite-ctl")
 
-    def test_the_lines_in_the_readme_write_to_a_new_cluster(self):
+    def test_the_lines_in_the_manual_write_to_a_new_cluster(self):
         self.pip_install(python_package())
         self.environment["DQLITE_TIMEOUT"] = f"{TIMEOUT_S}s"
         lines, = code_blocks("applications.md", "Open the database")
