@@ -185,7 +185,7 @@ Status SecureChannel::decrypt(ByteView wire, Bytes& plain) {
   if (is_first_answer && wire.front() != SSL3_RT_HANDSHAKE && wire.front() != SSL3_RT_ALERT)
     return lacks_tls(
         " does not use TLS; open that node with the same key in tls=, or open this node with "
-        "plaintext=1 or tls=off; but first check that the node there runs, because another program may have its port");
+        "plaintext=1 or tls=off");
   const OpenSslScope scope;
   input_ = wire;
   failure_ = read_records(plain);

@@ -291,12 +291,13 @@ Status read_unit_options(const CommandLine& line, Options& options) {
 Result<Options> read_options(const Words& arguments, vfs::Settings inherited) {
   CommandSyntax syntax{
       .flags = {"serve", "check", "allow_unreplicated", "subdirectories", "import", "single", "unit"},
-      .options = {"database", "if_active", "while_active"},
+      .options = {"database"},
       .stops_at_first_word = true,
       .repeatable = {std::begin(kRepeatableOptionNames), std::end(kRepeatableOptionNames)}};
   syntax.options.insert(syntax.options.end(), vfs::kParameterNames.begin(), vfs::kParameterNames.end());
   syntax.flags.insert(syntax.flags.end(), std::begin(kSingleFlagNames), std::end(kSingleFlagNames));
   syntax.options.insert(syntax.options.end(), std::begin(kSingleOptionNames), std::end(kSingleOptionNames));
+  syntax.options.insert(syntax.options.end(), {"if_active", "while_active"});
   syntax.advise = [&syntax](const std::string& typed) { return advice_on_option(typed, syntax); };
   DQLITE_TRY_VALUE(const CommandLine line, read_command_line(arguments, syntax));
   Options options;

@@ -109,7 +109,7 @@ TEST(TransportTls, K14_K24_nodes_with_and_without_a_key_tell_each_other_what_to_
   End &with = add("key"), &without = add("");
   CHECK_EQUAL(
       without.address.text() +
-          " does not use TLS; open that node with the same key in tls=, or open this node with plaintext=1 or tls=off; but first check that the node there runs, because another program may have its port",
+          " does not use TLS; open that node with the same key in tls=, or open this node with plaintext=1 or tls=off",
       refusal(with, without));
   CHECK_EQUAL(
       with.address.text() +
