@@ -107,8 +107,9 @@ class OperateTest(NotesTest):
         self.follow("setup.md", "After the service's unit has changed")
         first.run("pgrep -f 'threads 4'")
 
+        scheduler, = blocks("single.md", "Schedulers and migrations", "ini")
         for machine in self.machines:
-            machine.write("/etc/systemd/system/scheduler.service", blocks("single.md", "Schedulers and migrations", "ini")[0].replace("celery -A app beat", "sleep 999"))
+            machine.write("/etc/systemd/system/scheduler.service", scheduler.replace("celery -A app beat", "sleep 999"))
             machine.run("systemctl start scheduler")
         first.wait_for("dqlite-ctl status | grep 'failover: yes'")
         self.assertEqual(1, sum(machine.attempt("pgrep -fx 'sleep 999'").returncode == 0 for machine in self.machines))
