@@ -48,12 +48,16 @@ void insert(sqlite3* db, int count) {
 // Tries until something arrives on standard input: another node has committed the row then.
 double write_as_soon_as_possible(sqlite3* db) {
   constexpr int kTryAgainMs = 5;
+  constexpr int kDefaultTimeoutMs = 5000;
   sqlite3_busy_timeout(db, 0);
   bool done = false;
   pollfd input{STDIN_FILENO, POLLIN, 0};
   do {
     done = sqlite3_exec(db, "INSERT INTO t(body) VALUES('after')", nullptr, nullptr, nullptr) == SQLITE_OK;
   } while (!done && poll(&input, 1, kTryAgainMs) == 0);
+
+  // The other survivor may still have the write lock when the next round begins.
+  sqlite3_busy_timeout(db, kDefaultTimeoutMs);
   return done ? microseconds_since(Clock::time_point()) : 0;
 }
 
