@@ -1,9 +1,12 @@
 """New machines with one list of addresses keep the databases that any of them already has."""
 
+import ctypes
 import itertools
+import os
 import select
 import shutil
 import sqlite3
+import struct
 
 import child
 from existing_data import ExistingDataTest, application
@@ -15,6 +18,19 @@ from retries import RESERVED
 def without_busy_handler(path, statement):
     child.db = sqlite3.connect(path, timeout=0, isolation_level=None)
     return child.sql(statement)
+
+
+def wait_for_search(directory):
+    """Waits until a new node has searched its directory again, which it does ten times a second."""
+    libc, in_open, in_isdir = ctypes.CDLL(None), 0x20, 0x40000000
+    with open(libc.inotify_init(), "rb", buffering=0) as events:
+        assert libc.inotify_add_watch(events.fileno(), os.fsencode(directory), in_open) >= 0
+
+        def was_listed():
+            # An event of the directory itself has no name.
+            return select.select([events], [], [], 0)[0] and struct.pack("III", in_open | in_isdir, 0, 0) in events.read(65536)
+        for _ in range(3):  # a search may list the directory twice
+            wait_until(was_listed, f"a search of {directory}")
 
 
 class OneServerTest(ExistingDataTest):
@@ -84,6 +100,7 @@ class OneServerTest(ExistingDataTest):
         self.launch("n2")
         self.expect_error_output("n1", "waiting for")
         self.make("n1/app.db", "late")
+        wait_for_search(self.directory / "n1")
         self.make("n3/app.db", "different")
         self.launch("n3")
         self.expect_error_output("n3", "existing databases differ")
