@@ -90,7 +90,7 @@ std::vector<std::string> unreplicated_names(const RunOptions& options) {
   std::erase_if(names, [&](const std::string& name) {
     const std::string path = data.directory() + "/" + name;
     const auto is_part_of = [&](const std::string& database) {
-      return path == database || path.starts_with(database + "-") || path.starts_with(database + ".orig");
+      return path == database || path.starts_with(database + "-") || path.starts_with(database + kKeptSuffix);
     };
     return name.starts_with("dqlite-") || name.starts_with(".dqlite-") || name == "lost+found" ||
            is_in_files(options, path) || std::ranges::any_of(databases, is_part_of);

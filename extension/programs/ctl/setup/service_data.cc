@@ -18,8 +18,6 @@ namespace {
 
 namespace fs = std::filesystem;
 
-// The node imports no file with this ending (vfs/sqlite/unreplicated_files.h).
-constexpr const char* kKeptSuffix = ".orig";
 // The database comes last, so that a second attempt after an interruption finds it, and chooses the same suffix.
 constexpr const char* kDatabaseParts[] = {"-wal", "-shm", "-journal", ""};
 

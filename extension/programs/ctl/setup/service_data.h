@@ -11,6 +11,9 @@
 
 namespace dqlite::ctl {
 
+// The node imports no file with this ending (vfs/sqlite/unreplicated_files.h).
+constexpr const char* kKeptSuffix = ".orig";
+
 // True unless the service starts as root.
 bool has_own_user(const Service& service);
 
