@@ -26,6 +26,11 @@ std::tuple<bool, uint64_t, bool> rank_for_lock(NodeId member, uint64_t weight, c
   return {is_previous && last.comes_last, weight, !is_previous};
 }
 
+Clock::duration gather_time(const Configuration& configuration) {
+  const bool may_have_idle_waiters = !configuration.locks.empty() || configuration.members.size() > 1;
+  return may_have_idle_waiters ? LockArbiter::kIdleGatherTime : LockArbiter::kGatherTime;
+}
+
 }  // namespace
 
 bool is_later_run(const codec::LastRun& run, const codec::LastRun& other) {
@@ -44,7 +49,7 @@ codec::LockView view_of(const HeldLock& holder, const Configuration& configurati
 // A member may have joined before the founder creates this object.
 LockArbiter::LockArbiter(Deadline elected_at, const Configuration& configuration, WeightOf weight_of)
     : elected_at_(elected_at),
-      gathers_until_(elected_at + (configuration.locks.empty() ? kGatherTime : kIdleGatherTime)),
+      gathers_until_(elected_at + gather_time(configuration)),
       weight_of_(std::move(weight_of)) {
   const bool is_new = configuration.voter_count() == 1 && configuration.feature_level < kFeatureLevelLocks;
   if (is_new || configuration.members.size() == 1) postpone_first_start();
@@ -54,7 +59,9 @@ LockArbiter::LockArbiter(Deadline elected_at, const Configuration& configuration
 }
 
 void LockArbiter::postpone_first_start() {
-  first_start_ = FirstStart{};
+  if (!first_start_) first_start_ = FirstStart{};
+  first_start_->began_at.clear();
+  first_start_->timed_out.clear();
 }
 
 // A holder's period begins when this leader first sees it, which is after the election and after the grant.
@@ -112,7 +119,7 @@ Status LockArbiter::claim(const codec::LockRequest& request, Deadline now) {
 
   if (first_start_ && request.is_ready) {
     const Deadline began = first_start_->began_at.try_emplace(request.name, now).first->second;
-    if (now >= began + kFirstStartTime) first_start_->ended.insert(request.name);
+    if (now >= began + kFirstStartTime) first_start_->timed_out.insert(request.name);
   }
 
   Lock& lock = locks_[request.name];
@@ -120,7 +127,7 @@ Status LockArbiter::claim(const codec::LockRequest& request, Deadline now) {
   if (request.is_ready && !lock.first_ready_at) lock.first_ready_at = now;
 
   if (is_from_holder(request, lock.holder)) {
-    if (first_start_) first_start_->ended.insert(request.name);
+    if (first_start_) first_start_->held.insert(request.name);
     // A node that stays unready after the grant must not keep the program from running elsewhere.
     if (has_started || request.is_ready) lock.tenure.renewed_at = now;
     lock.tenure.is_running |= has_started;
@@ -137,6 +144,7 @@ Status LockArbiter::claim(const codec::LockRequest& request, Deadline now) {
   Waiter& waiter = lock.waiters.try_emplace(request.fence.claim, Waiter{{}, now, waits_since}).first->second;
   waiter.request = request;
   waiter.heard_at = now;
+  waiter.waits_since = std::min(waiter.waits_since, waits_since);  // an earlier claim may have been delayed
   return Status::ok();
 }
 
@@ -204,7 +212,9 @@ Status LockArbiter::switch_over(const codec::LockRequest& request, const Configu
 
 // Returns 0 if no member is preferred.
 NodeId LockArbiter::first_holder_for(const codec::LockRequest& claim) const {
-  if (!first_start_ || first_start_->ended.contains(claim.name)) return 0;
+  if (!first_start_ || first_start_->held.contains(claim.name) ||
+      first_start_->timed_out.contains(claim.name))
+    return 0;
   return claim.successor;
 }
 

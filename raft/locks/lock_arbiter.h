@@ -31,7 +31,7 @@ class LockArbiter {
   static constexpr auto kWaiterTimeout = codec::kIdleClaimInterval + 4 * codec::kClaimInterval;
   // A new leader grants nothing for this long, because it has not heard all waiters yet.
   static constexpr auto kGatherTime = 2 * codec::kClaimInterval;
-  // Replaces that time if a lock is held at the election, because its waiters claim less often.
+  // Replaces that time if a lock is held at the election, or another leader may have just released one. Its waiters claim less often.
   static constexpr auto kIdleGatherTime = codec::kIdleClaimInterval + codec::kClaimInterval;
   // How long the first start waits for a claim of the member with the data, which may have no launcher for the lock.
   static constexpr std::chrono::seconds kFirstClaimTime{5};
@@ -54,6 +54,7 @@ class LockArbiter {
   LockArbiter(Deadline elected_at, const Configuration& configuration, WeightOf weight_of = {});
 
   // Called repeatedly while a new cluster waits for its voters. The founder's launcher cannot claim until then.
+  // The last calls may come after the voters have joined, and even after a program has run.
   void postpone_first_start();
   // The launchers of these members get a lock only if no other launcher is ready.
   void set_leaving(std::set<NodeId> members) { leaving_ = std::move(members); }
@@ -97,7 +98,8 @@ class LockArbiter {
 
   struct FirstStart {
     std::map<std::string, Deadline> began_at;  // by the name of the lock
-    std::set<std::string> ended;  // the locks that have had a holder, or have waited for kFirstStartTime
+    std::set<std::string> timed_out;           // the locks that have waited for kFirstStartTime
+    std::set<std::string> held;                // the locks that have had a holder
   };
 
   void observe(const Configuration& configuration, Deadline now);

@@ -16,7 +16,7 @@ TEST_GROUP(LockArbiter) {
   void setup() override {
     for (NodeId id = 1; id <= 4; id++) configuration.members.push_back({id, id, "n" + std::to_string(id)});
     elect();
-    now += LockArbiter::kGatherTime;
+    now += LockArbiter::kIdleGatherTime;
   }
   void elect() {
     arbiter = std::make_unique<LockArbiter>(now, configuration);
@@ -157,6 +157,15 @@ TEST(LockArbiter, member_with_the_data_is_preferred_only_once) {
   LONGS_EQUAL(2, settle_after({}, {next_run, claim_of(2)}));
 }
 
+TEST(LockArbiter, late_postponement_does_not_repeat_the_first_start) {
+  found();
+  const Request holder = start_on(3);
+  arbiter->postpone_first_start();
+
+  accept(finish_of(holder));
+  LONGS_EQUAL(2, settle_after({}, {claim_of(2, 9000)}));
+}
+
 TEST(LockArbiter, weight_decides_in_a_new_cluster_without_data) {
   found();
   accept(claim_of(1, 0, 5));
@@ -176,6 +185,13 @@ TEST(LockArbiter, lowest_weight_wins_and_then_the_longest_wait) {
   accept(claim_of(3, 500, 1));
   check_queue("n3n2n1");
   LONGS_EQUAL(3, settle());
+  check_queue("n2n1");
+}
+
+TEST(LockArbiter, delayed_first_claim_does_not_shorten_the_wait) {
+  accept(claim_of(1, 500));
+  accept(claim_of(2, 100));  // was sent 900 ms ago
+  accept(claim_of(2, 1000));
   check_queue("n2n1");
 }
 
@@ -220,7 +236,7 @@ TEST(LockArbiter, restart_awaits_an_unready_previous_holder_for_a_limited_time) 
 TEST(LockArbiter, restart_awaits_a_lower_weight_than_that_of_the_previous_holder) {
   LONGS_EQUAL(0, settle_after({}, {after_run_on(2, claim_of(2, 9000, 1))}));
   arbiter = std::make_unique<LockArbiter>(now, configuration, [](NodeId id) { return id == 3 ? 0 : 1; });
-  LONGS_EQUAL(0, settle_after(LockArbiter::kGatherTime, {after_run_on(2, claim_of(2, 9000, 1))}));
+  LONGS_EQUAL(0, settle_after(LockArbiter::kIdleGatherTime, {after_run_on(2, claim_of(2, 9000, 1))}));
   LONGS_EQUAL(3, settle_after({}, {claim_of(3)}));
 }
 
@@ -262,10 +278,11 @@ TEST(LockArbiter, silent_or_removed_waiter_is_forgotten) {
   CHECK(handle(claim_of(4)).code() == Code::kRefused);
 }
 
+// A waiter may not know yet that the lock is free, and then claims only at the long interval.
 TEST(LockArbiter, new_leader_gathers_the_waiters_first) {
   elect();
   accept(claim_of(1));
-  pass(399);
+  pass(699);
   LONGS_EQUAL(0, settle());
 
   accept(claim_of(2, 9000));
