@@ -5,7 +5,7 @@ import re
 import sqlite3
 
 import child
-from sharing import URI, SharingTest
+from sharing import URI, SharingTest, open_paths
 from tenants import run_in
 
 COUNTS = "name, inserted, updated, deleted"
@@ -73,7 +73,7 @@ class HistoryTableTest(SharingTest):
         self.assertGreater(second - first, 2)
 
         def scratch_files():
-            return host.run(lambda: [fd for fd in os.listdir("/proc/self/fd") if os.path.realpath("/proc/self/fd/" + fd).startswith(str(scratch))])
+            return [path for path in host.run(open_paths) if path.startswith(str(scratch))]
 
         def open_cursor():
             child.kept.cursor = child.db.execute(f"SELECT * FROM dqlite_history({start})")

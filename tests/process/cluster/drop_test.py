@@ -4,7 +4,7 @@ import os
 
 from nodes import NODES
 from processes import wait_until
-from sharing import NOT_COMMITTED, TIMEOUT_S, SharingTest
+from sharing import NOT_COMMITTED, TIMEOUT_S, SharingTest, open_paths
 from tenants import run_in
 
 DROPPED = 14 | 40 << 8
@@ -85,7 +85,7 @@ class DropAloneTest(SharingTest):
 
     @staticmethod
     def open_files(program):
-        return program.run(lambda: [os.path.realpath("/proc/self/fd/" + each) for each in os.listdir("/proc/self/fd")] + open("/proc/self/maps").readlines())
+        return program.run(lambda: open_paths() + open("/proc/self/maps").readlines())
 
 
 class DropInClusterTest(SharingTest):

@@ -29,7 +29,7 @@ class ChecksTest(ClusterTest):
         self.assertEqual((503, "this node is the leader\n"), self.get("n1", "/replica"))
         node.sql("SELECT dqlite_stop()")
         self.assertEqual(0, self.get("n1", "/health")[0])
-        self.assertNotIn("dqlite-http\n", node.run(thread_names))
+        wait_until(lambda: "dqlite-http\n" not in node.run(thread_names), "the kernel to remove the joined thread", TIMEOUT_S)
 
     def test_a_node_that_waits_for_others_is_live_and_not_ready(self):
         uri = self.uri("n1", "join=" + ",".join(self.addresses.values())).replace("timeout=60s", "timeout=100ms")

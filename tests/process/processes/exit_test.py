@@ -11,6 +11,7 @@ import time
 import child
 from child import connect
 from processes import ScratchTest, free_port
+from sharing import open_paths, thread_names
 
 TIMEOUT_S = 20  # seconds; the promise is 2, but a loaded machine may need more
 
@@ -49,21 +50,8 @@ class ExitTest(ScratchTest):
             node = connect("file:n1/app.db?vfs=dqlite")
             node.execute("CREATE TABLE t(x)")
 
-            def names(folder, read):
-                for entry in os.listdir(folder):
-                    try:
-                        yield read(f"{folder}/{entry}")
-                    except (FileNotFoundError, ProcessLookupError):
-                        pass  # it has ended since the listing
-
-            def threads():
-                return list(names("/proc/self/task", lambda task: open(f"{task}/comm").read().strip()))
-
-            def files():
-                return list(names("/proc/self/fd", os.readlink))
-
             def kept():
-                return [name for name in threads() + files() if name.startswith("dqlite-") or "/log-" in name or "/spare-" in name]
+                return [name for name in thread_names() + open_paths() if name.startswith("dqlite-") or "/log-" in name or "/spare-" in name]
             assert len(kept()) >= 5, kept()
             node.execute("SELECT dqlite_stop()").fetchall()
             deadline = time.monotonic() + 30

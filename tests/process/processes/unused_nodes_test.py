@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 import child
 from controlling import CTL
 from processes import IS_LONG, free_port, wait_until
-from sharing import URI, SharingTest
+from sharing import URI, SharingTest, open_paths
 
 KEPT = 3  # the unused nodes that stay if descriptors are short
 
@@ -229,7 +229,7 @@ class RestartTest(SharingTest):
         program.run(write_others)
 
         def open_files():
-            return program.run(lambda: [os.path.realpath(f"/proc/self/fd/{number}") for number in os.listdir("/proc/self/fd")])
+            return program.run(open_paths)
         wait_until(lambda: str(self.directory / "n1/app.db") not in open_files(), "the node to be destroyed")
         self.assertIn("dqlite_stop()", program.fails(child.enter, URI)[1])
 

@@ -46,8 +46,23 @@ def end_writing():
     return acknowledged, errors
 
 
+def read_entries(folder, read):
+    """Reads each entry of a folder in /proc, except those that have disappeared since the listing."""
+    values = []
+    for entry in os.listdir(folder):
+        try:
+            values.append(read(f"{folder}/{entry}"))
+        except (FileNotFoundError, ProcessLookupError):
+            pass
+    return values
+
+
 def thread_names():
-    return [open(f"/proc/self/task/{task}/comm").read() for task in os.listdir("/proc/self/task")]
+    return read_entries("/proc/self/task", lambda task: open(f"{task}/comm").read())
+
+
+def open_paths():
+    return read_entries("/proc/self/fd", os.readlink)
 
 
 class SharingTest(ScratchTest):
