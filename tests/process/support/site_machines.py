@@ -48,8 +48,12 @@ class SiteTest(FilesTest):
         connection.settimeout(TIMEOUT_S)
         if receive_buffer:
             connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, receive_buffer)
-        connection.connect((self.hosts[name], self.port))
-        connection.sendall(f"{request}\r\n\r\n".encode())
+        try:
+            connection.connect((self.hosts[name], self.port))
+            connection.sendall(f"{request}\r\n\r\n".encode())
+        except OSError:
+            connection.close()  # a client that retries would run out of descriptors
+            raise
         return connection
 
     def finished(self):
