@@ -19,6 +19,7 @@
 #include <sqlite3.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <stdio_ext.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -92,6 +93,7 @@ static char* run_line(const char* line) {
 static void* serve_client(void* argument) {
   const int client = (intptr_t)argument;
   FILE* input = fdopen(client, "r");
+  __fsetlocking(input, FSETLOCKING_BYCALLER);  // a recent glibc's exit() would wait for a blocked getline()
   char* line = NULL;
   size_t capacity = 0;
   while (getline(&line, &capacity, input) > 0) {
