@@ -10,7 +10,10 @@ class VerifyProgressTest(ControllingTest):
         silent.stop()
         self.addCleanup(silent.resume)
 
-        for place in (self.here("n1"), self.there("n2")):
+        def verify_at(place):
             with Terminal(self.directory, "verify", "--timeout", "60s", *place) as terminal:
                 terminal.expect("verifying: 3 MB read, waiting for the other members")
+
+        verify_at(self.here("n1"))
         self.assertEqual(leader.status("verification_size"), leader.status("verification_read"))
+        verify_at(self.there("n2"))
