@@ -1,6 +1,5 @@
 """The archive in a bucket: real servers with TLS, keys and secrets, and a server that fails."""
 
-import contextlib
 import os
 import pathlib
 import shutil
@@ -16,7 +15,7 @@ from archiving import end_unarchived
 from encrypted import put
 from processes import free_port, wait_until
 from s3_servers import ID, SECRET, MockServer, RealServer, make_certificate, needs_real_servers
-from sharing import TIMEOUT_S, URI, SharingTest
+from sharing import TIMEOUT_S, URI, SharingTest, open_paths
 from web import fetch
 
 KEY, NEW_KEY, TOKEN = "1a" * 32, "2b" * 32, "token/of+the=test"
@@ -24,11 +23,7 @@ ROW = "a confidential row"
 
 
 def open_files(pid):
-    names = set()
-    for link in pathlib.Path(f"/proc/{pid}/fd").iterdir():
-        with contextlib.suppress(FileNotFoundError):
-            names.add(os.readlink(link))
-    return names
+    return set(open_paths(pid))
 
 
 class BucketTest(SharingTest):

@@ -1,12 +1,9 @@
 """Nodes with more databases than their processes may have descriptors."""
 
-import contextlib
-import os
-import pathlib
 
 from child import connect
 from processes import free_port, wait_until
-from sharing import SharingTest
+from sharing import SharingTest, open_paths
 
 COUNT = 150
 LIMIT = 128  # descriptors
@@ -14,11 +11,7 @@ LIMITED = ["prlimit", f"--nofile={LIMIT}"]
 
 
 def database_descriptors(program):
-    count = 0
-    for link in pathlib.Path(f"/proc/{program.pid}/fd").iterdir():
-        with contextlib.suppress(FileNotFoundError):  # the descriptor was closed meanwhile
-            count += os.readlink(link).endswith(".db")
-    return count
+    return sum(path.endswith(".db") for path in open_paths(program.pid))
 
 
 class ManyDatabasesTest(SharingTest):

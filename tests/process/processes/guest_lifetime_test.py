@@ -11,7 +11,7 @@ import threading
 import child
 from child import connect
 from processes import IS_LONG, free_port, wait_until
-from sharing import SharingTest
+from sharing import SharingTest, open_paths
 
 DROPPED = 14 | 40 << 8
 DATABASES = 10000 if IS_LONG else 100
@@ -28,13 +28,7 @@ def shared_mappings(program):
 
 def descriptors_of(program, *parts):
     """Counts the descriptors whose path contains one of `parts`."""
-    count = 0
-    for entry in os.scandir(f"/proc/{program.pid}/fd"):
-        try:
-            count += any(part in os.readlink(entry.path) for part in parts)
-        except FileNotFoundError:
-            pass
-    return count
+    return sum(any(part in path for part in parts) for path in open_paths(program.pid))
 
 
 def uri_of(name, node="n1"):

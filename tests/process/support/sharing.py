@@ -61,8 +61,8 @@ def thread_names():
     return read_entries("/proc/self/task", lambda task: open(f"{task}/comm").read())
 
 
-def open_paths():
-    return read_entries("/proc/self/fd", os.readlink)
+def open_paths(pid="self"):
+    return read_entries(f"/proc/{pid}/fd", os.readlink)
 
 
 class SharingTest(ScratchTest):
