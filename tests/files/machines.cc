@@ -136,6 +136,11 @@ Scratch::Scratch() {
       (fs::is_directory("/dev/shm") ? "/dev/shm" : fs::temp_directory_path()) / "dqlite-files-XXXXXX";
   CHECK(::mkdtemp(name.data()) != nullptr);
   path_ = fs::canonical(name);
+
+  // The names of temporary files are seeded, and killed processes leave some behind, so runs must not share a directory.
+  if (sqlite3_temp_directory != nullptr && fs::exists(sqlite3_temp_directory)) return;  // of an outer Scratch
+  sqlite3_free(sqlite3_temp_directory);
+  sqlite3_temp_directory = sqlite3_mprintf("%s", path_.c_str());
 }
 
 Scratch::~Scratch() {
