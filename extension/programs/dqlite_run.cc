@@ -315,7 +315,7 @@ int check(const Options& options) {
   if (!launcher::print_open_plan(*extension, !options.program.empty())) return refused;
   if (options.files && !options.program.empty()) {
     const Result<std::vector<std::string>> warnings =
-        launcher::files::check_directories(*options.files, node_directory_of(options));
+        launcher::files::check_directories(*options.files, {node_directory_of(options)});
     if (!warnings.is_ok()) return fail(refused, warnings.status().message());
     for (const std::string& warning : *warnings) warn(warning);
   }

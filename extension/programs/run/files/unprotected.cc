@@ -72,9 +72,8 @@ LinkTarget target_of_link(const Tree& tree, const std::string& key) {
   return {true, target};
 }
 
-Result<std::vector<std::string>> check_directories(const Selection& selection,
-                                                   const std::string& node_directory) {
-  DQLITE_TRY_VALUE(const Tree tree, Tree::open_without_node(selection, node_directory));
+Result<std::vector<std::string>> check_directories(const Selection& selection, const DirectoryCheck& check) {
+  DQLITE_TRY_VALUE(const Tree tree, Tree::open_without_node(selection, check.node_directory));
   UnprotectedList list;
   const auto examine = [&](const std::string& key) {
     const std::optional<Tree::Found> found = tree.find(key);

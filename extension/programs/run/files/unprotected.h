@@ -34,8 +34,12 @@ struct LinkTarget {
 };
 LinkTarget target_of_link(const Tree& tree, const std::string& key);
 
+struct DirectoryCheck {
+  std::string node_directory;
+  std::string paged_database{};                // the path of --database, if it is stored page by page
+  std::vector<std::string> accepted_losses{};  // the absolute paths of --accept-loss
+};
 // Returns the warnings of `dqlite-run --check`. Fails if a selected directory is missing or read-only.
-Result<std::vector<std::string>> check_directories(const Selection& selection,
-                                                   const std::string& node_directory);
+Result<std::vector<std::string>> check_directories(const Selection& selection, const DirectoryCheck& check);
 
 }  // namespace dqlite::launcher::files

@@ -13,6 +13,7 @@
 #include "extension/programs/run/messages.h"
 #include "extension/sql/claim_function.h"
 #include "vfs/options/path_values.h"
+#include "vfs/os/database_path.h"
 
 namespace dqlite::launcher::files {
 namespace {
@@ -62,6 +63,11 @@ std::string some_of(const std::vector<std::string>& paths, size_t max_count) {
   return text;
 }
 
+std::string FilesTask::database_directory() const {
+  const std::string path = vfs::without_links(database);
+  return path.starts_with(directory + "/") || path == directory ? directory : vfs::split_path(path).directory;
+}
+
 Status load_extension_for_files(const FilesTask& task, const codec::Fence& fence) {
   // The variables describe the program's databases. With DQLITE_DATABASE, the file of AppliedState might be replicated.
   std::vector<std::string> names;
@@ -83,7 +89,7 @@ Result<std::unique_ptr<Session>> Session::open(const FilesTask& task) {
   std::unique_ptr<Session> session(new Session(task, std::move(database), std::move(applied)));
 
   const std::string named = vfs::without_links(task.database);
-  session->named_database_ = named.substr(std::min(named.size(), task.directory.size() + 1));
+  session->named_database_ = named.substr(std::min(named.size(), task.database_directory().size() + 1));
   DQLITE_TRY(session->claim_program_database());
 
   const auto list_databases = [own = session.get()] { return own->list_databases(); };

@@ -26,7 +26,10 @@ struct FilesTask {
   std::chrono::milliseconds takeover{};
   Paging paging = Paging::kOff;
   bool selects_subdirectories = false;
+  std::vector<std::string> accepted_losses{};  // the absolute paths of --accept-loss
 
+  // Returns the directory of --database, without links. It is the node's unless the database is stored page by page.
+  [[nodiscard]] std::string database_directory() const;
   [[nodiscard]] std::string state_path(const char* ending) const {
     return codec::files_state_path(directory, lock, ending);
   }
@@ -129,7 +132,8 @@ class Session {
 
   const FilesTask& task_;
   codec::FilesDetails details_;
-  std::string named_database_;  // its name on the node; empty if --database is a directory
+  std::string
+      named_database_;  // relative to FilesTask::database_directory(); empty if --database is a directory
   bool stores_reserved_names_ = false;
   std::set<std::string> stored_reserved_names_;
   std::set<std::string> omitted_databases_;

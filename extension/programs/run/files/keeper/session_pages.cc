@@ -55,7 +55,7 @@ Status Session::list_as_paged(std::set<std::string> names) {
 
 Status Session::list_paged_databases() {
   std::set<std::string> names;
-  const std::string prefix = task_.directory + "/";
+  const std::string prefix = task_.database_directory() + "/";
   DQLITE_TRY_VALUE(const std::set<std::string> keys, store_.paged_keys());
   for (const std::string& key : keys) {
     const std::string path = task_.selection.contains(key) ? vfs::without_links(tree_->path_of(key)) : "";
@@ -134,7 +134,7 @@ Status Session::check_conversion() const {
 std::string Session::named_database_key() const {
   if (named_database_.empty()) return "";
 
-  const std::string key = tree_->key_of(task_.directory + "/" + named_database_).value_or("");
+  const std::string key = tree_->key_of(task_.database_directory() + "/" + named_database_).value_or("");
   return task_.selection.contains(key) ? key : "";
 }
 
