@@ -25,6 +25,7 @@ namespace {
 constexpr size_t kMaxLayoutFiles = 10;
 constexpr size_t kMaxLayoutName = 80;
 constexpr mode_t kParentMode = 0755;
+constexpr mode_t kPermissionBits = 07777;
 
 using Words = std::vector<std::string>;
 
@@ -42,7 +43,7 @@ std::string directory_line(const std::string& path) {
   if (::stat(path.c_str(), &found) != 0) return "";
 
   std::ostringstream mode;
-  mode << std::oct << (found.st_mode & ALLPERMS);
+  mode << std::oct << (found.st_mode & kPermissionBits);
   return joined_unit_words(
       {"directory", path, user_name(found.st_uid), group_name(found.st_gid), mode.str()});
 }

@@ -11,6 +11,7 @@
 #include "codec/base/node_files.h"
 #include "codec/base/posix_io.h"
 #include "codec/base/quoting.h"
+#include "codec/bytes.h"
 #include "codec/setup_warning.h"
 #include "extension/programs/common/active_run.h"
 #include "extension/programs/ctl/setup/drop_in.h"

@@ -5,6 +5,7 @@
 #include <iostream>
 
 #include "codec/base/name_list.h"
+#include "codec/base/quoting.h"
 #include "codec/file_store.h"
 #include "extension/programs/ctl/setup/final_check.h"
 #include "extension/programs/ctl/setup/node_unit.h"

@@ -5,8 +5,10 @@
 #include <algorithm>
 
 #include "codec/base/node_files.h"
+#include "extension/programs/common/command_line.h"
 #include "extension/programs/ctl/setup/trial.h"
 #include "extension/programs/ctl/wording.h"
+#include "vfs/options/path_values.h"
 #include "vfs/options/settings.h"
 #include "vfs/os/database_path.h"
 
