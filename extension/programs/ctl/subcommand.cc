@@ -1,6 +1,7 @@
 #include "extension/programs/ctl/subcommand.h"
 
 #include <iostream>
+#include <limits>
 
 #include "codec/base/quoting.h"
 #include "codec/base/utf8.h"
@@ -141,17 +142,21 @@ constexpr Subcommand kSubcommands[] = {
      .example = "--database /var/lib/app",
      .run = list_databases},
     {.name = "files",
-     .arguments = "[list [PATH] | extract DIRECTORY [PATH] | choose | deleted | unprotected]",
-     .most_arguments = 3,
-     .options = {"single", "backup", "archive", "at"},
+     .arguments =
+         "[list [PATH] | extract DIRECTORY [PATH] | choose | deleted | unprotected | accept-loss PATH...]",
+     .most_arguments = std::numeric_limits<size_t>::max(),
+     .options = {"single", "backup", "archive", "at", "force"},
      .summary = "list or extract the files of dqlite-run --files",
      .details =
          "  list (the default)        show the stored files, or those below PATH\n"
          "  extract                   write them to the new DIRECTORY\n"
          "  choose                    let the cluster store this machine's files, if it has none yet or has other --files\n"
-         "                            options; asks for confirmation\n"
+         "                            options; asks for confirmation; needs --force if another machine has changes that\n"
+         "                            could not be stored\n"
          "  deleted                   show the deleted files that this machine keeps for a day\n"
-         "  unprotected               show this machine's paths that are not protected, with cause and remedy\n\n"
+         "  unprotected               show this machine's paths that are not protected, with cause and remedy\n"
+         "  accept-loss               let other machines start the program without the changes of PATH that cannot be\n"
+         "                            stored; asks for confirmation\n\n"
          "Stored files come from the cluster, with --backup from a backup, and with --at from a past moment of the archive.\n"
          "With --node or --at, all of them are first copied to TMPDIR or /var/tmp. A database that is stored page by page is\n"
          "extracted as a plain SQLite file.",

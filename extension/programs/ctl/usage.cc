@@ -42,7 +42,7 @@ constexpr Option kOptions[] = {
     {"limit", "NUMBER", "show only the first rows"},
     {"table", "NAME", "show only this table"},
     {"single", "NAME", "the lock, if several are held", "lock name program"},
-    {"force", "", "kill the program instead of waiting for its shutdown", "kill now"},
+    {"force", "", "proceed even if the program's latest work is lost, as described above", "kill now"},
     {"client", "NAME", "create a key for this client", "name user"},
     {"read_only", "", "the client cannot write", "ro read"},
     {"timeout", "TIME", "how long to wait for the cluster, such as 30s or 2min", "t wait", true},

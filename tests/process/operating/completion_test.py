@@ -54,7 +54,7 @@ class CompletionTest(unittest.TestCase):
                 (("role", ""), ""),
                 (("role", "db1", ":", "9001", "--yes", "s"), "standby spare"),
                 (("archive", "--archive", "=", "x", "c"), "check choose"),
-                (("files", ""), "list extract choose deleted unprotected"),
+                (("files", ""), "list extract choose deleted unprotected accept-loss"),
                 (("files", "extract", ""), ""),
                 (("backup", ""), ""),
                 (("status", "--database", ""), ""),
