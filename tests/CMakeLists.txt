@@ -74,6 +74,7 @@ target_compile_definitions(test_raft PRIVATE DQLITE_TRANSCRIPTS="${CMAKE_CURRENT
   DQLITE_RELEASED="${CMAKE_CURRENT_SOURCE_DIR}/released")
 dqlite_tests(vfs 4 vfs fault_file_system PkgConfig::SQLITE)
 dqlite_tests(extension 1 extension run ctl fault_file_system PkgConfig::SQLITE)
+target_compile_definitions(test_extension PRIVATE DQLITE_RELEASED="${CMAKE_CURRENT_SOURCE_DIR}/released")
 dqlite_tests(files 1 replicated_files PkgConfig::SQLITE)
 set_tests_properties(raft-1 extension-1 PROPERTIES COST 2)  # the longest ones begin first
 

@@ -49,6 +49,13 @@ def begin_three(cluster, addresses):
     cluster.wait_answer("n1", "SELECT count(*) FROM dqlite_cluster WHERE role = 'voter';", ["3"])
 
 
+def choose_files(cluster, name):
+    """Does what `dqlite-ctl files choose` does. Otherwise the first launcher would wait for the others, which run only after it."""
+    choice = cluster.root / name / "dqlite-node/files/default.chosen"
+    choice.parent.mkdir()
+    choice.touch()
+
+
 def written(cluster, name):
     """Bytes that the node's process has written to any file."""
     with open(f"/proc/{cluster.shells[name].pid}/io", encoding="ascii") as io:
@@ -220,6 +227,7 @@ def three_with_locks(cluster, addresses):
 def three_with_files(cluster, addresses):
     """At feature level 5. n1 has stored a file of several chunks and a link, and has deleted a file. The others have no files yet."""
     begin_three(cluster, addresses)
+    choose_files(cluster, "n1")
     run_with_files(cluster, "n1", "mkdir 2026; seq 30000 >2026/numbers; ln -s 2026/numbers link; touch deleted")
     run_with_files(cluster, "n1", "rm deleted")
     write_rows(cluster, "n1", 21, 40)
@@ -230,6 +238,7 @@ def three_with_files(cluster, addresses):
 def three_stale_with_files(cluster, addresses):
     """Each machine has run the program, n3 last. Only their launchers' state shows that the stale files of n1 and n2 were stored."""
     begin_three(cluster, addresses)
+    choose_files(cluster, "n1")
     run_with_files(cluster, "n1", "mkdir 2025; seq 100 >2025/numbers; echo old >deleted")
     run_with_files(cluster, "n2", "mv 2025 2026; ln -s 2026/numbers link")
     run_with_files(cluster, "n3", "seq 30000 >2026/numbers; rm deleted")
@@ -244,9 +253,7 @@ def three_with_pages(cluster, addresses):
         return f"WITH s(i) AS (VALUES({first}) UNION ALL SELECT i + 1 FROM s WHERE i < {last}) INSERT INTO t SELECT {ROW.format(id='i')} FROM s"
 
     begin_three(cluster, addresses)
-    choice = cluster.root / "n1/dqlite-node/files/default.chosen"  # as by `dqlite-ctl files choose`, because one launcher runs at a time
-    choice.parent.mkdir()
-    choice.touch()
+    choose_files(cluster, "n1")
     run_static_program(cluster, "n1", f"PRAGMA journal_mode = WAL; CREATE TABLE {TABLE}; {insert(1, STATIC_ROWS // 2)}")
     run_static_program(cluster, "n2", insert(STATIC_ROWS // 2 + 1, STATIC_ROWS))
     write_rows(cluster, "n1", 21, 40)
