@@ -171,17 +171,20 @@ count_costs() {
   tests/bench/counts.py
 }
 
-# The tests that run the library of a release, and the names of those that need only the previous release.
-mixed_files=("$ROOT"/tests/released/{*_mixed,feature_level,parameters,upgrade}_test.py)
-with_previous="previous or $PREVIOUS_RELEASE"
+# The tests that run the binaries of the previous release, and those that run the binaries of all releases.
+mixed_files=("$ROOT"/tests/released/{*_mixed,feature_level,upgrade}_test.py)
+older_files=("$ROOT"/tests/released/older_*_test.py)
 
 released_tests() {
-  tests/pytest tests/released --no-skips "${mixed_files[@]/#/--ignore=}"
+  tests/pytest tests/released --no-skips "${mixed_files[@]/#/--ignore=}" "${older_files[@]/#/--ignore=}"
 }
 
-# mixed_tests SELECTION COMMIT...
 mixed_tests() {
-  when_idle tests/released/build "${@:2}" && with_product tests/pytest "${mixed_files[@]}" --no-skips -k "$1" -n 2
+  when_idle tests/released/build "$PREVIOUS_RELEASE" && with_product tests/pytest "${mixed_files[@]}" --no-skips -n 2
+}
+
+older_tests() {
+  when_idle tests/released/build && with_product tests/pytest "${older_files[@]}" --no-skips -n 2
 }
 
 example() {
@@ -221,8 +224,6 @@ step build quick checks "the library and the programs, with warnings as errors" 
 wait_for_steps || end_run
 # From here on, steps that need only the product must not wait for the build of the tests.
 ! wanted build quick || export DQLITE_IS_BUILT=1
-step old-tests release repeats "the process tests of the previous release on these binaries" tests/released/old_tests
-wait_for_steps  # some of those tests measure latency
 
 # The queue. The longest steps come first, so that no processor is idle at the end.
 step build-tests quick checks "the unit tests and the simulator, with warnings as errors" build_tests
@@ -243,7 +244,7 @@ else
 fi
 step thread ci repeats "thread sanitizer: ${thread_modules[*]}" thread
 step tidy ci checks "clang-tidy" when_idle check_style
-step mixed-long release tests "clusters with members of the older releases" mixed_tests "not ($with_previous)" "${RELEASES[@]}"
+step older release tests "the binaries of older releases: their data opens, and they are refused as peers" older_tests
 step toolchain release tests "the example with the newest gcc, CMake and OpenSSL, without dpkg" tests/integration/toolchain/run
 step versions release repeats "the oldest supported and the newest SQLite" tests/integration/versions/run -n 3
 step languages release tests "nodes in PHP, Go, Ruby, Perl, Node.js and Bun" with_product tests/integration/languages/run -n 2
@@ -260,7 +261,7 @@ step runner quick tests "the queue and the totals of this script" tests/pytest t
 step names quick checks "named tests and files exist; the README lists every page" check_names
 step unit quick tests "unit tests" unit
 step sim full seeds "whole nodes in virtual time, $sim_seeds seeds" nice -n 5 tests/sim/run --seeds $sim_seeds --every-event
-step mixed-short ci tests "clusters with members of the previous release" mixed_tests "$with_previous" "$PREVIOUS_RELEASE"
+step mixed-short ci tests "clusters with members of the previous release" mixed_tests
 step packages ci tests "the wheel, the npm package and the .deb, installed" tests/packages/run
 step corpus release checks "the fuzzers' corpus and seeded mutations of it" when_idle tests/fuzz/run --replay
 step scripts ci checks "flake8, mypy and shellcheck" check_scripts

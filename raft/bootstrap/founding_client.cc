@@ -4,6 +4,7 @@
 
 #include "raft/log/node_files.h"
 #include "raft/net/address.h"
+#include "raft/net/peer_version.h"
 
 namespace dqlite::raft {
 namespace {
@@ -34,6 +35,14 @@ Sighting sighting_of(const Result<net::ProbeAnswer>& answer, const std::string& 
     return seen;
   }
   const net::Hello& hello = answer->hello;
+  const Status version = net::check_peer_version("it", hello.release, hello.feature_level);
+  // An older member still counts as a member, because otherwise `dqlite-ctl found` could create a second cluster beside its own.
+  if (!version.is_ok() && hello.node_id == 0) {
+    seen.failure = version.message();
+    seen.has_refused = true;
+    return seen;
+  }
+
   seen.kind = Sighting::Kind::kOlder;
   seen.instance = hello.instance;
   seen.address = hello.address;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "raft/net/peer_version.h"
 #include "raft/recovery/force_new_cluster.h"
 
 namespace dqlite::raft {
@@ -240,6 +241,7 @@ Status HandshakePolicy::judge_boot(const net::Hello& hello) {
 }
 
 Status HandshakePolicy::judge_level(const net::Hello& hello) const {
+  DQLITE_TRY(net::check_peer_version(name_of(hello), hello.release, hello.feature_level));
   if (hello.feature_level >= configuration_.feature_level) return Status::ok();
   return {Code::kRefused, name_of(hello) +
                               " runs an older version that does not support the cluster's feature level " +

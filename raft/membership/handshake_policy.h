@@ -5,7 +5,8 @@
 // counter went back, or stands still with another nonce: that is the sign of a directory that was copied or
 // restored from a backup, and such a member could vote twice [B7]. A start is refused, too, while another
 // process of the same member is heard [M13]. The identity file keeps the boot counters of peers durably; their
-// nonces are known only while this process runs. Finally, a member must support the cluster's feature level.
+// nonces are known only while this process runs. Finally, a member must run the previous release or a later
+// version (raft/net/peer_version.h), and support the cluster's feature level.
 //
 // Members tell each other which starts they know, and at which addresses. So all of them refuse a copied
 // directory, even if only some have met the original, and the leader finds a member that has moved. Each

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "raft/net/peer_version.h"
+
 namespace dqlite::raft::net {
 namespace {
 
@@ -28,6 +30,13 @@ JoinReply reply_for_former_member(const std::string& address) {
   return reply;
 }
 
+JoinReply reply_for_older_version(const Status& reason) {
+  JoinReply reply;
+  reply.code = JoinCode::kRefused;
+  reply.message = reason.message();
+  return reply;
+}
+
 }  // namespace
 
 void JoinExchange::tick(uint64_t now_ms) {
@@ -42,6 +51,12 @@ void JoinExchange::on_frame(Connection& connection, const Frame& frame) {
   if (frame.type != FrameType::kHelloAck) return Exchange::on_frame(connection, frame);
   const Result<HelloAck> ack = decode_hello_ack(frame.body);
   if (!ack) return finish(ack.status());
+
+  // An older leader would add this node, which would then refuse the leader and remain a member that never responds.
+  const Status version =
+      check_peer_version("the node at " + target(), ack->hello.release, ack->hello.feature_level);
+  if (!version.is_ok()) return finish(reply_for_older_version(version));
+
   if (request_.former_id != 0 && !ack->hello.features.readmits)
     return finish(reply_for_former_member(target()));
   if (own_hello().replica.is_standby && !ack->hello.features.knows_replicas &&

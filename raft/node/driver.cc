@@ -6,6 +6,7 @@
 #include "codec/base/event_log.h"
 #include "raft/bootstrap/local_data.h"
 #include "raft/core/configuration.h"
+#include "raft/net/peer_version.h"
 
 namespace dqlite::raft {
 namespace {
@@ -299,10 +300,7 @@ void Driver::handle_join_as_member(net::ConnectionId from, const net::JoinReques
   }
 
   // After kNew the node asks again, and knows that this request had no effect.
-  net::JoinReply reply;
-  reply.code = must_wait ? net::JoinCode::kNew : net::JoinCode::kNotAdmitted;
-  reply.message = admitted.message();
-  transport_.reply(from, reply);
+  refuse_join(from, must_wait ? net::JoinCode::kNew : net::JoinCode::kNotAdmitted, admitted);
 }
 
 SharedBytes Driver::reservations() {
@@ -310,17 +308,28 @@ SharedBytes Driver::reservations() {
   return data == nullptr ? nullptr : data->reservations();
 }
 
-void Driver::handle_request(net::ConnectionId from, net::Request request) {
-  const auto* join = std::get_if<net::JoinRequest>(&request);
-  if (member() && join != nullptr) return handle_join_as_member(from, *join);
-  if (member()) return member_->handle_request(from, std::move(request));
-  if (join == nullptr) return;
-  if (!member_ || join->instance == identity().instance)
-    return transport_.reply(from, joiner_.answer_join(*join));
+void Driver::handle_join(net::ConnectionId from, const net::JoinRequest& request) {
+  // The request is refused instead of the hello, because only a reply tells the other node that its join had no effect.
+  const Status version =
+      net::check_peer_version("the joining node at " + request.address, "", request.feature_level);
+  if (!version.is_ok()) return refuse_join(from, net::JoinCode::kRefused, version);
+
+  if (member()) return handle_join_as_member(from, request);
+  if (!member_ || request.instance == identity().instance)
+    return transport_.reply(from, joiner_.answer_join(request));
+  refuse_join(from, net::JoinCode::kLater, refusal());
+}
+
+void Driver::refuse_join(net::ConnectionId from, net::JoinCode code, const Status& reason) {
   net::JoinReply reply;
-  reply.code = net::JoinCode::kLater;
-  reply.message = refusal().message();
+  reply.code = code;
+  reply.message = reason.message();
   transport_.reply(from, reply);
+}
+
+void Driver::handle_request(net::ConnectionId from, net::Request request) {
+  if (const auto* join = std::get_if<net::JoinRequest>(&request)) return handle_join(from, *join);
+  if (member()) member_->handle_request(from, std::move(request));
 }
 
 void Driver::handle_founding(net::ConnectionId from, const net::FoundingRequest& request) {

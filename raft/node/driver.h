@@ -139,6 +139,8 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
 
   void post_periodic_jobs();
   Status admit(const net::JoinRequest& request);
+  void handle_join(net::ConnectionId from, const net::JoinRequest& request);
+  void refuse_join(net::ConnectionId from, net::JoinCode code, const Status& reason);
   void handle_join_as_member(net::ConnectionId from, const net::JoinRequest& request);
   [[nodiscard]] PeerDiscovery::Membership membership() const;
   void describe_links(NodeStatus& status) const;

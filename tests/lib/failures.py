@@ -13,7 +13,6 @@ WIDTH = 300
 # A line that reports a failure, and how many of the following ones belong to it.
 REPORTS = [
     (r"error: Failure in TEST", 3),  # CppUTest
-    (r"^not accepted, ", 0),  # tests/released/old_tests
     (r"^seed \d+: ", 1),
     (r"(ERROR|WARNING): \w+Sanitizer|ERROR: libFuzzer|^SUMMARY: |runtime error: |Assertion .* failed", 0),
     (r"#\d+ .*::testBody", 0),  # the test in a sanitizer's stack

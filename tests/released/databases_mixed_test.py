@@ -1,14 +1,15 @@
-"""A release and the present version agree on which databases exist, whichever of them creates and drops."""
+"""The previous release and the present version agree on which databases exist, whichever of them creates and drops."""
 
 from cluster import Cluster
+from clusters import NAMES
 from processes import EXTENSION, ScratchTest, wait_until
-from upgrade_test import FIFTH, FOURTH, NAMES, PREVIOUS, THIRD, released
+from releases import PREVIOUS, released
 
 
-class MixedDatabasesTest(ScratchTest):
+class DatabasesTest(ScratchTest):
     """`self.rows` has the only row of each database that exists. A name that is used again gets another row."""
 
-    RELEASE = THIRD
+    RELEASE = PREVIOUS
 
     def setUp(self):
         super().setUp()
@@ -67,6 +68,29 @@ class MixedDatabasesTest(ScratchTest):
             self.cluster.wait_answer(name, "SELECT value FROM dqlite_status WHERE name IN ('fault', 'warning') AND value IS NOT NULL;", [])
         self.cluster.wait_answer("n1", "SELECT result, count(*) FROM dqlite_verify GROUP BY result;", [f"ok|{len(self.rows) * len(self.cluster.shells)}"])
 
+    def check_second_upgrade(self, names, stop, is_rolling=True):
+        """The release does not update the files that only the present version knows."""
+        self.voters = len(names)
+        self.found(EXTENSION)
+        for name in names[1:]:
+            self.open(name, EXTENSION)
+        self.cluster.wait_answer("n1", "SELECT count(*) FROM dqlite_cluster WHERE role = 'voter';", [str(len(names))])
+        for extension in (self.old, EXTENSION, self.old, EXTENSION):
+            for group in [[name] for name in names] if is_rolling else [names]:
+                for name in group:
+                    stop(name)
+                for name in group:
+                    self.open(name, extension)
+            self.check()
+            self.create_and_drop("n1")
+            self.checkpoint("n1")
+            self.create_and_drop("n1")
+            self.check()
+        self.open("n4", EXTENSION)
+        self.check()
+
+
+class MixedDatabasesTest(DatabasesTest):
     def test_each_version_creates_and_drops_under_a_leader_of_each_version(self):
         self.found(self.old)
         self.open("n2", EXTENSION)
@@ -76,15 +100,6 @@ class MixedDatabasesTest(ScratchTest):
             for name in ("n2", "n3"):
                 self.create_and_drop(name)
                 self.check()
-
-    def check_moved_aside(self, name, *databases):
-        """A snapshot of the release omits a dropped database without naming its drop, which is no reason to delete it."""
-        self.cluster.wait_answer(name, "SELECT name FROM dqlite_databases;", sorted(self.rows))
-        for database in databases:
-            path = self.directory / name / f"{database}.aside-1"
-            wait_until(path.exists, path.name)
-            self.assertEqual([f"{database} of round 0"], self.stock(path, "SELECT x FROM t"))
-            path.unlink()
 
     def check_snapshots(self, founder, sender, receiver):
         """n2 is down during the drops. n3 joins after them, so its Raft log does not have them."""
@@ -101,8 +116,6 @@ class MixedDatabasesTest(ScratchTest):
         self.set_role("n1", "standby")  # after an election it would send the entries instead of a snapshot
         self.assertGreaterEqual(self.number("n3", "log_start"), missed)
         self.open("n2", receiver)
-        if receiver == EXTENSION and self.RELEASE == THIRD:
-            self.check_moved_aside("n2", "reused.db", "tenant-0.db")
         self.check()
         wait_until(lambda: self.number("n2", "log_start") >= missed, "the snapshot to replace the Raft log of n2")
         self.cluster.kill("n2")
@@ -137,25 +150,6 @@ class MixedDatabasesTest(ScratchTest):
     def test_the_release_gets_a_lost_database(self):
         self.check_repair(EXTENSION, self.old)
 
-    def check_second_upgrade(self, names, stop):
-        """The release does not update the files that only the present version knows."""
-        self.voters = len(names)
-        self.found(EXTENSION)
-        for name in names[1:]:
-            self.open(name, EXTENSION)
-        self.cluster.wait_answer("n1", "SELECT count(*) FROM dqlite_cluster WHERE role = 'voter';", [str(len(names))])
-        for extension in (self.old, EXTENSION, self.old, EXTENSION):
-            for name in names:
-                stop(name)
-                self.open(name, extension)
-            self.check()
-            self.create_and_drop("n1")
-            self.checkpoint("n1")
-            self.create_and_drop("n1")
-            self.check()
-        self.open("n4", EXTENSION)
-        self.check()
-
     def test_a_single_node_keeps_the_creates_and_drops_of_a_downgrade(self):
         self.check_second_upgrade(NAMES[:1], self.cluster.quit)
 
@@ -167,15 +161,3 @@ class MixedDatabasesTest(ScratchTest):
 
     def test_killed_members_keep_the_creates_and_drops_of_a_downgrade(self):
         self.check_second_upgrade(NAMES, self.cluster.kill)
-
-
-class FourthMixedDatabasesTest(MixedDatabasesTest):
-    RELEASE = FOURTH
-
-
-class FifthMixedDatabasesTest(MixedDatabasesTest):
-    RELEASE = FIFTH
-
-
-class PreviousMixedDatabasesTest(MixedDatabasesTest):
-    RELEASE = PREVIOUS

@@ -1,6 +1,5 @@
-"""--single --files on machines of which some run the launcher and the library of a release: no file is lost or moved aside."""
+"""--single --files on machines of which some run the launcher and the library of the previous release: no file is lost or moved aside."""
 
-import json
 import os
 import shutil
 from unittest import mock
@@ -8,19 +7,17 @@ from unittest import mock
 from encrypted import make_key
 from nodes import NODES
 from processes import EXTENSION
+from releases import PREVIOUS, released
 from replicated_files import FilesTest, write
 from supervising import until
-from upgrade_test import PREVIOUS, released
 
 
 class PreviousMixedFilesTest(FilesTest):
     """`self.uploads` has the content that each file below `uploads` must have. `self.holder` is the machine that runs `self.program`."""
 
-    RELEASE = PREVIOUS
-
     def setUp(self):
         super().setUp()
-        self.old = released(self.RELEASE)
+        self.old = released(PREVIOUS)
         self.libraries = {}  # by machine
         self.uploads = {"kept": "existing", "changed": "existing", "deleted-0": "to delete", "renamed-0": "to rename", "album-0/photo": "to move"}
         self.run_count = self.round = 0
@@ -138,33 +135,3 @@ class PreviousMixedFilesTest(FilesTest):
         self.expect_all_current()
         for name in NODES:
             self.assertEqual(self.content("cluster.key"), self.content(f"{name}/cluster.key"), name)
-
-    def test_the_key_stays_stored_until_the_last_launcher_is_upgraded(self):
-        """All nodes are upgraded. The key is outside their directories, so they cannot hide it from the older launchers."""
-        if self.execute("unshare", "--user", "--map-root-user", "--mount", "true").returncode != 0:
-            self.skipTest("no user namespace can be created here")
-
-        def launch(name, library):
-            own_keys = ["unshare", "--user", "--map-root-user", "--mount", "sh", "-ec", f'mount --bind keys-{name} keys; exec "$@"', "sh"]
-            with mock.patch("single.RUN", library.with_name("dqlite-run")):
-                self.launch(name, "--files", "keys", alone=True, prefix=own_keys, program=["sleep", "1000"])
-
-        self.stock("n1/app.db", "CREATE TABLE t(x)")
-        (self.directory / "keys").mkdir()
-        make_key(self.directory / "keys/key")
-        for name in NODES:
-            shutil.copytree(self.directory / "keys", self.directory / f"keys-{name}")
-            self.sidecar(name, "--tls", "keys/key")
-        self.wait_for_voters("n1")
-        for name in NODES:
-            launch(name, EXTENSION if name == "n2" else self.old)
-        self.run_number(1)
-        self.wait_for_waiters("n1", 2)
-        self.assertEqual(0, self.ctl("n1", "switchover", self.addresses["n2"]).returncode)
-        self.expect_status("n1", "keys/key is stored with the files")
-
-        self.stop_machines("n1", "n3")
-        for name in ("n1", "n3"):
-            launch(name, EXTENSION)
-        until(lambda: json.loads(self.ctl("n2", "files", "--json").stdout) == [], "the key to leave the store")
-        self.assertEqual([self.content("keys/key")] * 3, [self.content(f"keys-{name}/key") for name in NODES])

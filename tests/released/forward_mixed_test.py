@@ -4,12 +4,10 @@ from unittest import mock
 
 from nodes import NODES
 from processes import EXTENSION
+from releases import PREVIOUS, released
 from site_machines import SiteTest
 from sockets import ESTABLISHED, LOCAL, sockets_at
 from supervising import stop_process, until
-from upgrade_test import released
-
-RELEASE = "d2e9bfed"  # the last one that returns connections with an urgent byte
 
 
 class PreviousMixedForwardTest(SiteTest):
@@ -35,16 +33,16 @@ class PreviousMixedForwardTest(SiteTest):
 
     def test_an_old_holder_returns_a_request_to_a_new_waiter(self):
         self.set_mode("closed")
-        self.form(released(RELEASE), EXTENSION)
+        self.form(released(PREVIOUS), EXTENSION)
         self.check_held_request_survives_the_holders_exit()
 
     def test_a_new_holder_returns_a_request_to_an_old_waiter(self):
         self.set_mode("closed")
-        self.form(EXTENSION, released(RELEASE))
+        self.form(EXTENSION, released(PREVIOUS))
         self.check_held_request_survives_the_holders_exit()
 
     def test_a_health_check_moves_the_program_to_an_old_launcher_under_an_old_leader(self):
-        self.form(EXTENSION, released(RELEASE), "--health-check", str(self.program_port), "--health-timeout", "3s")
+        self.form(EXTENSION, released(PREVIOUS), "--health-check", str(self.program_port), "--health-timeout", "3s")
         self.assertEqual(["n1"] * 3, [self.get(name) for name in NODES])
         self.wait_for_service("n1", "serving")
         self.assertEqual(0, self.ctl("n1", "transfer", self.addresses["n2"]).returncode)

@@ -1,17 +1,17 @@
-"""New machines of which some run a release. The fourth release knows nothing of the data on other machines."""
+"""New machines of which some run the previous release."""
 
 import child
 from existing_data import ExistingDataTest, application
 from nodes import NODES
 from processes import EXTENSION, IS_LONG, wait_until
+from releases import PREVIOUS, released
 from retries import RESERVED
-from upgrade_test import FIFTH, FOURTH, PREVIOUS, released
 
-ROUNDS = 8 if IS_LONG else 2  # that release orders the machines by a random number
+ROUNDS = 8 if IS_LONG else 2  # the machines are ordered by a random number
 
 
-class MixedFoundingTest(ExistingDataTest):
-    release = FOURTH
+class FoundingTest(ExistingDataTest):
+    release = PREVIOUS
 
     def launch_all(self, older):
         for name in NODES:
@@ -30,14 +30,25 @@ class MixedFoundingTest(ExistingDataTest):
     def check_one_cluster(self):
         self.assertEqual(1, len({program.status("cluster_id") for program in self.programs.values()}))
 
+    def check_the_release_reads_the_stored_reservations(self):
+        self.make("n1/users.db", "old")
+        self.launch_all(older=[])
+        self.expect_rows([])
+        for program in self.programs.values():
+            program.kill()
+        for name in ("n2", "n3"):
+            self.launch_older(name)
+        self.expect_rows([], ["n2", "n3"])
+
+        reader = self.programs["n2"].enter("file:n2/users.db?vfs=dqlite&timeout=100", 0)
+        self.assertIn(RESERVED, reader.fails("SELECT * FROM t")[1])
+
+
+class MixedFoundingTest(FoundingTest):
+    def test_the_previous_release_reads_the_stored_reservations(self):
+        self.check_the_release_reads_the_stored_reservations()
+
     def test_machines_of_the_previous_release_give_and_receive_the_first_data(self):
-        self.check_first_data(PREVIOUS)
-
-    def test_machines_of_the_fifth_release_give_and_receive_the_first_data(self):
-        self.check_first_data(FIFTH)
-
-    def check_first_data(self, release):
-        self.release = release
         for older in (["n1"], ["n2", "n3"]):
             self.reset()
             self.make("n1/app.db", "old")
@@ -62,7 +73,7 @@ class MixedFoundingTest(ExistingDataTest):
 
             self.expect_rows(["old"], ["n1"])
             for name in ("n2", "n3"):
-                self.programs[name].outcome()  # an older version gets an error instead of waiting for an adoption
+                self.programs[name].outcome()
                 self.assertEqual(["old"], self.programs[name].insist(application, f"{name}/app.db", also=RESERVED))
             self.assertEqual(["unopened"], self.programs["n3"].insist(application, "n3/unopened.db", also=RESERVED))
             self.assertEqual([], self.files_aside())
@@ -78,25 +89,7 @@ class MixedFoundingTest(ExistingDataTest):
         self.assertEqual(["interrupted"], self.programs["n3"].insist(application, "n3/users.db", also=RESERVED))
         self.assertEqual([], self.files_aside())
 
-    def test_a_rolling_upgrade_reserves_the_unopened_files(self):
-        self.make("n1/users.db", "old")
-        self.launch_all(older=NODES)
-        self.expect_rows([])
-        for name in NODES:
-            self.programs[name].kill()
-            self.launch(name, database="").outcome()
-
-        wait_until((self.directory / "n3/dqlite-node/reserved").exists, "the reservation")
-        self.assertEqual(["old"], self.programs["n3"].insist(application, "n3/users.db"))
-
     def test_members_of_the_previous_release_give_and_receive_later_reservations(self):
-        self.check_later_reservations(PREVIOUS)
-
-    def test_members_of_the_fifth_release_give_and_receive_later_reservations(self):
-        self.check_later_reservations(FIFTH)
-
-    def check_later_reservations(self, release):
-        self.release = release
         self.launch_all(older=["n2", "n3"])
         self.expect_rows([])
         for holder, reader, launch in (("n1", "n2", lambda name: self.launch(name, database="")), ("n2", "n1", self.launch_older)):
@@ -109,23 +102,3 @@ class MixedFoundingTest(ExistingDataTest):
             wait_until((self.directory / reader / "dqlite-node/reserved").exists, "the reservation")
             self.assertEqual([holder], self.programs[reader].insist(application, f"{reader}/{holder}.db", also=RESERVED))
         self.assertEqual([], self.programs["n1"].insist(application, "n1/new.db"))
-
-    def test_the_previous_release_reads_the_stored_reservations(self):
-        self.check_stored_reservations(PREVIOUS)
-
-    def test_the_fifth_release_reads_the_stored_reservations(self):
-        self.check_stored_reservations(FIFTH)
-
-    def check_stored_reservations(self, release):
-        self.release = release
-        self.make("n1/users.db", "old")
-        self.launch_all(older=[])
-        self.expect_rows([])
-        for program in self.programs.values():
-            program.kill()
-        for name in ("n2", "n3"):
-            self.launch_older(name)
-        self.expect_rows([], ["n2", "n3"])
-
-        reader = self.programs["n2"].enter("file:n2/users.db?vfs=dqlite&timeout=100", 0)
-        self.assertIn(RESERVED, reader.fails("SELECT * FROM t")[1])

@@ -1,42 +1,31 @@
-"""Clean stops in a cluster with members of a release. A leader of the fifth release takes the vote of every member that asks."""
+"""Clean stops in a cluster with members of the previous release."""
 
 from controlling import ControllingTest
 from processes import EXTENSION
-from upgrade_test import FIFTH, PREVIOUS, released
+from releases import PREVIOUS, released
 
 ROLES = "SELECT role FROM dqlite_cluster ORDER BY id"
 
 
 class MixedStopsTest(ControllingTest):
-    def form(self, older, standby="", release=FIFTH):
+    def form(self, older):
         """Starts the voters n1 to n3, of which n1 leads, and the standbys n4 and n5."""
         for name in "n1", "n2", "n3", "n4", "n5":
-            self.extension = released(release) if name in older else EXTENSION
+            self.extension = released(PREVIOUS) if name in older else EXTENSION
             if name == "n1":
                 self.open(name, "tls=n1.key").sql("CREATE TABLE t(x)")
             else:
-                self.add(name, standby if name > "n3" else "")
+                self.add(name)
             if name == "n3":
                 self.expect_rows(self.nodes["n1"], ROLES, ["voter"] * 3)
 
-    def test_votes_move_under_a_leader_of_the_fifth_release(self):
-        self.check_votes_move(FIFTH)
-
     def test_votes_move_under_a_leader_of_the_previous_release(self):
-        self.check_votes_move(PREVIOUS)
-
-    def check_votes_move(self, release):
-        self.form(older={"n1", "n4"}, release=release)
+        self.form(older={"n1", "n4"})
         self.nodes["n2"].end()
         self.nodes["n3"].end()
         self.expect_rows(self.nodes["n5"], "DELETE FROM t", [])
 
-    def test_a_leader_of_the_fifth_release_is_not_asked_to_promote_a_higher_weight(self):
-        self.form(older={"n1"}, standby="weight=10")
-        self.nodes["n2"].end()
-        self.assertEqual(["voter"] * 3 + ["standby"] * 2, self.nodes["n1"].sql(ROLES))
-
-    def test_all_voters_stop_together_beside_standbys_of_the_fifth_release(self):
+    def test_all_voters_stop_together_beside_standbys_of_the_previous_release(self):
         self.form(older={"n4", "n5"})
         voters = [self.nodes[name].process for name in ("n1", "n2", "n3")]
         for voter in voters:
@@ -45,7 +34,7 @@ class MixedStopsTest(ControllingTest):
             voter.wait()
         self.expect_rows(self.nodes["n5"], "DELETE FROM t", [])
 
-    def test_a_voter_of_the_fifth_release_yields_its_vote(self):
+    def test_a_voter_of_the_previous_release_yields_its_vote(self):
         self.form(older={"n2", "n3"})
         self.nodes["n2"].end()
         self.expect_rows(self.nodes["n1"], ROLES + " LIMIT 2", ["voter", "standby"])

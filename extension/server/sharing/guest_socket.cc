@@ -202,7 +202,8 @@ Result<std::unique_ptr<vfs::Link>> HostDialer::dial(Deadline) {
   if (!socket) return Status(Code::kBusy, silence());
   // A host raises the host generation before it listens.
   DQLITE_TRY(generation_.refresh());
-  const codec::sharing::Hello hello{.who = "process " + std::to_string(::getpid()), .sends_fence = 1};
+  const codec::sharing::Hello hello{
+      .who = "process " + std::to_string(::getpid()), .sends_fence = 1, .release = DQLITE_VERSION};
   return std::make_unique<vfs::Link>(std::move(*socket), hello);
 }
 

@@ -57,14 +57,18 @@ Status NodeLeaseService::admit_member(const codec::sharing::Hello& hello) {
           node_.consensus().status().address + " does not recognize this node as a member of its cluster"};
 }
 
-// The host cannot tell whether an older guest belongs to a program under --single, whose writes must be fenced.
 Status NodeLeaseService::admit_guest(const codec::sharing::Hello& hello) {
-  if (hello.sends_fence != 0 || node_.consensus().status().feature_level < raft::kFeatureLevelLocks)
-    return Status::ok();
+  return check_guest_version(hello, node_.directory());
+}
+
+// The previous release does not send its version, so `sends_fence` is the newest field that can be required of a guest.
+Status check_guest_version(const codec::sharing::Hello& hello, const std::string& directory) {
+  if (hello.sends_fence != 0) return Status::ok();
   return {Code::kRefused,
-          "cannot use the node of " + node_.directory() +
-              ": its cluster uses dqlite-run --single, and this program has loaded a dqlite library before "
-              "0.15.0; upgrade that library"};
+          "cannot use the node of " + directory +
+              ": it runs version " DQLITE_VERSION
+              ", and this program has loaded a dqlite library before 0.15.0; upgrade that library, "
+              "and restart the program"};
 }
 
 Result<Bytes> NodeLeaseService::call(ByteView request, const Cancel& is_cancelled) {

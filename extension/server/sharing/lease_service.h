@@ -24,6 +24,9 @@ class NodeLeaseService final : public vfs::LeaseService {
   LocalNode& node_;
 };
 
+// Returns kRefused, with the remedy, if a guest's library is too old for the node in `directory`.
+Status check_guest_version(const codec::sharing::Hello& hello, const std::string& directory);
+
 // A guest's open of a database, which the host judges and carries out like a further one of its own.
 
 // The first byte of the request (vfs::GuestNode::call).

@@ -22,7 +22,8 @@ class HelloKeeper final : public NullDelegate {
             .node_id = id_,
             .instance = 1000 + id_,
             .address = address.text(),
-            .failure_domain = ""};
+            .failure_domain = "",
+            .feature_level = kSupportedFeatureLevel};
   }
   Status judge_hello(const net::Hello& hello) override {
     hellos.push_back(hello);

@@ -21,7 +21,14 @@ class JoinDelegate final : public NullDelegate {
     handler->handle(from, std::get<net::JoinRequest>(request));
     asked++;
   }
+  net::Hello make_hello(NodeId) override {
+    net::Hello hello;
+    hello.peer_record.emplace();  // the release is sent only after it
+    hello.release = release;
+    return hello;
+  }
 
+  std::string release = "0.30.0";
   JoinHandler* handler = nullptr;
   int asked = 0;
 };
@@ -123,6 +130,16 @@ TEST_GROUP(JoinHandler) {
     return **answer;
   }
 };
+
+TEST(JoinHandler, a_leader_before_the_previous_release_is_not_asked) {
+  lead();
+  delegate.release = "0.24.0";
+  ask();
+  const net::JoinReply reply = answered();
+  CHECK(reply.code == net::JoinCode::kRefused);
+  STRCMP_CONTAINS("runs version 0.24.0", reply.message.c_str());
+  LONGS_EQUAL(0, delegate.asked);
+}
 
 TEST(JoinHandler, a_joiner_is_a_member_when_the_cluster_has_agreed) {
   lead();

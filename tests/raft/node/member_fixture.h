@@ -108,6 +108,7 @@ class MemberFixture : public Utest {
     net::Hello hello;
     hello.node_id = id;
     hello.instance = 1000 + id;
+    hello.feature_level = kSupportedFeatureLevel;
     WORKS(handshake.judge_hello(hello));
   }
   void teardown() override { WORKS(failure); }

@@ -38,7 +38,8 @@ void begin_join(const TestNode& node, const std::string& target) {
 }
 
 // Sends a join request for a node that does not run.
-net::JoinReply ask_to_join(const std::string& target, uint64_t instance, const std::string& address) {
+net::JoinReply ask_to_join(const std::string& target, uint64_t instance, const std::string& address,
+                           uint32_t feature_level = kSupportedFeatureLevel) {
   uv_loop_t loop;
   uv_loop_init(&loop);
   net::JoinReply answer;
@@ -48,6 +49,7 @@ net::JoinReply ask_to_join(const std::string& target, uint64_t instance, const s
     net::Hello hello;
     hello.instance = instance;
     hello.address = address;
+    hello.feature_level = feature_level;
     bool done = false;
     net::JoinExchange exchange(context, *net::parse_address(target), 0, hello, {instance, address, target},
                                10000, [&](const Result<net::JoinReply>& reply) {
@@ -119,6 +121,15 @@ TEST(NodeJoin, B7_a_node_that_died_before_it_stored_its_id_gets_the_same_id_agai
   CHECK(b.state_machine->wait_commands(1));
   LONGS_EQUAL(reply.node_id, b.node->status().identity.node_id);
   LONGS_EQUAL(2, a.node->status().members.size());
+}
+
+TEST(NodeJoin, a_node_before_the_previous_release_is_not_added) {
+  a.start();
+  a.found();
+  const net::JoinReply reply = ask_to_join(a.address(), 77, "127.0.0.1:1", kFeatureLevelFiles);
+  CHECK(reply.code == net::JoinCode::kRefused);
+  STRCMP_CONTAINS("the joining node at 127.0.0.1:1 runs a version before 0.30.0", reply.message.c_str());
+  LONGS_EQUAL(1, a.node->status().members.size());
 }
 
 TEST(NodeJoin, B7_two_new_nodes_that_join_each_other_are_told_so) {

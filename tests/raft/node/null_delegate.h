@@ -7,7 +7,11 @@ namespace dqlite::raft {
 
 class NullDelegate : public net::TransportDelegate {
  public:
-  net::Hello make_hello(NodeId) override { return {}; }
+  net::Hello make_hello(NodeId) override {
+    net::Hello hello;
+    hello.feature_level = kSupportedFeatureLevel;
+    return hello;
+  }
   Status judge_hello(const net::Hello&) override { return Status::ok(); }
   Status judge_answer(NodeId, const net::Hello&) override { return Status::ok(); }
   void handle_message(Message) override {}

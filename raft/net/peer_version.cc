@@ -1,0 +1,26 @@
+#include "raft/net/peer_version.h"
+
+#include <cstring>
+
+namespace dqlite::raft::net {
+namespace {
+
+bool is_too_old(const std::string& release, uint32_t feature_level) {
+  if (release.empty()) return feature_level < kOldestPeerFeatureLevel;
+  return ::strverscmp(release.c_str(), kOldestPeerRelease) < 0;
+}
+
+}  // namespace
+
+Status check_peer_version(const std::string& name, const std::string& release, uint32_t feature_level) {
+  if (!is_too_old(release, feature_level)) return Status::ok();
+
+  const std::string oldest = kOldestPeerRelease;
+  const std::string version = release.empty() ? "a version before " + oldest : "version " + release;
+  return {Code::kRefused, "dqlite version too old: " + name + " runs " + version +
+                              ", which cannot share a cluster with version " DQLITE_VERSION
+                              "; upgrade it to " +
+                              oldest + " first, or stop all machines and upgrade them together"};
+}
+
+}  // namespace dqlite::raft::net
