@@ -79,6 +79,14 @@ check_style() {
   return $code
 }
 
+# In seconds, this finds the usual causes of a failure of the steps `alone` and `musl`.
+check_portability() {
+  local code=0
+  tests/lib/includes.py --suspects || code=1
+  tests/lib/glibc_names.py || code=1
+  return $code
+}
+
 check_workflow() {
   if ! command -v micromamba >/dev/null; then
     echo "not checked: micromamba is missing, so actionlint cannot be installed"
@@ -265,6 +273,7 @@ step mixed-short ci tests "clusters with members of the previous release" mixed_
 step packages ci tests "the wheel, the npm package and the .deb, installed" tests/packages/run
 step corpus release checks "the fuzzers' corpus and seeded mutations of it" when_idle tests/fuzz/run --replay
 step scripts ci checks "flake8, mypy and shellcheck" check_scripts
+step portable ci checks "no source lacks an include or uses a name that musl lacks" check_portability
 step example full checks "examples/cluster.sh, twice in a row" example
 step format ci checks "clang-format" check_format
 step workflow release checks "actionlint" check_workflow

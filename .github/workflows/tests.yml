@@ -26,7 +26,7 @@ jobs:
         options:
           - --full
           - --only thread
-          - --only tidy --only format --only scripts
+          - --only tidy --only format --only scripts --only portable
           - --only packages --only mixed-short
     runs-on: ubuntu-24.04
     container: {image: 'debian:12', options: --init --privileged --shm-size 4g}

@@ -35,6 +35,7 @@ lld                   command:ld.lld         lld                       lld      
 flake8                command:flake8         python3-flake8            python-flake8               py3-flake8
 mypy                  command:mypy           python3-mypy              mypy                        py3-mypy
 shellcheck            command:shellcheck     ShellCheck                shellcheck                  shellcheck
+musl-dev              optional               -                         -                           -
 git                   command:git            git                       git                         git
 iproute2              command:tc             iproute,iproute-tc        iproute2                    iproute2
 btrfs-progs           command:mkfs.btrfs     btrfs-progs               btrfs-progs                 btrfs-progs

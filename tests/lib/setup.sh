@@ -17,7 +17,7 @@ EXAMPLE_PACKAGES=(g++ cmake ninja-build pkg-config libuv1-dev liblz4-dev libexpa
 # Packages that also build and run the unit tests.
 BUILD_PACKAGES=("${EXAMPLE_PACKAGES[@]}" libcpputest-dev openssl)
 # Packages for the linters.
-CHECK_PACKAGES=(clang-format flake8 mypy shellcheck)
+CHECK_PACKAGES=(clang clang-format flake8 musl-dev mypy shellcheck)
 # Packages for builds with a sanitizer. Without the symbolizer of llvm no suppression by name matches.
 SANITIZER_PACKAGES=(clang libclang-rt-dev llvm lld)
 # Packages for the networks, file systems and filters that the tests of real processes create, and for the manual's commands.
