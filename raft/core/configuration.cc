@@ -147,6 +147,24 @@ Result<Configuration> decode_configuration(ByteView bytes) {
   return configuration;
 }
 
+std::string feature_level_reason(uint32_t level) {
+  struct Feature {
+    const char* use;
+    const char* first_version;
+  };
+  constexpr Feature kFeatures[] = {{"dropping a database", "0.6.0"},
+                                   {"a database in a subdirectory", "0.11.0"},
+                                   {"a lock of --single", "0.15.0"},
+                                   {"--files", "0.24.0"},
+                                   {"storing a database page by page", "0.27.0"}};
+  static_assert(std::size(kFeatures) == kSupportedFeatureLevel - kFirstFeatureLevel);
+  if (level <= kFirstFeatureLevel || level > kSupportedFeatureLevel) return "";
+
+  const Feature& feature = kFeatures[level - kFirstFeatureLevel - 1];
+  return std::string("needed for ") + feature.use + "; prevents a downgrade below version " +
+         feature.first_version;
+}
+
 uint32_t feature_level_of(const Entry& entry) {
   const bool has_level = entry.kind == EntryKind::kConfiguration && entry.size_bytes() > 0;
   return has_level ? entry.payload->front() : kFirstFeatureLevel;

@@ -13,6 +13,8 @@
 //       2  0.6.0  entries that end a stream (Proposal::ended_stream), with which databases are dropped
 //       3  0.11.0 databases in subdirectories
 //       4  0.15.0 the holders of locks (raft/locks/README.md)
+//       5  0.24.0 stored files, without which no launcher claims their lock
+//       6  0.27.0 databases that are stored page by page among those files
 //
 // Above level 1, older versions are kept away in three places. A member stores the level as the format version of
 // its identity file before it stores anything else of that level, so an older library refuses the directory before
@@ -77,6 +79,9 @@ Bytes encode(const Configuration& configuration);
 Result<Configuration> decode_configuration(ByteView bytes);
 // Returns the level of a configuration entry, and the first level for any other entry.
 uint32_t feature_level_of(const Entry& entry);
+// Returns, for operators, the feature that has needed this level, and the versions that the level excludes. The text is empty for
+// the first level.
+std::string feature_level_reason(uint32_t level);
 
 // The state before the first entry of a log: what a snapshot or a compaction leaves in place of older
 // entries.

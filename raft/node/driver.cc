@@ -42,8 +42,18 @@ void EventReporter::observe(const NodeStatus& status) {
               {{"member", member.member.address}, {"id", member.member.id}, {"node", node_}});
   }
   report_leader(status);
+  report_feature_level(status);
   report_locks(status);
   before_ = status;
+}
+
+void EventReporter::report_feature_level(const NodeStatus& status) {
+  if (status.feature_level <= reported_level_) return;
+
+  reported_level_ = status.feature_level;
+  log_event(
+      Level::kInfo, "the feature level has risen",
+      {{"to", uint64_t{reported_level_}}, {"why", feature_level_reason(reported_level_)}, {"node", node_}});
 }
 
 void EventReporter::report_locks(const NodeStatus& status) const {
@@ -145,7 +155,8 @@ Driver::Driver(const Parts& parts)
       rejoiner_({parts.file, loop_, parts.reader, loop_.context(), handshake_,
                  [this] { return rejoin_targets(); }, [this] { member_->rejoin_refused(); },
                  [this](NodeId id) { rejoin_as(id); }}),
-      reporter_(parts.options.directory.substr(0, parts.options.directory.rfind('/')), kLostAfterMs) {
+      reporter_(parts.options.directory.substr(0, parts.options.directory.rfind('/')), kLostAfterMs,
+                parts.file.feature_level()) {
   loop_.context().security = parts.options.security;
   handshake_.set_identity(parts.file.identity(), "");
   set_weight(parts.options.weight);

@@ -25,18 +25,23 @@ namespace dqlite::raft {
 class EventReporter {
  public:
   // `node` names this node in each line. A member that is silent for `silence_ms` counts as lost.
-  EventReporter(std::string node, int64_t silence_ms) : node_(std::move(node)), silence_ms_(silence_ms) {}
+  // `feature_level` is that of the node's directory at the start.
+  EventReporter(std::string node, int64_t silence_ms, uint32_t feature_level)
+      : node_(std::move(node)), silence_ms_(silence_ms), reported_level_(feature_level) {}
 
   void observe(const NodeStatus& status);
 
  private:
   void report_leader(const NodeStatus& status);
+  void report_feature_level(const NodeStatus& status);
   void report_locks(const NodeStatus& status) const;
   void report_member(const MemberStatus& member, const MemberStatus* before, bool leads) const;
   [[nodiscard]] std::string why_elected(const NodeStatus& status) const;
 
   const std::string node_;
   const int64_t silence_ms_;
+  // Not taken from `before_`, because after each start the status begins at a lower level until the Raft log is known to be committed.
+  uint32_t reported_level_;
   NodeStatus before_;
   std::string last_leader_;  // address; stays while there is none
   bool has_lost_majority_ = false;
