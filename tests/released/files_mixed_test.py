@@ -9,6 +9,7 @@ from nodes import NODES
 from processes import EXTENSION
 from releases import PREVIOUS, released
 from replicated_files import FilesTest, write
+from states import launcher_of
 from supervising import until
 
 
@@ -25,7 +26,7 @@ class PreviousMixedFilesTest(FilesTest):
     def start_machine(self, name, library):
         self.libraries[name] = library
         tls = ["--tls", "cluster.key"] if self.content("cluster.key") else []
-        with mock.patch("single.RUN", library.with_name("dqlite-run")):
+        with mock.patch("single.RUN", launcher_of(library)):
             self.launch_with_files(name, *tls)
 
     def form(self, first, others):

@@ -7,6 +7,7 @@ from processes import EXTENSION
 from releases import PREVIOUS, released
 from site_machines import SiteTest
 from sockets import ESTABLISHED, LOCAL, sockets_at
+from states import launcher_of
 from supervising import stop_process, until
 
 
@@ -16,7 +17,7 @@ class PreviousMixedForwardTest(SiteTest):
         self.stock("n1/app.db", "CREATE TABLE t(x)")
         for name in NODES:
             library = first if name == "n1" else others
-            with mock.patch("single.RUN", library.with_name("dqlite-run")):
+            with mock.patch("single.RUN", launcher_of(library)):
                 self.launch_site(name, *(new_options if library == EXTENSION else []))
         self.assertEqual("n1", self.run_number(1).launcher)
         self.wait_for_waiters("n1", 2)

@@ -15,6 +15,7 @@ from nodes import NODES
 from processes import EXTENSION, ScratchTest, wait_until
 from releases import FIFTH, FIRST, FOURTH, OLDER, SECOND, SIXTH, THIRD, released
 from replicated_files import FilesTest
+from states import launcher_of
 from supervising import until
 
 
@@ -193,7 +194,7 @@ class OlderFilesTest(FilesTest):
 
         def start_machine(library):
             """The launcher does not know that the node's key is among the files."""
-            with mock.patch("single.RUN", library.with_name("dqlite-run")):
+            with mock.patch("single.RUN", launcher_of(library)):
                 node = self.sidecar("n1", "--tls", "keys/key", database="app.db", alone=True)
                 until(lambda: self.ctl("n1", "status").returncode == 0, "the node")
                 self.launch("n1", "--files", "keys", alone=True, program=["sleep", "1000"])

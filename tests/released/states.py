@@ -40,11 +40,16 @@ def start(root, extension, scratch):
     return Cluster(root, extension, environment={"LD_PRELOAD": str(library)})
 
 
+def launcher_of(library):
+    """Returns the dqlite-run that belongs to a library, of the present build or of a release."""
+    return library.with_name("dqlite-run")
+
+
 def run_with_files(cluster, name, script):
     """Returns the output of a shell script that runs in the node's directory `uploads`, under --single --files."""
     uploads = cluster.root / name / "uploads"
     uploads.mkdir(exist_ok=True)
-    return subprocess.run([cluster.extension.with_name("dqlite-run"), "--database", f"{uploads.parent}/", "--single", "--files", uploads,
+    return subprocess.run([launcher_of(cluster.extension), "--database", f"{uploads.parent}/", "--single", "--files", uploads,
                            "--", "sh", "-ec", script], cwd=uploads, env=os.environ | cluster.environment, check=True, timeout=100,
                           stdout=subprocess.PIPE, text=True).stdout
 
@@ -52,7 +57,7 @@ def run_with_files(cluster, name, script):
 def run_static_program(cluster, name, sql):
     """Returns the columns of the last row of SQL that a static program runs on `static.db`, which --files stores page by page."""
     database = cluster.root / name / "static.db"
-    return subprocess.run([cluster.extension.with_name("dqlite-run"), "--database", database, "--single", "--files", database.parent,
+    return subprocess.run([launcher_of(cluster.extension), "--database", database, "--single", "--files", database.parent,
                            "--forward", f"127.0.0.1:{free_port()}:{free_port()}", "--", static_server(), database, sql],
                           env=os.environ | cluster.environment, check=True, timeout=100, stdout=subprocess.PIPE, text=True).stdout.split()[1:]
 

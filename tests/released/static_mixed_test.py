@@ -2,6 +2,7 @@
 
 from nodes import NODES
 from releases import PREVIOUS, released
+from states import launcher_of
 from static_machines import MAKE_LARGE, StaticMachinesTest
 from static_program import dynamic_server
 
@@ -9,7 +10,7 @@ from static_program import dynamic_server
 class PreviousMixedPagesTest(StaticMachinesTest):
     def setUp(self):
         super().setUp()
-        self.old_launcher = released(PREVIOUS).with_name("dqlite-run")
+        self.old_launcher = launcher_of(released(PREVIOUS))
         self.stock("n1/app.db", "CREATE TABLE t(x); INSERT INTO t VALUES('old')")
 
     def feature_level(self):

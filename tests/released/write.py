@@ -16,8 +16,8 @@ import sys
 import tempfile
 import time
 
-from states import (HERE, MEMBERS, OPEN_PARAMETERS, ROW, STATIC_ROWS, TABLE, TENANTS, databases, facts, pack, run_static_program, run_with_files, start,
-                    unpack, wait_until)
+from states import (HERE, MEMBERS, OPEN_PARAMETERS, ROW, STATIC_ROWS, TABLE, TENANTS, databases, facts, launcher_of, pack, run_static_program,
+                    run_with_files, start, unpack, wait_until)
 
 NAMES = ("n1", "n2", "n3")
 # A page for each row: less than a transaction may have in memory, and several entries of the log. The same bytes in each,
@@ -209,7 +209,7 @@ def three_with_replica(cluster, addresses):
 def three_with_locks(cluster, addresses):
     """At feature level 4. The Raft log has the grant and the release of one lock, and another lock is held."""
     begin_three(cluster, addresses)
-    launcher = [cluster.extension.with_name("dqlite-run"), "--database", "n2/", "--takeover", "1h"]
+    launcher = [launcher_of(cluster.extension), "--database", "n2/", "--takeover", "1h"]
     options = {"cwd": cluster.root, "env": os.environ | cluster.environment}
     subprocess.run([*launcher, "--single=migrate", "--", "true"], check=True, **options)
     holder = subprocess.Popen([*launcher, "--single", "--", "sleep", "60"], **options)
@@ -284,7 +284,7 @@ def alone_restored(cluster, _):
 def alone_provisional(cluster, _):
     """dqlite-run has restored the databases, and its program has opened none of them."""
     (cluster.root / "n1").mkdir()
-    subprocess.run([cluster.extension.with_name("dqlite-run"), "--database", "n1/app.db", "--archive", archive_and_lose(cluster),
+    subprocess.run([launcher_of(cluster.extension), "--database", "n1/app.db", "--archive", archive_and_lose(cluster),
                     "--restore", "latest", "--", "true"], cwd=cluster.root, env=os.environ | cluster.environment, check=True)
     assert (cluster.root / "n1" / "dqlite-node" / "provisional").exists()
     return [20]
