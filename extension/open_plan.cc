@@ -31,6 +31,7 @@
 #include "vfs/options/open_request.h"
 #include "vfs/os/mount_point.h"
 #include "vfs/os/paged_databases.h"
+#include "vfs/os/separate_node.h"
 #include "vfs/os/sqlite_api.h"
 #include "vfs/replica/node_permissions.h"
 #include "vfs/sqlite/adopter.h"
@@ -179,6 +180,7 @@ class OpenPlan {
     DQLITE_TRY(read_request());
     if (!recorded_databases(node_directory_).contains(path_.name))
       DQLITE_TRY(vfs::check_not_paged(path_.directory, path_.name));
+    if (!vfs::has_node(path_.directory)) DQLITE_TRY(vfs::check_no_separate_node(path_.directory));
     DQLITE_TRY(vfs::check_permissions(file_, node_directory_));
     DQLITE_TRY_VALUE(RememberedParameters remembered, RememberedParameters::read(node_directory_));
     if (const std::optional<pid_t> host = raft::DirectoryLock::holder(node_directory_))
@@ -207,7 +209,11 @@ class OpenPlan {
 
   [[nodiscard]] Status try_action(const StartPlan& plan, const std::string& listen) const {
     using Action = StartPlan::Action;
-    if (!vfs::has_node(path_.directory) && ::access(path_.directory.c_str(), W_OK | X_OK) != 0) {
+    // A start creates the directory of --node-directory, and dqlite-run has checked that it can.
+    const bool is_directory_missing =
+        codec::is_file_store(path_.name) && base::inode_at(path_.directory) == 0;
+    if (!is_directory_missing && !vfs::has_node(path_.directory) &&
+        ::access(path_.directory.c_str(), W_OK | X_OK) != 0) {
       return {Code::kRefused, "cannot create " + node_directory_ + ": " + std::strerror(errno) +
                                   "; give this user write permission on the directory"};
     }

@@ -68,7 +68,7 @@ spec:
         - name: notes
           image: *image
           # Each pod forwards port 8080 to the application in the active pod.
-          command: [dqlite-run, --single, --stop-timeout, 20s, --may-host, "0", --forward, "8080:8000", --]
+          command: [dqlite-run, --single, --files, "off", --stop-timeout, 20s, --may-host, "0", --forward, "8080:8000", --]
           args: [gunicorn, --workers, "4", --bind, "127.0.0.1:8000", app]
           securityContext: *security
           resources: *resources

@@ -25,8 +25,10 @@
 #include "extension/programs/run/first_restore.h"
 #include "extension/programs/run/messages.h"
 #include "extension/programs/run/node_calls.h"
+#include "extension/programs/run/node_directory.h"
 #include "extension/programs/run/node_process.h"
 #include "extension/programs/run/paged_start.h"
+#include "extension/programs/run/required_choices.h"
 #include "extension/programs/run/run_options.h"
 #include "extension/programs/run/single/port_forwarder.h"
 #include "extension/programs/run/single/single_supervisor.h"
@@ -42,6 +44,7 @@
 namespace {
 
 using namespace dqlite;
+using launcher::node_directory_of;
 using launcher::Options;
 using launcher::files::Paging;
 
@@ -74,12 +77,20 @@ constexpr const char* kHelp =
     "  --allow-unreplicated      start a program whose SQLite cannot be reached, with a plain file\n"
     "\n"
     "For a program that must run on one machine at a time:\n"
-    "  --single[=NAME]           run the program only while this machine holds the lock NAME\n"
+    "  --single[=NAME]           run the program only while this machine holds the lock NAME; without a NAME,\n"
+    "                            it requires one of the next two options\n"
+    "  --files DIR               replicate the ordinary files in this directory too; may be repeated; requires\n"
+    "                            --forward PORT:PROGRAM_PORT or --forward off\n"
+    "  --files off               replicate only the database; a failover loses the program's other files\n"
+    "  --files-exclude PATTERN   leave out names such as logs, or paths such as data/cache; may be repeated\n"
+    "  --accept-loss PATH        let other machines start the program without the changes of PATH that cannot be\n"
+    "                            stored; may be repeated\n"
     "  --takeover TIME           start it on another machine this long after a failure; 10s by default\n"
     "  --stop-timeout TIME       kill it this long after a stop or a move; by default 30s after an automatic move,\n"
     "                            or after any move with --health-check; also limits the wait for slow clients at an exit\n"
     "  --forward [HOST:]PORT:PROGRAM_PORT\n"
     "                            pass TCP connections from every machine to the program; may be repeated\n"
+    "  --forward off             let no response wait for the files; a failover can lose an answered upload\n"
     "  --forward [HOST:]PORT [--forward-to [HOST:]PORT]\n"
     "                            listen only while waiting, on the program's port, unless --forward-to names another\n"
     "  --forward-as-remote       reach the program from this machine's address instead of 127.0.0.1\n"
@@ -88,10 +99,10 @@ constexpr const char* kHelp =
     "  --health-timeout TIME     do so after this long without a success; 30s by default\n"
     "  --health-start-period TIME\n"
     "                            add this time before the program's first success; 10m by default\n"
-    "  --files DIR               replicate the ordinary files in this directory too; may be repeated\n"
-    "  --files-exclude PATTERN   leave out names such as logs, or paths such as data/cache; may be repeated\n"
     "  --paged                   store FILE page by page with those files; implied if the program's SQLite cannot be\n"
     "                            reached, as in a static or pure Go program, unless a script starts it\n"
+    "  --node-directory DIR      keep the node of such a program in DIR, outside the program's own directories;\n"
+    "                            required for a new node\n"
     "\n"
     "'dqlite-ctl setup' also writes --unit, --if-active LOCK and --while-active LOCK into its drop-ins.\n"
     "\n"
@@ -144,10 +155,6 @@ Status admit(const Reachability& found) {
   }
   if (found.reach != kReachable && found.reach != kUnknown) warn(launcher::explanation_of(found));
   return Status::ok();
-}
-
-std::string node_directory_of(const Options& options) {
-  return vfs::locate_database(vfs::without_links(options.database)).directory;
 }
 
 // An archive needs a process that outlives the program, which a signal or _exit() may end at any time.
@@ -234,6 +241,12 @@ int refuse_program(const Options& options) {
                              options.advice_on_program);
 }
 
+// This is the first step of a start that may change the disk.
+Status place_node(const Options& options, Paging paging) {
+  DQLITE_TRY(launcher::check_node_directory(options, paging != Paging::kOff));
+  return launcher::prepare_node_directory(options);
+}
+
 // Returns only if the supervisor cannot begin.
 int run_single(const Options& options, const std::string& extension, const std::string& library,
                const std::optional<Reachability>& reach) {
@@ -242,7 +255,12 @@ int run_single(const Options& options, const std::string& extension, const std::
   const Paging paging = launcher::paging_of(options, reach->reach);
   const Status admitted = paging == Paging::kRequired ? launcher::check_paged_file(options) : admit(*reach);
   if (!admitted.is_ok()) return fail(1, admitted.message());
-  if (paging != Paging::kOff) launcher::print_problem(LOG_INFO, launcher::paged_promise(options, paging));
+  if (const Status chosen = launcher::check_required_choices(options); !chosen)
+    return fail(kUsage, chosen.message());
+
+  if (const Status placed = place_node(options, paging); !placed) return fail(1, placed.message());
+  for (const std::string& line : launcher::paged_notices(options, paging))
+    launcher::print_problem(LOG_INFO, line);
 
   const launcher::NodeTask task{.database = launcher::export_node_database(options, paging),
                                 .directory = node_directory_of(options),
@@ -252,10 +270,15 @@ int run_single(const Options& options, const std::string& extension, const std::
                                 .may_be_script = !options.unit && launcher::may_run_shell(options.program)};
   std::optional<launcher::files::FilesTask> files;
   if (options.files) {
-    files = {*options.files, options.single->name,
-             task.directory, options.database,
-             extension,      std::chrono::milliseconds(options.single->takeover_ms),
-             paging,         vfs::means_on(vfs::lower_case(variable("DQLITE_SUBDIRECTORIES")))};
+    files = {*options.files,
+             options.single->name,
+             task.directory,
+             options.database,
+             extension,
+             std::chrono::milliseconds(options.single->takeover_ms),
+             paging,
+             vfs::means_on(vfs::lower_case(variable("DQLITE_SUBDIRECTORIES"))),
+             options.accepted_losses};
   }
 
   const auto execute = [&](const launcher::RunDetails& run) {
@@ -277,6 +300,7 @@ void export_settings(const Options& options, const std::string& extension) {
     if (value != base::kKeyInVariable) ::setenv(name.c_str(), value.c_str(), 1);
   }
   ::setenv("DQLITE_DATABASE", options.database.c_str(), 1);
+  if (!options.node_directory.empty()) ::setenv("DQLITE_NODE_DIRECTORY", options.node_directory.c_str(), 1);
   ::setenv("DQLITE_EXTENSION", extension.c_str(), 1);
   vfs::provide_scratch_directory(node_directory_of(options) + "/dqlite-node");
   for (const std::string& warning : launcher::export_archive_variables()) warn(warning);
@@ -301,10 +325,16 @@ int check(const Options& options) {
     std::cout << base::one_line(launcher::explanation_of(*found))
               << (needs_advice ? ". " + launcher::paged_advice() : "") << "\n";
   }
-  if (paging != Paging::kOff) std::cout << base::one_line(launcher::paged_promise(options, paging)) << ".\n";
+  // An unreachable program has been told its options, and `off` is not among them.
+  const Status chosen = code == 0 ? launcher::check_required_choices(options) : Status::ok();
+  if (!chosen.is_ok()) return fail(kUsage, chosen.message());
+
+  for (const std::string& line : launcher::paged_notices(options, paging))
+    std::cout << base::one_line(line) << "\n";
   if (options.database.empty()) return code;
   const int refused = options.judges_only_program ? code : 1;
-  const Status usable = paging == Paging::kRequired ? launcher::check_paged_file(options) : Status::ok();
+  Status usable = paging == Paging::kRequired ? launcher::check_paged_file(options) : Status::ok();
+  if (usable.is_ok()) usable = launcher::check_node_directory(options, paging != Paging::kOff);
   if (!usable.is_ok()) return fail(refused, usable.message());
 
   const Result<std::string> extension = launcher::find_library("dqlite.so");
@@ -312,10 +342,13 @@ int check(const Options& options) {
   export_settings(options, *extension);
   launcher::export_node_database(options, paging);
   if (code != 0) std::cout << "The next lines hold only for a program that can be reached.\n";
-  if (!launcher::print_open_plan(*extension, !options.program.empty())) return refused;
+  // The launcher of a unit never runs the node, whose own unit is checked separately.
+  if (!options.unit && !launcher::print_open_plan(*extension, !options.program.empty())) return refused;
   if (options.files && !options.program.empty()) {
-    const Result<std::vector<std::string>> warnings =
-        launcher::files::check_directories(*options.files, {node_directory_of(options)});
+    const std::string paged_database =
+        paging == Paging::kOff ? "" : vfs::without_links(options.database).string();
+    const Result<std::vector<std::string>> warnings = launcher::files::check_directories(
+        *options.files, {node_directory_of(options), paged_database, options.accepted_losses});
     if (!warnings.is_ok()) return fail(refused, warnings.status().message());
     for (const std::string& warning : *warnings) warn(warning);
   }
@@ -342,6 +375,9 @@ int run(const std::vector<std::string>& words) {
   if (!found || !preloaded) return fail(1, (found ? preloaded : found).status().message());
   const std::string& extension = *found;
   export_settings(*options, extension);
+  if (!options->single && !options->follows_run()) {
+    if (const Status placed = place_node(*options, Paging::kOff); !placed) return fail(1, placed.message());
+  }
   if (options->program.empty()) {
     base::fill_standard_streams();
     launcher::warn_if_hidden_behind_shell();

@@ -66,10 +66,13 @@ class SingleCluster:
     def _launch(self, machine: int, port: int) -> Process:
         file = self._files[machine]
         file.parent.mkdir(parents=True)
+        options = list(self._options_of(machine))
+        needs_choice = "--files off" in subprocess.run([self._build / "dqlite-run", "--help"], capture_output=True, text=True).stdout
+        options += ["--files=off"] * (needs_choice and "--files" not in options)
         # Process waits for a first line, and a launcher that waits prints none.
         return Process("sh", "-c", 'echo; exec "$@" 2>"$0"', file.with_name("errors"), self._build / "dqlite-run", "--single",
                        "--database", file, "--listen", f"127.0.0.1:{port}", "--advertise", self._addresses[machine],
-                       "--join", ",".join(self._addresses), *self._options_of(machine), "--", *WORKER, file)
+                       "--join", ",".join(self._addresses), *options, "--", *WORKER, file)
 
     def _await_program(self) -> None:
         self.active = wait_until(lambda: [machine for machine in MACHINES if self._launchers[machine].has_answer()], "the program")[0]

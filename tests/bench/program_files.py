@@ -55,7 +55,8 @@ def one_machine(directory: pathlib.Path) -> Iterator[Process]:
     """Runs the worker on a cluster of one node, and replicates the node's directory."""
     directory.mkdir(exist_ok=True)
     database = directory / "app.db"
-    worker = Process(BUILD / "dqlite-run", "--single", "--database", database, "--files", directory, "--timeout", "60s", "--", *WORKER, database)
+    worker = Process(BUILD / "dqlite-run", "--single", "--database", database, "--files", directory, "--forward=off",
+                     "--timeout", "60s", "--", *WORKER, database)
     if not call(worker, "sql", "SELECT 1 FROM sqlite_schema"):
         create_tables(worker)
     yield worker

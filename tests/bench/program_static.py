@@ -80,6 +80,7 @@ class Machines:
         file, program_port = self._file(machine), free_port()
         with open(self._root / f"n{machine}.err", "a") as log:
             return Process(BUILD / "dqlite-run", "--single", "--takeover", f"{self._takeover_s}s", "--database", file, "--files", file.parent,
+                           "--node-directory", file.parent,
                            "--forward", f"{self._port}:{program_port}", "--listen", self._addresses[machine], "--join", ",".join(self._addresses),
                            "--", self._server, file, WAL, program_port, log=log)
 

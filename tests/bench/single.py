@@ -48,7 +48,7 @@ class Machines:
 
     def launch(self, name: str) -> None:
         with open(self.root / f"{name}.err", "w") as errors:
-            self.launchers[name] = subprocess.Popen([*self.command(name, "--single"), "--takeover", f"{self.takeover_s}s", "--", *PROGRAM, name],
+            self.launchers[name] = subprocess.Popen([*self.command(name, "--single"), "--files=off", "--takeover", f"{self.takeover_s}s", "--", *PROGRAM, name],
                                                     cwd=self.root, stdin=subprocess.PIPE, stderr=errors)
 
     def starts(self) -> list[tuple[str, float]]:

@@ -67,7 +67,7 @@ def cluster(run: pathlib.Path, count: int, *words: str) -> Iterator[Launchers]:
 
 
 def stop_all() -> float:
-    with cluster(RUN, 3, "--single", "--", sys.executable, "-c", SLOW_PROGRAM) as launchers:
+    with cluster(RUN, 3, "--single", "--files=off", "--", sys.executable, "-c", SLOW_PROGRAM) as launchers:
         active = wait_until(lambda: [each for address, each in launchers.items() if answers(address, "/active")], "the program")[0]
         time.sleep(SETTLE_S)
         seconds = time_to_stop(*launchers.values())

@@ -179,7 +179,7 @@ class FilesTest(VolatileDisksTest):
     def launch(self, number, nodes):
         for node in nodes:
             self.vm.run(f"""(
-                /kit/dqlite-run --single --database /mnt/{node}/data/app.db --files /mnt/{node}/data --log stderr \\
+                /kit/dqlite-run --single --database /mnt/{node}/data/app.db --files /mnt/{node}/data --forward off --log stderr \\
                   --listen {MEMBERS[node]} --join {','.join(MEMBERS.values())} -- python3 /kit/file_writer.py {SEED}.{number} {node} || true
                 echo '!["{node}", "failed", "the launcher has exited"]'
             ) 2>>/tmp/events &""")
@@ -241,7 +241,7 @@ class StaticProgramTest(VolatileDisksTest):
         for node in nodes:
             self.vm.run(f"""(
                 cd /mnt/{node}/data
-                /kit/dqlite-run --single --database $PWD/app.db --files $PWD --forward 8080:8000 --log stderr \\
+                /kit/dqlite-run --single --database $PWD/app.db --files $PWD --forward 8080:8000 --node-directory $PWD --log stderr \\
                   --listen {self.HOSTS[node]} --join {','.join(self.HOSTS.values())} -- /kit/sql_server $PWD/app.db '{setup}' 8000 || true
                 echo '!["failed", "the launcher of {node} has exited"]'
             ) 2>>/tmp/events &""")

@@ -3,10 +3,13 @@
 #include <algorithm>
 
 #include "codec/base/quoting.h"
+#include "extension/programs/common/node_place.h"
+#include "extension/programs/ctl/setup/service_data.h"
 #include "extension/programs/ctl/setup/setup_files.h"
 #include "extension/programs/ctl/wording.h"
 #include "vfs/options/path_values.h"
 #include "vfs/os/database_path.h"
+#include "vfs/os/separate_node.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -29,7 +32,7 @@ std::string path_in_uri(std::string uri) {
   return uri;
 }
 
-Result<Location> local_location(const std::string& typed) {
+Result<Location> location_of_path(const std::string& typed) {
   if (looks_like_address(typed) && !is_present(typed.substr(0, typed.find('/'))))
     return Status(Code::kInvalid, "'" + typed + "' is an address, not a path; did you mean --node " +
                                       shell_word(typed) + "?");
@@ -94,6 +97,27 @@ std::string value_in(const std::map<std::string, std::string>& values, const std
   return found == values.end() ? "" : found->second;
 }
 
+// Returns the location of `database`, which may be empty, on the node of --node-directory, its variable or a setup.
+// Only the option overrides a node beside the database, because the variable may be meant for another service.
+Result<Location> local_location(const std::string& database, const launcher::CommandLine& line,
+                                const vfs::Settings& variables) {
+  DQLITE_TRY_VALUE(Location location, database.empty() ? Location{} : location_of_path(database));
+  const bool is_option = line.values.contains("node_directory");
+  if (!is_option && location.is_local() && vfs::has_node(location.directory)) return location;
+
+  std::string typed = value_in(is_option ? line.values : variables, "node_directory");
+  if (!is_option && typed.empty()) {
+    const std::optional<Setup> setup = setup_of_directory(location.directory);
+    if (!setup) return location;
+    typed = ServiceData(setup->options).node_directory();
+  }
+
+  DQLITE_TRY_VALUE(const std::string directory, launcher::node_directory_path(typed));
+  if (directory != location.directory) location.separate_database_directory = location.directory;
+  location.directory = directory;
+  return location;
+}
+
 // Returns the database of the service that `dqlite-ctl setup` has set up here, or an empty text if there is none.
 Result<std::string> database_of_setup() {
   const std::vector<Setup> setups = installed_setups();
@@ -123,6 +147,10 @@ std::vector<std::string> nodes_in(const std::filesystem::path& parent) {
 
 std::string Location::options(const std::string& name) const {
   const std::string suffix = name.empty() ? "" : "/" + name;
+  if (!separate_database_directory.empty()) {
+    return "--node-directory " + shell_word(directory.string()) + " --database " +
+           shell_word(separate_database_directory.string() + suffix);
+  }
   if (is_local()) return "--database " + shell_word(directory.string() + suffix);
   if (addresses.empty()) return "";
   return "--node " + shell_word(addresses.front() + suffix) +
@@ -141,6 +169,12 @@ bool looks_like_address(const std::string& word) {
 // The typed path may be a misspelled directory, a file in one, or the parent of the node's directory.
 Status no_node_in(const Location& location) {
   const std::filesystem::path& directory = location.directory;
+  if (!vfs::check_no_separate_node(directory).is_ok()) {
+    return {Code::kNotFound,
+            "there is no node in " + directory.string() +
+                ": the running dqlite-run has it elsewhere; add the --node-directory of that command"};
+  }
+
   const std::vector<std::string> children = nodes_in(directory);
   const std::string child = location.database.empty() && children.size() == 1
                                 ? children.front()
@@ -157,17 +191,24 @@ Status no_node_in(const Location& location) {
 }
 
 Result<Location> read_location(const launcher::CommandLine& line, const vfs::Settings& variables) {
+  for (const char* name : {"database", "node_directory"}) {
+    if (line.values.contains(name) && line.values.contains("node"))
+      return Status(Code::kInvalid,
+                    launcher::option_text(name) + " and --node cannot be combined; give one of them");
+  }
+
   const bool has_option = line.values.contains("database") || line.values.contains("node");
-  if (line.values.contains("database") && line.values.contains("node"))
-    return Status(Code::kInvalid, "--database and --node cannot be combined; give one of them");
   const std::string database = value_in(has_option ? line.values : variables, "database");
   const std::string node = value_in(has_option ? line.values : variables, "node");
-  if (!database.empty()) return local_location(database);
+  if (!database.empty() || line.values.contains("node_directory"))
+    return local_location(database, line, variables);
   if (!node.empty())
     return remote_location(node, value_in(line.values.contains("tls") ? line.values : variables, "tls"));
 
+  if (!has_option && variables.contains("node_directory")) return local_location("", line, variables);
+
   DQLITE_TRY_VALUE(const std::string set_up, has_option ? std::string() : database_of_setup());
-  if (!set_up.empty()) return local_location(set_up);
+  if (!set_up.empty()) return local_location(set_up, line, variables);
   return Status(
       Code::kInvalid,
       "no node was specified; give --database FILE on a machine of the cluster, or --node HOST:PORT "
@@ -180,10 +221,13 @@ Result<Location> read_archive_location(const launcher::CommandLine& line, const 
                   "reading the archive does not work with --node; give --archive or --database");
   std::string database = value_in(line.values.contains("database") ? line.values : variables, "database");
   const std::string archive = value_in(line.values.contains("archive") ? line.values : variables, "archive");
-  if (database.empty() && archive.empty()) {
+  const bool names_node =
+      line.values.contains("node_directory") || (archive.empty() && variables.contains("node_directory"));
+  if (database.empty() && archive.empty() && !names_node) {
     DQLITE_TRY_VALUE(database, database_of_setup());
   }
-  Result<Location> location = database.empty() ? Location{} : local_location(database);
+  Result<Location> location =
+      database.empty() && !names_node ? Location{} : local_location(database, line, variables);
   if (!location) return location;
   // Without a node, only the archive can tell whether the folders are part of the name. `./` lets it decide.
   const std::filesystem::path typed = std::filesystem::path(vfs::with_home(database)).lexically_normal();

@@ -16,13 +16,19 @@ struct Location {
   std::string key{};                     // path of the key for a remote node; empty for plain text
   std::string database{};                // its name on the node; empty if none was given
   std::string archive{};                 // to be read if there is no `directory`, or if its node does not run
+  // The directory to which `database` and the keys of --files are relative, if the node is not in that directory.
+  std::filesystem::path separate_database_directory{};
 
+  // Returns the directory to which the keys of --files are relative.
+  [[nodiscard]] const std::filesystem::path& database_directory() const {
+    return separate_database_directory.empty() ? directory : separate_database_directory;
+  }
   [[nodiscard]] bool is_local() const { return !directory.empty(); }
   // Returns the options that choose this node, and `name` on it unless that is empty, as a shell takes them.
   [[nodiscard]] std::string options(const std::string& name = "") const;
 };
 
-// Reads `--database`, `--node` and `--tls`, or else their variables, or else this machine's setup.
+// Reads `--database`, `--node-directory`, `--node` and `--tls`, or else their variables, or else this machine's setup.
 // Returns kInvalid if they name no node.
 Result<Location> read_location(const launcher::CommandLine& line, const vfs::Settings& variables);
 // As `read_location`, for a subcommand that takes `--archive` and not `--node`.

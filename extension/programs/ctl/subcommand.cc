@@ -25,12 +25,15 @@ constexpr Subcommand kSubcommands[] = {
          "A database that the service has created there is renamed to NAME.orig. The service starts when all machines\n"
          "are set up. Its ExecStartPre= commands, such as migrations, run on one machine at a time. At the end, the\n"
          "command checks that the service works. Each UNIT is a worker or a timer's job that uses the same database.\n\n"
+         "--single requires --files DIR or --files off, and --files DIR requires --forward PORT:PROGRAM_PORT or\n"
+         "--forward off. If a choice is missing, the command asks, or fails with --yes or without a terminal.\n\n"
          "Most options of dqlite-run apply. These are not in the token, and may be added to --token: --weight,\n"
-         "--failure-domain, --role, --remove-after, --advertise, --url, and a --listen or --http with a host.\n"
+         "--failure-domain, --role, --remove-after, --advertise, --url, --node-directory, and a --listen or --http\nwith a host. "
          "With --tls PATH, no key is created, and you provide that path on each machine.\n\n"
          "Repeat the command on each machine to add or change options; the others stay. With only SERVICE, it adapts to\n"
          "a changed unit, and prints the token again. If the service's ExecStart= has dqlite-run, its node is taken over.",
-     .example = "wiki.service --database /var/lib/wiki/wiki.db --join 10.0.0.1,10.0.0.2,10.0.0.3 --single",
+     .example =
+         "wiki.service --database /var/lib/wiki/wiki.db --join 10.0.0.1,10.0.0.2,10.0.0.3 \\\n    --single --files /var/lib/wiki --forward 8080:8000",
      .own_options =
          "  --database FILE           the service's database, or a directory of databases\n"
          "  --join HOST[:PORT],...    all machines, including this one; the default port is 9001\n"
@@ -38,9 +41,14 @@ constexpr Subcommand kSubcommands[] = {
          "  --forward PORT:PROGRAM_PORT\n"
          "                            with --single, accept the service's connections on every machine\n"
          "  --health-check PORT|URL   with --single, move or restart the service if it does not answer there\n"
+         "  --forward off             with --files DIR, let no response wait for the files\n"
          "  --files DIR               with --single, replicate the ordinary files in this directory too\n"
+         "  --files off               with --single, replicate only the database; a failover loses other files\n"
+         "  --accept-loss PATH        let other machines start without the changes of PATH that cannot be stored\n"
          "  --paged                   store the database page by page with those files; implied for a static or pure Go\n"
          "                            program, unless a script starts it\n"
+         "  --node-directory DIR      the place for the node of such a program; /var/lib/dqlite/NAME by default\n"
+         "  --keep-journal            do not switch the database of such a program to WAL mode\n"
          "  --archive LOCATION        also copy the transactions to a directory or a bucket\n"
          "  --restore required        after the loss of all machines, begin with the data of that archive\n"
          "  --timeout TIME            how long the service's writes wait for the cluster, such as 30s\n"

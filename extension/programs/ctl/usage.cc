@@ -22,6 +22,8 @@ struct Option {
 constexpr Option kOptions[] = {
     {"database", "FILE", "the database or its directory, on a machine of the cluster (DQLITE_DATABASE)",
      "d db dbname dir directory data-dir path file", true},
+    {"node_directory", "DIR", "the value of that option of dqlite-run, if it has one (DQLITE_NODE_DIRECTORY)",
+     "", true},
     {"node", "HOST:PORT[/NAME]",
      "any member, from any machine; of a list A,B,C the first that answers (DQLITE_NODE)",
      "n s p host hosts hostname port addr address server servers url endpoint endpoints cluster listen join member peer",

@@ -5,7 +5,10 @@
 #include <cerrno>
 #include <cstdlib>
 
+#include "codec/cluster_lock.h"
+#include "extension/programs/common/rollback_journal.h"
 #include "extension/programs/run/first_import.h"
+#include "extension/programs/run/node_directory.h"
 #include "vfs/options/path_values.h"
 #include "vfs/os/database_path.h"
 #include "vfs/os/paged_databases.h"
@@ -17,13 +20,20 @@ using files::Paging;
 Paging paging_of(const Options& options, Reach reach) {
   if (options.is_paged) return Paging::kRequired;
   if (reach != kUnreachable || !options.suits_pages) return Paging::kOff;
-  return options.allows_unreplicated ? Paging::kPreferred : Paging::kRequired;
+
+  // A separate node cannot fall back to replicating the database.
+  return options.allows_unreplicated && !has_separate_node(options) ? Paging::kPreferred : Paging::kRequired;
 }
 
-std::string paged_promise(const Options& options, Paging paging) {
-  return options.database + " is stored page by page" +
-         (paging == Paging::kPreferred ? ", unless the cluster replicates it" : "") +
-         ": a failover keeps every transaction before the last forwarded response, but COMMIT itself does not wait for the cluster";
+std::vector<std::string> paged_notices(const Options& options, Paging paging) {
+  if (paging == Paging::kOff) return {};
+
+  std::vector<std::string> lines{
+      options.database + " is stored page by page" +
+      (paging == Paging::kPreferred ? ", unless the cluster replicates it" : "") +
+      ": a failover keeps every transaction before the last forwarded response, but COMMIT itself does not wait for the cluster"};
+  if (has_rollback_journal(options.database)) lines.push_back(rollback_journal_notice(options.database));
+  return lines;
 }
 
 std::string paged_advice() {
@@ -38,15 +48,17 @@ Status check_paged_file(const Options& options) {
 
 std::string export_node_database(const Options& options, Paging paging) {
   const vfs::Path path = vfs::locate_database(vfs::without_links(options.database));
+  const std::string directory = node_directory_of(options);
   std::string store;
   if (paging != Paging::kOff) {
     store = codec::file_store_name(options.single->name);
   } else if (options.program.empty()) {
-    store = vfs::paged_databases(path.directory)[path.name];
+    store = vfs::paged_databases(directory)[path.name];
+    if (store.empty() && has_separate_node(options)) store = codec::file_store_name(codec::kDefaultLockName);
   }
   if (store.empty()) return options.database;
 
-  std::string database = path.directory + "/" + store;
+  std::string database = directory + "/" + store;
   ::setenv("DQLITE_DATABASE", database.c_str(), 1);
   note_import_done();
   return database;

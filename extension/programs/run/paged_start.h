@@ -3,6 +3,7 @@
 #pragma once
 
 #include <string>
+#include <vector>
 
 #include "extension/programs/run/check.h"
 #include "extension/programs/run/files/keeper/session.h"
@@ -11,8 +12,8 @@
 namespace dqlite::launcher {
 
 files::Paging paging_of(const Options& options, Reach reach);
-// Returns the line that says which promise applies.
-std::string paged_promise(const Options& options, files::Paging paging);
+// Returns the lines that say which promise applies, and what a rollback journal costs. Returns none for kOff.
+std::vector<std::string> paged_notices(const Options& options, files::Paging paging);
 // Returns the sentence that names the options for an unreachable program.
 std::string paged_advice();
 // Fails if the file exists, and this user cannot read and write it. Another machine would then start with an empty one.

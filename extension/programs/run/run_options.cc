@@ -8,7 +8,9 @@
 
 #include "codec/base/quoting.h"
 #include "extension/programs/common/command_line.h"
+#include "extension/programs/common/node_place.h"
 #include "extension/programs/run/files/pattern_advice.h"
+#include "extension/programs/run/node_directory.h"
 #include "vfs/options/parameter_names.h"
 #include "vfs/options/path_values.h"
 #include "vfs/options/similar_names.h"
@@ -204,7 +206,7 @@ void warn_of_values(const CommandLine& line, const vfs::Settings& inherited, Opt
         "--tls names a missing file; copy the cluster's key to it, or create the first key with: dqlite-ctl key " +
         base::shell_word(key));
   }
-  const std::string directory = vfs::locate_database(vfs::without_links(options.database)).directory;
+  const std::string directory = node_directory_of(options);
   if (line.values.contains("join") && !line.values.contains("listen") && !inherited.contains("listen") &&
       !vfs::has_node(directory))
     options.warnings.emplace_back("--join requires an address for this node; add --listen HOST:PORT");
@@ -230,9 +232,25 @@ Status set_variables(const CommandLine& line, const vfs::Settings& inherited, Op
   return make_paths_absolute(options);
 }
 
+// Returns the path as the directory of --files names it. Links below that directory are not followed, because they are files of it.
+Result<std::string> accepted_loss_of(const std::string& typed, const files::Selection& selection) {
+  std::string path = vfs::normal_path(vfs::with_home(typed));
+  if (path.ends_with('/')) path.pop_back();
+
+  for (const files::Root& root : selection.roots()) {
+    for (const std::string& prefix : {root.path + "/", vfs::without_links(root.path + "/").string()}) {
+      if (!typed.empty() && path.starts_with(prefix)) return root.path + "/" + path.substr(prefix.size());
+    }
+  }
+  return Status(Code::kInvalid,
+                "invalid --accept-loss '" + typed +
+                    "': it is not in a directory of --files; give a path that 'dqlite-ctl files "
+                    "unprotected' lists");
+}
+
 // A stored archive or log would grow with each of its own changes, and a node's key would be replaced by the holder's.
 Status select_files(const vfs::Settings& inherited, Options& options) {
-  const std::string directory = vfs::locate_database(vfs::without_links(options.database)).directory;
+  const std::string directory = database_directory_of(options);
   DQLITE_TRY_VALUE(const files::Selection selection,
                    files::Selection::of(options.single->files, options.single->files_exclude, directory));
 
@@ -250,6 +268,9 @@ Status select_files(const vfs::Settings& inherited, Options& options) {
   for (const std::string& pattern : options.single->files_exclude) {
     std::string warning = files::pattern_warning(pattern, selection.roots());
     if (!warning.empty()) options.warnings.push_back(std::move(warning));
+  }
+  for (const std::string& typed : options.single->accept_loss) {
+    DQLITE_TRY_VALUE(options.accepted_losses.emplace_back(), accepted_loss_of(typed, selection));
   }
   options.files = selection;
 
@@ -291,7 +312,7 @@ Status read_unit_options(const CommandLine& line, Options& options) {
 Result<Options> read_options(const Words& arguments, vfs::Settings inherited) {
   CommandSyntax syntax{
       .flags = {"serve", "check", "allow_unreplicated", "subdirectories", "import", "single", "unit"},
-      .options = {"database"},
+      .options = {"database", "node_directory"},
       .stops_at_first_word = true,
       .repeatable = {std::begin(kRepeatableOptionNames), std::end(kRepeatableOptionNames)}};
   syntax.options.insert(syntax.options.end(), vfs::kParameterNames.begin(), vfs::kParameterNames.end());
@@ -312,6 +333,7 @@ Result<Options> read_options(const Words& arguments, vfs::Settings inherited) {
   DQLITE_TRY_VALUE(options.single, read_single_options(line));
   options.program = line.words;
   const Words before(arguments.begin(), arguments.end() - std::ssize(options.program));
+  options.typed_options = before;
   DQLITE_TRY(read_unit_options(line, options));
   if (!options.program.empty())
     options.advice_on_program = advice_on_program(before, options.program, syntax);
@@ -335,6 +357,10 @@ Result<Options> read_options(const Words& arguments, vfs::Settings inherited) {
   if (!usable) {
     options.warnings.push_back(usable.message());
     return options;
+  }
+  if (line.values.contains("node_directory") || inherited.contains("node_directory")) {
+    const vfs::Settings& source = line.values.contains("node_directory") ? line.values : inherited;
+    DQLITE_TRY_VALUE(options.node_directory, node_directory_path(source.at("node_directory")));
   }
   if (options.single && !options.single->files.empty()) DQLITE_TRY(select_files(inherited, options));
   if (options.is_paged && !options.suits_pages && !options.follows_run())

@@ -29,12 +29,16 @@ struct Options {
   bool suits_pages = false;          // true if the options have all of kPagedNeeds
   std::optional<SingleOptions> single;
   std::optional<files::Selection> files;
-  std::optional<UnitDescription> unit;  // --unit; `program` is its ExecStart=
-  std::string if_active;                // the locks of these two options, or empty
+  std::vector<std::string> accepted_losses;  // the absolute paths of --accept-loss
+  std::optional<UnitDescription> unit;       // --unit; `program` is its ExecStart=
+  std::string if_active;                     // the locks of these two options, or empty
   std::string while_active;
   std::map<std::string, std::string> variables;  // to be set: DQLITE_LISTEN, db1:9001
   std::string database;                          // absolute; empty only with --check
-  std::vector<std::string> program;              // with its arguments; empty: only the node runs
+  std::string
+      node_directory;  // absolute and without links; empty unless the option or its variable names one
+  std::vector<std::string> typed_options;  // the words before the program
+  std::vector<std::string> program;        // with its arguments; empty: only the node runs
   std::vector<std::string> warnings;
   std::string advice_on_program;  // continues the error if the program cannot be run; may be empty
 

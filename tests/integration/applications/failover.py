@@ -46,6 +46,7 @@ class Machine:
     def localize(self, text):
         replacements = {"LISTEN=10.0.0.1": f"LISTEN={self.host}", "10.0.0.": "127.0.0.", "/usr/share": DEBIAN / "usr" / "share",
                         "/etc/app": self.directory, "/var/lib/app": self.directory / "data", "/var/cache/app": self.directory / "cache",
+                        "/var/lib/dqlite/app": self.directory / "node",
                         "/srv/shared": self.directory.with_name("shared")}
         for old, new in replacements.items():
             text = text.replace(old, str(new))
@@ -142,7 +143,8 @@ class ApplicationTest(ScratchTest):
             self.wait_for(lambda: machine.node_status("/ready") == 200, f"the node on {machine.host}")
 
     def check_copies(self, machine, database):
-        copies = json.loads(machine.run(f"dqlite-ctl verify --json --database /var/lib/app/{database}"))
+        # The variable counts only if no node is beside the database, as for a static program.
+        copies = json.loads(machine.run(f"DQLITE_NODE_DIRECTORY=/var/lib/dqlite/app dqlite-ctl verify --json --database /var/lib/app/{database}"))
         self.assertEqual({"ok"}, {copy["result"] for copy in copies})
         self.assertEqual(3, sum(copy["database"] == database for copy in copies))
 

@@ -167,7 +167,7 @@ class ImageTest(DockerTest):
             -e AWS_ACCESS_KEY_ID={ID} -e AWS_SECRET_ACCESS_KEY={SECRET} -e DQLITE_ARCHIVE_KEY={"5a" * 32}"""
 
     def test_a_new_container_gets_files_and_rows_from_the_bucket(self):
-        command = blocks("archive.md", "One container with a bucket")[0].replace("-- PROGRAM", "--single --files . -- uploader")
+        command = blocks("archive.md", "One container with a bucket")[0].replace("-- PROGRAM", "--single --files . --forward off -- uploader")
         (CLONE / "context" / "uploader").write_text(UPLOADER)
         build_image("uploader", f"""FROM own
             COPY --chmod=755 uploader /usr/bin/

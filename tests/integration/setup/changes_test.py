@@ -1,9 +1,9 @@
-"""Removed options, clusters that were set up by hand, and the files of an earlier release."""
+"""Removed options, clusters that were set up by hand, tokens of an earlier release, and required choices."""
 
-import shutil
+import re
 
 from app_service import ALONE, DATABASE, PAIR, AppTest
-from machines import EARLIER_RELEASE, JOIN
+from machines import JOIN, type_command
 
 
 class ChangesTest(AppTest):
@@ -16,12 +16,12 @@ class ChangesTest(AppTest):
             self.install(machine)
         self.set_up_all(f"{PAIR} --single --files /var/lib/app --files-exclude log --forward 8080:8000 --url wiki --failure-domain rack --weight 2")
 
-        for option, advice, status in (("--single=off", "--unset single", 2), ("--files off", "--unset files", 2), ("--unset fles", "--files?", 2),
+        for option, advice, status in (("--single=off", "--unset single", 2), ("--unset files", "--files off", 2), ("--unset fles", "--files?", 2),
                                        ("--unset join", "--undo", 1)):
             self.assertIn(advice, self.refusal(first, f"dqlite-ctl setup app {option} --yes", "app", status=status))
 
         for machine in self.machines:
-            said = machine.said("dqlite-ctl setup app --unset files,forward --unset url --unset failure-domain --unset weight --yes")
+            said = machine.said("dqlite-ctl setup app --files off --unset forward --unset url --unset failure-domain --unset weight --yes")
         first.run(next(line.split("run: ")[1] for line in said.splitlines() if "dqlite-ctl drop" in line) + " --yes")
         first.wait_for("dqlite-ctl status | grep '^default  *10.0.0'")
         members = first.run("dqlite-ctl sql --json 'SELECT url, failure_domain, weight FROM dqlite_cluster'")
@@ -65,27 +65,38 @@ class ChangesTest(AppTest):
         machine.run(f"systemctl stop app; dqlite-run --database {DATABASE} -- sqlite3 {DATABASE} 'DELETE FROM run'")
         self.assertIn("put dqlite-run before the command", self.refusal(machine, ALONE, "app"))
 
-    def test_the_units_and_tokens_of_an_earlier_release(self):
+    def test_the_token_of_an_earlier_release_needs_the_choice_that_it_lacks(self):
         first, second, third = self.boot(3)
         for machine in self.machines:
-            self.install(machine, "ExecReload=/bin/true", "ExecStartPre=/bin/true")
-        for machine in (first, third):
-            for file in EARLIER_RELEASE.iterdir():
-                shutil.copy(file, machine.root / "usr/bin")
+            self.install(machine)
+        first.install_earlier_release()
 
-        # Each version reads the other's token.
         old_token = first.run(f"dqlite-ctl setup {PAIR},10.0.0.3 --single --yes")
-        second.run("dqlite-ctl setup --token --yes", old_token)
-        third.run("dqlite-ctl setup --token --yes", second.run("dqlite-ctl setup app --yes"))
-        self.wait_for_health()
-
-        for machine in (first, third):
-            machine.run("cd /usr/bin; rm dqlite*; cp /clone/build/machines/product/usr/bin/dqlite* .; systemctl restart dqlite-app app")
-            self.wait_for_health()
-        self.assertNotIn("warning", first.run("dqlite-ctl status"))
-        self.install(third, "ExecReload=/bin/false", "ExecStartPre=/bin/true", start=False)
-        self.assertIn("ExecReload= of app.service has changed", third.run("dqlite-ctl status"))
-
-        for machine in (first, third):
-            self.assertIn("--if-active", machine.run("dqlite-ctl setup app --yes >/dev/null; systemctl cat app"))
+        error = self.refusal(second, "dqlite-ctl setup --token --yes", "app", stdin=old_token, status=2)
+        second.run(re.search("run: sudo (.*--files off.*)", error)[1], old_token)
+        token = second.run("dqlite-ctl setup app --yes")
+        self.assertIn("--token", self.refusal(third, "dqlite-ctl setup --token --forward off --yes", "app", stdin=token, status=2))
+        third.run("dqlite-ctl setup --token --yes", token)
         first.wait_for("dqlite-ctl status | grep 'failover: yes'")
+
+    def test_the_choices_for_files_and_ports_are_asked_for_and_never_guessed(self):
+        machine, = self.boot(1)
+        self.install(machine, "ExecStart=", "ExecStart=python3 -m http.server 8000", start=False)
+        machine.run(f"systemctl start app; cd /var/lib/app; sqlite3 app.db 'CREATE TABLE t(x)'; touch secret.key; chown www-data: *; ls {DATABASE}")
+        machine.wait_for("curl -sf http://127.0.0.1:8000/")
+
+        command = ALONE.replace(" --yes", " --single")
+        for options in ("", "--yes"):
+            self.assertRegex(self.refusal(machine, f"{command} {options}", "app", status=2), "(?s)secret.key.*--files DIR --forward PORT:8000.*--files off")
+        self.assertEqual(2, type_command(machine, f"{command} --yes", [])[0])
+        self.assertEqual(1, type_command(machine, command, [("or off: ", "")])[0])
+        error = self.refusal(machine, f"{command} --files /var/lib/app --forward 8000 --yes", "app", status=2)
+        self.assertIn("listens on port 8000", error)
+
+        status, shown = type_command(machine, command, [("may use, or off: ", "/var/lib/app"), ("clients, or off: ", "8080:8000"), ("[y/N] ", "y")])
+        self.assertEqual(0, status, shown)
+        machine.wait_for("curl -sf http://127.0.0.1:8080/ && dqlite-ctl files | grep secret.key")
+
+        machine.run(re.search("run: sudo (.*--forward off.*)", error)[1] + " --accept-loss /var/lib/app/big")
+        self.assertRegex(machine.show("app", "ExecStart"), "--accept-loss=/var/lib/app/big .*--forward=off")
+        self.assertIn("not in a directory of --files", self.refusal(machine, "dqlite-ctl setup app --accept-loss /srv/big --yes", "app"))

@@ -121,7 +121,7 @@ class ChecksTest(AppTest):
         machine, = self.boot(1)
         self.install(machine)
         machine.run("systemctl start nginx")
-        self.assertIn("(nginx) listens on", self.refusal(machine, f"{ALONE} --single --forward 80:8000", "app"))
+        self.assertIn("(nginx) listens on", self.refusal(machine, f"{ALONE} --single --files off --forward 80:8000", "app"))
 
     def test_the_node_waits_for_its_address(self):
         first, second = self.boot(2)

@@ -182,7 +182,7 @@ class ProsodyTest(Events, MachinesTest):
     """It has PIDFile= and Restart=on-abnormal. prosodyctl adds accounts on a waiting machine, and a login shows that the server has them."""
 
     UNIT, PROCESS = "prosody", "^lua.* /usr/bin/prosody -F"
-    OPTIONS = "prosody --database /var/lib/prosody/prosody.sqlite --single --takeover 4s --forward 5333:5222"
+    OPTIONS = "prosody --database /var/lib/prosody/prosody.sqlite --single --files off --takeover 4s --forward 5333:5222"
     SETTINGS = """storage = "sql"
 sql = { driver = "SQLite3", database = "prosody.sqlite" }
 c2s_require_encryption = false

@@ -51,9 +51,9 @@ class LifeCycleTest(AppTest):
             self.install(machine, "ExecStart=", f"ExecStart=daemon {mode}", *settings, start=False)
 
         if count == 1:
-            self.machines[0].run(f"{ALONE} --single {options}")
+            self.machines[0].run(f"{ALONE} --single --files off {options}")
         else:
-            self.set_up_all(f"{PAIR} --single {options}")
+            self.set_up_all(f"{PAIR} --single --files off {options}")
         return self.machines
 
     def expect(self, machine, *events):
@@ -157,8 +157,8 @@ class LifeCycleTest(AppTest):
             self.add_further_units(machine)
         first.run("systemctl start worker")
         self.wait_for_runs(first, 2)
-        self.assertIn("name that unit after the service", self.refusal(first, f"dqlite-ctl setup {PAIR} --single --yes", "app", "worker"))
-        self.set_up_all(f"{PAIR} worker job.timer --single")
+        self.assertIn("name that unit after the service", self.refusal(first, f"dqlite-ctl setup {PAIR} --single --files off --yes", "app", "worker"))
+        self.set_up_all(f"{PAIR} worker job.timer --single --files off")
 
         for runs, (active, waiting) in enumerate(((first, second), (second, first)), 1):
             active.run(f"dqlite-ctl switchover {active.address} || true")
@@ -178,7 +178,7 @@ class LifeCycleTest(AppTest):
             self.install(machine)
             for name, kind in (("worker", "simple"), ("job", "oneshot")):
                 machine.write(f"/etc/systemd/system/{name}.service", f"[Service]\nType={kind}\nExecStart=env --ignore-signal=TERM tail -f /dev/null\n")
-        self.set_up_all(f"{PAIR} worker job --single")
+        self.set_up_all(f"{PAIR} worker job --single --files off")
         first.run("systemctl start --no-block job")
         first.wait_for("test $(pgrep -cx tail) = 2")
         self.assertEqual("0", first.run(f"dqlite-ctl switchover {second.address} --timeout 30s >&2; pgrep -cx tail || true"))

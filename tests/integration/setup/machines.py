@@ -7,6 +7,7 @@ import pty
 import re
 import select
 import shlex
+import shutil
 import signal
 import subprocess
 import tempfile
@@ -15,7 +16,7 @@ import unittest
 from cluster import REPOSITORY, wait_until
 
 WORK = REPOSITORY / "build" / "machines"
-EARLIER_RELEASE = REPOSITORY / "build" / "released" / "d2e9bfed"
+EARLIER_RELEASE = REPOSITORY / "build" / "released" / "aa9492e6"
 TIMEOUT_S = 180
 JOIN = "10.0.0.1,10.0.0.2,10.0.0.3"
 ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "LANG": "C.UTF-8", "HOME": "/root"}
@@ -136,6 +137,11 @@ class Machine:
 
     def show(self, unit: str, name: str) -> str:
         return self.run(f"systemctl show --value -p {name} {unit}")
+
+    def install_earlier_release(self) -> None:
+        for file in EARLIER_RELEASE.iterdir():
+            installed, = self.root.glob(f"usr/[bl]i[nb]/**/{file.name}")
+            shutil.copy(file, installed)
 
     def fingerprint(self, *units: str) -> str:
         """Returns a text that changes with any file in /etc, and with any start of the units."""

@@ -5,7 +5,7 @@ import shutil
 import unittest
 
 from cluster import REPOSITORY
-from machines import EARLIER_RELEASE, WORK
+from machines import WORK
 from manual import Command, blocks, console_commands
 from transcripts import USER, TranscriptTest, shows
 
@@ -20,7 +20,7 @@ WantedBy=multi-user.target
 
 class CoverageTest(unittest.TestCase):
     def test_every_section_with_a_transcript_is_followed(self):
-        source = (REPOSITORY / "tests/integration/setup/manual_test.py").read_text()
+        source = "".join(path.read_text() for path in REPOSITORY.glob("tests/integration/setup/*_test.py"))
         sections = {(page.name, heading) for page in (REPOSITORY / "docs").glob("*.md")
                     for heading, text in re.findall(r"^#+ ([^\n]*)\n(.*?)(?=^#+ |\Z)", page.read_text(), re.M | re.S) if "```console" in text}
         self.assertEqual(set(), sections - set(re.findall(r'"([\w-]+\.md)", "(.*?)"', source)))
@@ -147,9 +147,7 @@ class OperateTest(NotesTest):
 
     def test_an_upgrade(self):
         for machine in self.boot(3):
-            for file in EARLIER_RELEASE.iterdir():
-                installed, = machine.root.glob(f"usr/[bl]i[nb]/**/{file.name}")
-                shutil.copy(file, installed)
+            machine.install_earlier_release()
         self.follow("tutorial.md", "1. Install the service")
         self.set_up_all(SETUP)
         earlier = self.machines[0].run("dqlite-ctl --version").split()[-1]

@@ -187,7 +187,7 @@ class VnstatTest(MachinesTest):
             machine.wait_for("vnstat --dbiflist | grep eth0")
         first.run("sudo -u vnstat vnstat -i eth0 --setalias old")
 
-        self.set_up_all(f"vnstat.service --database {self.DATABASE} --join {JOIN} --single --takeover 4s")
+        self.set_up_all(f"vnstat.service --database {self.DATABASE} --join {JOIN} --single --files off --takeover 4s")
         self.assertIs(first, self.active_machine(self.machines))
         self.assertEqual("old", self.alias(third))
         for machine in self.machines:
@@ -285,6 +285,7 @@ class StaticProgramTest(MachinesTest):
         machine.write("/etc/systemd/system/static.service", f"""[Service]
             User=www-data
             StateDirectory=static
+            ProtectSystem=strict
             ExecStart=/usr/local/bin/server /var/lib/static/app.db "{WAL}; CREATE TABLE IF NOT EXISTS t(x)" 8000
             [Install]
             WantedBy=multi-user.target
@@ -305,6 +306,7 @@ class StaticProgramTest(MachinesTest):
         self.set_up_all(f"{self.OPTIONS} --files /var/lib/static --forward 8080:8000 --health-check 8000 --health-timeout 6s")
         self.ask(third, 8080, "INSERT INTO t VALUES('answered')")
         self.assertNotIn("app.db", third.run("dqlite-ctl databases"))
+        third.run("test -d /var/lib/dqlite/static/dqlite-node; ! ls /var/lib/static | grep dqlite")
         first.kill()
         self.assertEqual(["old,answered"], self.ask(second, 8080, self.VALUES))
         self.ask(second, 8080, "INSERT INTO t VALUES('killed')")
@@ -321,3 +323,4 @@ class StaticProgramTest(MachinesTest):
             machine.run("dqlite-ctl setup --undo --yes")
             self.assertEqual(["old,answered,killed"], self.ask(machine, 8000, self.VALUES))
             self.assertEqual(["ok"], self.ask(machine, 8000, "PRAGMA integrity_check"))
+            self.assertEqual("dqlite-node.old", machine.run("ls /var/lib/dqlite/static"))

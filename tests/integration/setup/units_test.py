@@ -69,10 +69,10 @@ class UnitsTest(AppTest):
             ("WatchdogSec=10", "--single", "WatchdogSec="),
             ("ExecStartPost=+/bin/true", "--single", "ExecStartPost="),
             ("PermissionsStartOnly=yes\nExecStartPost=/bin/true", "--single", "ExecStartPost="),
-            ("", "--single --forward 80:8000", "CAP_NET_BIND_SERVICE"),
-            ("RestrictAddressFamilies=AF_UNIX", "--single --forward 8080:8000", "RestrictAddressFamilies="),
-            ("SystemCallFilter=~symlinkat renameat renameat2 mkdirat", "--single --files /var/lib/app", "app.service would not work"),
-            ("PrivateNetwork=yes", "--single --forward 8080:8000", "PrivateNetwork="),
+            ("", "--single --files off --forward 80:8000", "CAP_NET_BIND_SERVICE"),
+            ("RestrictAddressFamilies=AF_UNIX", "--single --files off --forward 8080:8000", "RestrictAddressFamilies="),
+            ("SystemCallFilter=~symlinkat renameat renameat2 mkdirat", "--single --files /var/lib/app --forward off", "app.service would not work"),
+            ("PrivateNetwork=yes", "--single --files off --forward 8080:8000", "PrivateNetwork="),
             ("", "--forward 8080:8000", "--forward requires --single"),
             ("", "--join 10.0.0.1,10.0.0.2 --listen 192.0.2.1", "192.0.2.1"),
             ("", "--voters two", "voters"),
@@ -158,7 +158,7 @@ class UnitsTest(AppTest):
             machine.run(f"sudo -u www-data sqlite3 /var/lib/app/other.db \"CREATE TABLE t(x); INSERT INTO t VALUES('{machine.name}')\"")
             self.install(machine, f'ExecStartPre=sh -c "{migration}"', "ExecStart=", "ExecStart=python3 -m http.server -b 127.0.0.1 -d /etc", start=False)
 
-        self.set_up_all("app --database /var/lib/app --join 10.0.0.1,10.0.0.2 --single --forward 8080:8000")
+        self.set_up_all("app --database /var/lib/app --join 10.0.0.1,10.0.0.2 --single --files off --forward 8080:8000")
         for machine in self.machines:
             machine.wait_for("curl -sf http://127.0.0.1:8080/os-release && systemctl is-active app")
             self.assertEqual('[{"x": "machine1", "added": null}]'.replace(" ", ""),

@@ -20,7 +20,7 @@ class DescriptorLimitTest(SupervisingTest):
 
     def test_beside_a_program(self):
         self.assertEqual(["256", "1024"], self.soft_limits("--serve"))
-        self.assertEqual(["256", "1024"], self.soft_limits("--single"))
+        self.assertEqual(["256", "1024"], self.soft_limits("--single", "--files=off"))
 
     def test_without_a_program(self):
         node = self.enterContext(subprocess.Popen(LIMITED, cwd=self.directory, text=True, stderr=subprocess.PIPE))

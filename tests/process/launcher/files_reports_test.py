@@ -15,7 +15,8 @@ from web import fetch
 
 class PatternTest(FilesTest):
     def warning(self, pattern, *options):
-        done = self.execute(RUN, "--single", "--database", "n1/app.db", "--files", "n1", "--files-exclude", pattern, *options, "--", CTL, "--version")
+        done = self.execute(RUN, "--single", "--database", "n1/app.db", "--files", "n1", "--forward=off", "--files-exclude", pattern, *options,
+                            "--", CTL, "--version")
         self.assertEqual(0, done.returncode, done.stderr)
         return "".join(line for line in done.stderr.splitlines() if "may miss files" in line)
 

@@ -65,7 +65,7 @@ class FailoverTest(FilesTest):
 
     def test_a_run_fails_if_its_last_changes_are_not_stored(self):
         beyond_the_total = "mkdir huge; cd huge; truncate --size 4G $(seq 9); mv ../huge ../n1"
-        done = self.execute(RUN, "--single", "--database", "n1/app.db", "--files", "n1", "--", "sh", "-ec", beyond_the_total)
+        done = self.execute(RUN, "--single", "--database", "n1/app.db", "--files", "n1", "--forward=off", "--", "sh", "-ec", beyond_the_total)
         self.assertEqual(1, done.returncode, done.stderr)
         self.assertIn("the last changes of the files may not be stored", done.stderr)
 
@@ -142,7 +142,7 @@ class FirstContentTest(FilesTest):
             write(self.directory / name / "file", name)
             self.sidecar(name)
         self.wait_for_voters("n1")
-        self.assertEqual(0, self.execute(RUN, "--single", "--database", "n2/app.db", "--", "true").returncode)
+        self.assertEqual(0, self.execute(RUN, "--single", "--files=off", "--database", "n2/app.db", "--", "true").returncode)
 
         self.launch_with_files("n2", alone=True)
         self.expect_error_output("n2", "too few machines confirm")
@@ -152,7 +152,7 @@ class FirstContentTest(FilesTest):
 
     def test_a_database_of_the_application_may_have_the_name_of_the_store(self):
         self.output(RUN, "--database", "n1/", "--", "sqlite3", "n1/dqlite-files", "CREATE TABLE t AS SELECT 7")
-        done = self.execute(RUN, "--single", "--database", "n1/", "--", "sqlite3", "n1/dqlite-files", "SELECT * FROM t")
+        done = self.execute(RUN, "--single", "--files=off", "--database", "n1/", "--", "sqlite3", "n1/dqlite-files", "SELECT * FROM t")
         self.assertEqual("7\n", done.stdout, done.stderr)
 
     def test_without_a_database_the_only_machine_with_files_provides_them(self):
@@ -229,7 +229,7 @@ class FirstContentTest(FilesTest):
         self.assertEqual(1, len(self.runs()))
 
     def test_a_check_names_a_missing_directory(self):
-        check = [RUN, "--check", "--single", "--database", "n1/app.db", "--files", "uploads", "--", "sqlite3"]
+        check = [RUN, "--check", "--single", "--database", "n1/app.db", "--files", "uploads", "--forward=off", "--", "sqlite3"]
         done = self.execute(*check)
         self.assertEqual(1, done.returncode)
         self.assertIn("uploads of --files does not exist", done.stderr)
@@ -278,7 +278,7 @@ class OperatorTest(FilesTest):
 
     def test_a_new_machine_gets_the_files_from_the_archive(self):
         def run(name, script):
-            done = self.execute(RUN, "--single", "--database", f"{name}/app.db", "--archive", "store", "--files", name, "--restore", "latest",
+            done = self.execute(RUN, "--single", "--database", f"{name}/app.db", "--archive", "store", "--files", name, "--forward=off", "--restore", "latest",
                                 "--", "sh", "-ec", script)
             self.assertEqual(0, done.returncode, done.stderr)
             return done.stdout

@@ -409,7 +409,7 @@ class MappedPortTest(ForwardTest):
             pathlib.Path("/proc/sys/net/ipv4/ip_local_port_range").write_text("40000 41000")
             print(socket.create_server(("127.0.0.1", 50000)).accept()[0].recv(7).decode())"""
         done = self.execute(*OWN_NETWORK, "sh", "-ec", 'echo 50000 50000 >/proc/sys/net/ipv4/ip_local_port_range; exec "$@"', "sh",
-                            RUN, "--single", "--takeover=60s", "--forward=8080:50000", "--database=n1/app.db", "--", PYTHON, "-Sc", program)
+                            RUN, "--single", "--files=off", "--takeover=60s", "--forward=8080:50000", "--database=n1/app.db", "--", PYTHON, "-Sc", program)
         self.assertEqual("request\n", done.stdout, done.stderr)
 
     def test_wrong_forms_get_the_right_one(self):

@@ -32,7 +32,7 @@ def create_and_count(path):
 
 class OneMachineTest(SingleTest):
     def single(self, *program, options=()):
-        return self.execute(RUN, "--single", "--database", "n1/app.db", *options, "--", *program)
+        return self.execute(RUN, "--single", "--files=off", "--database", "n1/app.db", *options, "--", *program)
 
     def test_exits_like_its_program_and_frees_the_lock(self):
         self.assertEqual(7, self.single("sh", "-c", "exit 7", options=["--takeover", "1h"]).returncode)
@@ -181,7 +181,7 @@ class OneMachineTest(SingleTest):
     def test_runs_as_process_1(self):
         if self.execute(*CONTAINER, "true").returncode != 0:
             self.skipTest("no PID namespace can be made here")
-        done = self.execute(*CONTAINER, RUN, "--single", "--database", "n1/app.db", "--", "sh", "-c", "sleep 1000 & exit 5")
+        done = self.execute(*CONTAINER, RUN, "--single", "--files=off", "--database", "n1/app.db", "--", "sh", "-c", "sleep 1000 & exit 5")
         self.assertEqual(5, done.returncode, done.stderr)
 
     def test_a_check_names_the_lock(self):

@@ -75,7 +75,8 @@ class OptionsTest(StartTest):
     def test_a_refusal_names_the_options(self):
         single, forward = ["--single", "--files", "n1"], ["--forward", "8080:8000"]
         for options in ([], single, ["--single", *forward], [*single, "--forward", "8080"], ["--single", "--files", "n2", *forward],
-                        [*single, *forward, "--files-exclude", "*.db"], [*single, *forward, "--files-exclude", "*-wal"]):
+                        [*single, *forward, "--files-exclude", "*.db"], [*single, *forward, "--files-exclude", "*-wal"],
+                        [*single, "--forward", "off"], ["--single", "--files", "off", *forward]):
             with self.subTest(options):
                 done = self.attempt(*options)
                 self.assertEqual(1, done.returncode)
@@ -89,11 +90,20 @@ class OptionsTest(StartTest):
 
     def test_check_reports_the_promise_and_no_adoption(self):
         self.stock("n1/app.db", "CREATE TABLE t(x)")
-        done = self.attempt("--check", "--single", "--files", "n1", "--forward", "8080:8000")
+        done = self.attempt("--check", "--single", "--files", "n1", "--forward", "8080:8000", "--node-directory", "node")
         self.assertEqual((0, ""), (done.returncode, done.stderr))
         self.assertIn(PROMISE, done.stdout)
         self.assertNotRegex(done.stdout, "adopt .*app.db")
+        self.assertFalse((self.directory / "node").exists())
         self.assertEqual(["app.db"], os.listdir(self.directory / "n1"))
+
+    def test_the_check_and_the_start_say_what_a_rollback_journal_costs(self):
+        check = ["--check", "--single", "--files", "n1", "--forward", "8080:8000", "--node-directory", "n1"]
+        self.stock("n1/app.db", "CREATE TABLE t(x)")
+        self.assertIn("responses stall", self.attempt(*check).stdout)
+        self.start_alone(setup="")
+        self.output("sh", "-ec", re.search("responses stall.*active machine: (.*)", self.errors())[1])
+        self.assertNotIn("responses stall", self.attempt(*check).stdout)
 
     def test_a_database_that_the_user_cannot_open_is_not_replaced_by_an_empty_one(self):
         self.stock("n1/app.db", "CREATE TABLE t(x)")

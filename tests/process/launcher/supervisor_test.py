@@ -162,7 +162,7 @@ class ScriptTest(SupervisorTest):
         script = self.directory / "start"
         script.write_text(f"#!/usr/bin/env bash\n{self.TRAPPING[1]}\n")
         script.chmod(0o755)
-        single = [*SERVE[:-2], "--single", "--takeover", "60s", "--"]
+        single = [*SERVE[:-2], "--single", "--files=off", "--takeover", "60s", "--"]
         for prefix in ([*SERVE, script], [*single, "env", "A=1", script], [*ARCHIVE, "sh", *self.TRAPPING, script]):
             server = self.supervised(*prefix)
             worker = server.run(start_worker)

@@ -47,7 +47,7 @@ class CompletionTest(unittest.TestCase):
                 (("sw",), "switchover"),
                 (("switchover", "--f"), "--force"),
                 (("switchover", "--s"), "--single"),
-                (("recover", "--n"), ""),
+                (("recover", "--n"), "--node-directory"),
                 (("key", "k.pem", "--r"), "--read-only"),
                 (("history", "--most", ""), "deleted updated inserted"),
                 (("history", "--most", "=", "d"), "deleted"),

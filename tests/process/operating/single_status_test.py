@@ -225,7 +225,7 @@ class SingleStatusTest(SingleTest):
 
     def test_the_commands_of_the_manual_and_the_units_have_valid_options(self):
         texts = [*blocks("single.md"), *(path.read_text() for path in (REPOSITORY / "examples/deploy").glob("app-*.service"))]
-        commands = re.findall(r"dqlite-run (--(?:single|database).*?)(?: -- .*)?$", "\n".join(texts), re.M)
+        commands = re.findall(r"dqlite-run (--(?:single|database).*?)(?: -- .*)?$", "\n".join(texts).replace("\\\n", ""), re.M)
         self.assertEqual(5, len(commands))
         for options in commands:
             options = options.replace("/var/lib/app", "n1").replace("10.0.0.", "127.0.0.")

@@ -46,6 +46,15 @@ class SingleTest(SupervisingTest):
     def node_options(self, name, database="app.db"):
         return ["--database", f"{name}/{database}", "--listen", self.addresses[name], "--join", ",".join(self.addresses.values())]
 
+    def declined_choices(self, name, single, options):
+        """Returns `off` for the choice that the launcher of this machine requires, unless the options make it."""
+        if RUN.parent != EXTENSION.parent:
+            return []  # a release before 0.31.0 has no such choice
+        given = {str(word).split("=")[0] for word in options}
+        if "--files" in given:
+            return ["--forward", "off"] * ("--forward" not in given and "off" not in options)
+        return ["--files", "off"] * (single == "--single")
+
     def launch(self, name, *options, program=(), tag=None, single="--single", takeover=None, alone=False, database="app.db", prefix=()):
         """Starts a launcher, and returns it as a Node whose commands its program runs, unless `program` replaces that.
         `tag` names the launcher, by default after its machine. With `alone`, the machine is a cluster of its own."""
@@ -53,7 +62,8 @@ class SingleTest(SupervisingTest):
         node = self.node_options(name, database)[:4 if alone else None]
         record = f"echo {tag} $$ >>runs; exec " + (shlex.join(map(str, program)) if program else '"$@"')
         self.launchers[tag] = self.idle(prefix=[*CLEAN, *prefix, "setsid", "sh", "-c", f'exec "$@" 2>>{tag}.err', "sh", RUN, single,
-                                                "--takeover", takeover or self.TAKEOVER, *node, *options, "--", "sh", "-c", record, "sh"])
+                                                "--takeover", takeover or self.TAKEOVER, *node, *options,
+                                                *self.declined_choices(name, single, options), "--", "sh", "-c", record, "sh"])
         return self.launchers[tag]
 
     def launch_all(self, *options, **settings):

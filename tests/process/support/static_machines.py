@@ -25,13 +25,13 @@ class StaticMachinesTest(FilesTest):
         self.port = free_port()
 
     def launch_server(self, name, *options, setup=WAL, takeover=None, alone=False, server=None, wrapper=(), launcher=RUN, database="app.db"):
-        """`wrapper` is a command prefix for the server."""
+        """`wrapper` is a command prefix for the server. Unless the options name another place, the node is beside the database."""
         program_port = free_port()
         command = [launcher, "--single", "--takeover", takeover or self.TAKEOVER, *self.node_options(name, database)[:4 if alone else None],
                    "--files", name, "--forward", f"{self.port}:{program_port}", *options,
                    "--", *wrapper, server or static_server(), f"{name}/app.db", setup, str(program_port)]
         with open(self.directory / f"{name}.err", "a") as errors:
-            process = subprocess.Popen([*CLEAN, *command], cwd=self.directory, stdin=subprocess.DEVNULL, stderr=errors, start_new_session=True)
+            process = subprocess.Popen([*CLEAN, f"DQLITE_NODE_DIRECTORY={name}", *command], cwd=self.directory, stdin=subprocess.DEVNULL, stderr=errors, start_new_session=True)
         self.addCleanup(lambda: (process.kill(), process.wait()))
         self.launchers[name] = Launcher(process, process.pid)
 

@@ -49,7 +49,7 @@ std::string directory_line(const std::string& path) {
 }
 
 bool is_in_files(const RunOptions& options, const std::string& path) {
-  return std::ranges::any_of(options.values("files"), [&](const std::string& root) {
+  return std::ranges::any_of(options.file_directories(), [&](const std::string& root) {
     return (path + "/").starts_with(vfs::without_links(root + "/").native());
   });
 }
@@ -57,7 +57,7 @@ bool is_in_files(const RunOptions& options, const std::string& path) {
 }  // namespace
 
 Layout describe_layout(const RunOptions& options, const Account& account) {
-  Words directories = options.values("files");
+  Words directories = options.file_directories();
   directories.push_back(std::filesystem::path(options.value("database")).parent_path());
   std::ranges::sort(directories);
 
@@ -134,6 +134,16 @@ Status CreatedDirectories::provide(const Layout& layout, const Account& account)
     }
   }
   return Status::ok();
+}
+
+Status CreatedDirectories::provide_like(const std::string& path, const std::string& model,
+                                        const Account& account) {
+  if (base::inode_at(path) != 0) return Status::ok();
+
+  struct stat found {};
+  if (::stat(model.c_str(), &found) != 0)
+    return {Code::kRefused, "cannot read " + model + ": " + std::strerror(errno)};
+  return create(path, account.uid, found.st_gid, (found.st_mode & kPermissionBits) | S_IRWXU);
 }
 
 // The owner of the parent could replace the new directory with a link, so it is changed through a descriptor.

@@ -25,7 +25,7 @@ std::vector<std::string> unreplicated_names(const RunOptions& options);
 // Returns the paths that the first machine has beside the database, and this machine lacks.
 std::vector<std::string> missing_files(const Layout& layout, const std::string& directory);
 
-// The directories of a layout that were missing here. They are removed again unless `keep` is called.
+// The directories of a layout or a node that were missing here. They are removed again unless `keep` is called.
 class CreatedDirectories {
  public:
   CreatedDirectories() = default;
@@ -35,6 +35,8 @@ class CreatedDirectories {
 
   // Creates the missing directories, and fails if `account` cannot write one that the first machine's account owns.
   Status provide(const Layout& layout, const Account& account);
+  // Creates `path` for `account` unless it exists. It gets the group and the permissions of the directory `model`.
+  Status provide_like(const std::string& path, const std::string& model, const Account& account);
   [[nodiscard]] const std::vector<std::string>& paths() const { return paths_; }
   void keep() { paths_.clear(); }
 

@@ -189,6 +189,7 @@ UnitSettings DropIn::service_settings() const {
       std::filesystem::path(service_.commands.at("ExecStart").front().program).filename();
   if (service_.setting("SyslogIdentifier").empty()) settings.push_back({"SyslogIdentifier", program});
 
+  std::ranges::copy(node_access_settings(setup_), std::back_inserter(settings));
   if (has_launcher()) std::ranges::copy(launcher_settings(), std::back_inserter(settings));
   return settings;
 }

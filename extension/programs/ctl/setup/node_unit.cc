@@ -14,7 +14,7 @@ Result<Target> start_node_unit(const Setup& setup) {
   constexpr std::chrono::milliseconds kPollInterval{200};
   const std::string unit = setup.node_unit();
   DQLITE_TRY_VALUE(Target target,
-                   Target::open({.directory = ServiceData(setup.options).directory()}, {}, false));
+                   Target::open({.directory = ServiceData(setup.options).node_directory()}, {}, false));
   DQLITE_TRY(systemctl({"start", "--no-block"}, {unit}));
 
   const Progress progress("starting " + unit);

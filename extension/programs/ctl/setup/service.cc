@@ -178,7 +178,7 @@ Status check_service(const Service& service, const RunOptions& options, bool is_
   if (obstacle.empty()) obstacle = obstacle_to_role(service, is_main);
   if (obstacle.empty()) obstacle = obstacle_in_settings(service);
   if (obstacle.empty() && options.has("single") && !service.is_job()) obstacle = obstacle_to_single(service);
-  if (obstacle.empty() && options.has("forward") && is_main) obstacle = obstacle_to_forward(service);
+  if (obstacle.empty() && options.is_on("forward") && is_main) obstacle = obstacle_to_forward(service);
 
   if (obstacle.empty()) return Status::ok();
   return {Code::kRefused, "cannot set up " + service.name + ": " + obstacle};

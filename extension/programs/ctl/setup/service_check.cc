@@ -17,6 +17,7 @@
 #include "extension/programs/ctl/setup/drop_in.h"
 #include "extension/programs/ctl/setup/local_processes.h"
 #include "extension/programs/ctl/setup/service_data.h"
+#include "extension/programs/ctl/setup/setup_choices.h"
 #include "extension/programs/ctl/setup/setup_files.h"
 #include "extension/programs/ctl/setup/systemd.h"
 #include "extension/programs/ctl/wording.h"
@@ -139,7 +140,7 @@ std::optional<std::chrono::seconds> UnitsCheck::program_age(const std::string& u
 // Returns true if the launcher runs the program. The drop-in of a version before 0.29 announces no run.
 bool UnitsCheck::check_run(const Service& service) {
   const std::string lock = setup_.options.lock_name();
-  if (launcher::ActiveRun::find(data_.directory(), lock)) return true;
+  if (launcher::ActiveRun::find(data_.node_directory(), lock)) return true;
 
   const std::optional<std::chrono::seconds> age = program_age(service.name);
   if (!age) {
@@ -151,8 +152,9 @@ bool UnitsCheck::check_run(const Service& service) {
   if (service.property("ExecStart").find(" --unit ") == std::string::npos) return true;
 
   struct stat announced {};
-  const bool is_stopping = ::stat(launcher::run_path(data_.directory(), lock).c_str(), &announced) == 0 &&
-                           announced.st_mtime + 1 >= ::time(nullptr) - age->count();
+  const bool is_stopping =
+      ::stat(launcher::run_path(data_.node_directory(), lock).c_str(), &announced) == 0 &&
+      announced.st_mtime + 1 >= ::time(nullptr) - age->count();
   const std::optional<std::chrono::seconds> limit = parse_time_span(service.property("TimeoutStartUSec"));
   if (!is_stopping && limit && *age > *limit) {
     add_problem(service.name +
@@ -172,7 +174,8 @@ void UnitsCheck::check_database_users(const std::string& unit) {
     if (file.empty()) continue;
 
     opened = file;
-    if (!needs_library() || process.uses_node(data_.directory()) || !process.has_opened_for_writing(file))
+    if (!needs_library() || process.uses_node(data_.node_directory()) ||
+        !process.has_opened_for_writing(file))
       continue;
 
     const std::string cause = process.why_unreachable();
@@ -201,7 +204,7 @@ void UnitsCheck::check_write_access(const Service& service) {
     if (process.credentials.user != 0) workers.insert(process.credentials);
   }
 
-  std::vector<std::string> paths{data_.directory() + "/dqlite-node"};
+  std::vector<std::string> paths{data_.node_directory() + "/dqlite-node"};
   if (!databases_.empty()) paths.push_back(databases_.front());
   for (const Credentials& worker : workers) {
     if (std::ranges::all_of(paths, [&](const std::string& path) { return may_write(worker, path); }))
@@ -216,8 +219,10 @@ void UnitsCheck::check_write_access(const Service& service) {
                                        " now");
 
   const std::string user = user_name(workers.begin()->user);
+  std::string directories = shell_word(data_.directory());
+  if (data_.node_directory() != data_.directory()) directories += " " + shell_word(data_.node_directory());
   add_problem(unit + " works as the user " + user + ", who may not write the database; run: sudo chown -R " +
-              shell_word(user + ":") + " " + shell_word(data_.directory()) + " && sudo dqlite-ctl setup " +
+              shell_word(user + ":") + " " + directories + " && sudo dqlite-ctl setup " +
               shell_word(setup_.service));
 }
 
@@ -240,7 +245,7 @@ void UnitsCheck::check_outsiders() {
   for (const LocalProcess& process : processes_) {
     const std::string file =
         needs_library() && !process.belongs_to_any(setup_.units()) ? process.opened_file(databases_) : "";
-    if (file.empty() || !process.has_opened_for_writing(file) || process.uses_node(data_.directory()))
+    if (file.empty() || !process.has_opened_for_writing(file) || process.uses_node(data_.node_directory()))
       continue;
 
     std::string text = process.description() + " has opened " + file +
@@ -264,6 +269,11 @@ ServiceReport check_units(const Setup& setup) {
 }
 
 std::string changed_units_warning(const Setup& setup) {
+  if (const std::string name = missing_choice(setup.options); !name.empty()) {
+    return setup.service + " will not start again, because its setup has no choice for --" + name +
+           "; run on this machine: sudo dqlite-ctl setup " + shell_word(setup.service);
+  }
+
   for (const std::string& unit : setup.units()) {
     const Result<Service> service = load_service(unit);
     const std::optional<std::string> drop_in = read_text_file(drop_in_path(unit));
@@ -283,7 +293,7 @@ std::string changed_units_warning(const Setup& setup) {
 
 // The service's user owns the directory, so the file is never opened by a name that exists.
 void store_setup_warning(const Setup& setup, const std::string& warning) {
-  const std::string path = ServiceData(setup.options).directory() + codec::kSetupWarningFile;
+  const std::string path = ServiceData(setup.options).node_directory() + codec::kSetupWarningFile;
   ::unlink(path.c_str());
   const int file = warning.empty() ? -1 : base::create_node_file(path, O_WRONLY);
   if (file < 0) return;
@@ -298,7 +308,7 @@ std::string remedy_for_unreachable(const Setup& setup) {
 }
 
 std::string tool_command(const Setup& setup) {
-  const std::string directory = ServiceData(setup.options).directory();
+  const std::string directory = ServiceData(setup.options).node_directory();
   struct stat owner {};
   if (::stat((directory + "/dqlite-node").c_str(), &owner) != 0) ::stat(directory.c_str(), &owner);
 

@@ -9,8 +9,11 @@
 
 #include "codec/base/node_files.h"
 #include "codec/base/posix_io.h"
+#include "extension/programs/common/installed_files.h"
+#include "extension/programs/common/rollback_journal.h"
 #include "extension/programs/ctl/setup/local_processes.h"
 #include "extension/programs/ctl/setup/setup_files.h"
+#include "extension/programs/run/files/sql_database.h"
 #include "vfs/options/path_values.h"
 
 namespace dqlite::ctl {
@@ -60,8 +63,8 @@ std::string numbered(const std::string& name, int number) {
 
 ServiceData::ServiceData(const RunOptions& options)
     : selected_(vfs::without_links(options.value("database"))),
-      has_subdirectories_(options.has("subdirectories") && !vfs::means_off(options.value("subdirectories"))) {
-}
+      has_subdirectories_(options.has("subdirectories") && !vfs::means_off(options.value("subdirectories"))),
+      node_directory_(options.value("node_directory")) {}
 
 std::vector<std::string> ServiceData::files_in_scope() const {
   std::vector<std::string> files;
@@ -93,7 +96,7 @@ std::vector<std::string> ServiceData::databases() const {
 
 bool ServiceData::has_cluster_data() const {
   int ignored = 0;
-  return std::ranges::any_of(base::names_in(directory() + "/dqlite-node", ignored),
+  return std::ranges::any_of(base::names_in(node_directory() + "/dqlite-node", ignored),
                              [](const std::string& name) { return name.starts_with("db-"); });
 }
 
@@ -122,7 +125,7 @@ Status ServiceData::check_other_users(const Setup& setup, bool allows_guests) co
     const std::string file = process.opened_file(paths);
     if (file.empty() || process.belongs_to_any(setup.units()) || process.belongs_to(setup.node_unit()))
       continue;
-    if (allows_guests && process.uses_node(directory())) continue;
+    if (allows_guests && process.uses_node(node_directory())) continue;
 
     std::string message = file + " is in use by " + process.description() + ", which is not part of " +
                           setup.service + "; stop it first";
@@ -166,7 +169,7 @@ Status ServiceData::restore_databases(const std::string& suffix) const {
 }
 
 Result<std::string> ServiceData::rename_node_directory() const {
-  const std::string node = directory() + "/dqlite-node";
+  const std::string node = node_directory() + "/dqlite-node";
   int number = 1;
   while (path_exists(numbered(node + ".old", number))) number++;
 
@@ -176,7 +179,24 @@ Result<std::string> ServiceData::rename_node_directory() const {
 }
 
 Status ServiceData::move_database(const std::string& name, const std::string& destination) const {
-  return rename_database(directory() + "/" + name, destination + "/" + name);
+  return rename_database(node_directory() + "/" + name, destination + "/" + name);
+}
+
+// The file's owner does this, so that root follows no link of the service's user, and leaves no side file that the service cannot open.
+Status ServiceData::switch_to_wal() const {
+  struct stat file {};
+  if (::stat(selected_.c_str(), &file) != 0) return {base::code_of(errno), std::strerror(errno)};
+  DQLITE_TRY(launcher::open_system_sqlite());
+
+  const auto convert = [this] {
+    Result<launcher::files::SqlDatabase> database =
+        launcher::files::SqlDatabase::open(selected_, "vfs=unix&mode=rw");
+    return database.is_ok() && database->run("PRAGMA journal_mode = WAL").is_ok();
+  };
+  const Credentials owner = credentials_of(std::to_string(file.st_uid), std::to_string(file.st_gid))
+                                .value_or(Credentials{file.st_uid, file.st_gid});
+  if (succeeds_as(owner, convert) && !launcher::has_rollback_journal(selected_)) return Status::ok();
+  return {Code::kRefused, "it is locked or corrupt, or its owner cannot write to it"};
 }
 
 }  // namespace dqlite::ctl

@@ -1,6 +1,6 @@
 // The databases of a service on this machine: which there are, whose they are, and who uses them. Calls block on the disk.
 //
-// Files are only ever renamed here, and never over a file with content.
+// Files are never deleted here, and never renamed over a file with content.
 #pragma once
 
 #include <filesystem>
@@ -21,8 +21,11 @@ class ServiceData {
  public:
   explicit ServiceData(const RunOptions& options);
 
-  // Returns the directory of the node, without symbolic links.
+  // These two return the directory of the databases and that of the node, without symbolic links.
   [[nodiscard]] std::string directory() const { return selected_.parent_path(); }
+  [[nodiscard]] std::string node_directory() const {
+    return node_directory_.empty() ? directory() : node_directory_;
+  }
   // Returns an empty name if the options select a directory.
   [[nodiscard]] std::string file_name() const { return selected_.filename(); }
   // Returns the paths of the selected databases that exist.
@@ -43,8 +46,10 @@ class ServiceData {
   [[nodiscard]] Status restore_databases(const std::string& suffix) const;
   // Renames dqlite-node, and returns its new path.
   [[nodiscard]] Result<std::string> rename_node_directory() const;
-  // Moves a closed database into `destination`, which has no file of that name.
+  // Moves a closed database of the node into `destination`, which has no file of that name.
   [[nodiscard]] Status move_database(const std::string& name, const std::string& destination) const;
+  // Converts the selected file, which no process may be using, to WAL mode. Needs root.
+  [[nodiscard]] Status switch_to_wal() const;
 
  private:
   [[nodiscard]] bool selects_one_file() const { return selected_.has_filename() && !has_subdirectories_; }
@@ -52,6 +57,7 @@ class ServiceData {
 
   const std::filesystem::path selected_;  // a directory ends with a slash
   const bool has_subdirectories_;
+  const std::string node_directory_;  // empty without the option
 };
 
 }  // namespace dqlite::ctl

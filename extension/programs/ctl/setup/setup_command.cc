@@ -7,6 +7,7 @@
 #include "codec/base/name_list.h"
 #include "codec/base/quoting.h"
 #include "codec/file_store.h"
+#include "extension/programs/common/rollback_journal.h"
 #include "extension/programs/ctl/setup/final_check.h"
 #include "extension/programs/ctl/setup/node_unit.h"
 #include "extension/programs/ctl/setup/service_check.h"
@@ -121,8 +122,14 @@ void ServiceSetup::show_changes() const {
   if (!companions.empty())
     std::cerr << "These units will be restarted with it: " << listed(companions, "and") << "\n";
   if (!plan_.directories.paths().empty())
-    std::cerr << "These directories will be created as on the first machine: "
-              << one_line(listed(plan_.directories.paths(), "and")) << "\n";
+    std::cerr << "These directories will be created: " << one_line(listed(plan_.directories.paths(), "and"))
+              << "\n";
+  if (plan_.switches_to_wal) {
+    std::cerr
+        << one_line(setup_.options.value("database"))
+        << " will be switched to WAL mode, because with its rollback journal, responses stall once commits come "
+           "faster than the whole file can be read. To decline only this change, add --keep-journal.\n";
+  }
   std::cerr << listed(started, "and") << " will be enabled and started.\n";
 }
 
@@ -135,7 +142,7 @@ void ServiceSetup::show_consequences() const {
   if (plan_.replaces_databases() && !databases.empty()) {
     std::cerr << "This machine's own data will not be used. It will be kept, with " << setup_.kept_suffix
               << " appended to the name: " << listed_databases << "\n";
-    if (setup_.options.has("files"))
+    if (setup_.options.is_on("files"))
       std::cerr
           << "Delete that copy afterwards. Within a directory of --files, 'status' warns about it until then.\n";
   }
@@ -154,6 +161,12 @@ void ServiceSetup::show_consequences() const {
   if (setup_.options.has("paged"))
     std::cerr
         << "The database will be stored page by page: responses through --forward wait for the cluster, but COMMITs do not.\n";
+
+  const std::string database = setup_.options.value("database");
+  const bool keeps_database =
+      setup_.options.has("paged") && !plan_.replaces_databases() && !plan_.switches_to_wal;
+  if (keeps_database && launcher::has_rollback_journal(database))
+    std::cerr << "note: " << one_line(launcher::rollback_journal_notice(database)) << "\n";
   for (const std::string& warning : plan_.warnings) std::cerr << "warning: " << one_line(warning) << "\n";
 }
 
@@ -167,6 +180,10 @@ Status ServiceSetup::change_files() {
     if (restarts(*service)) DQLITE_TRY(stop_service(*service));
   }
   if (stops_node) DQLITE_TRY(systemctl({"stop"}, {setup_.node_unit()}));
+
+  // The setup works with a rollback journal too, so a failure here must not leave the service stopped.
+  if (const Status switched = plan_.switches_to_wal ? data_.switch_to_wal() : Status::ok(); !switched.is_ok())
+    std::cerr << "warning: the database keeps its rollback journal: " << one_line(switched.message()) << "\n";
 
   // From its drop-in on, a unit cannot create another plain database. From the node's unit on, the node may start.
   for (const SetupFile& file : plan_.changes) {
@@ -207,24 +224,24 @@ Status ServiceSetup::with_remedy(const Status& failure) const {
 void ServiceSetup::show_next_steps() const {
   const RunOptions& options = setup_.options;
   const RunOptions earlier = plan_.installed ? plan_.installed->options : options;
-  const bool changes_files = earlier.values("files") != options.values("files") ||
+  const bool changes_files = earlier.file_directories() != options.file_directories() ||
                              earlier.values("files_exclude") != options.values("files_exclude");
-  if (earlier.has("files") && !options.has("files")) {
+  if (earlier.is_on("files") && !options.is_on("files")) {
     std::cerr
-        << "With --single, the service runs without --files only after the stored files are deleted. When no machine has that option "
-           "any more, run: sudo dqlite-ctl drop "
+        << "With --single, the service runs with --files off only after the stored files are deleted. When no machine has "
+           "--files DIR any more, run: sudo dqlite-ctl drop "
         << base::shell_word(codec::file_store_name(earlier.lock_name())) << "\n";
-  } else if (earlier.has("files") && changes_files) {
+  } else if (earlier.is_on("files") && changes_files) {
     std::cerr
         << "When all machines have the new options, run this on the machine that ran the service last: sudo dqlite-ctl files choose\n";
-  } else if (options.has("files") && options.has("join") &&
-             (plan_.is_first_machine() || !earlier.has("files"))) {
+  } else if (options.is_on("files") && options.has("join") &&
+             (plan_.is_first_machine() || !earlier.is_on("files"))) {
     std::cerr
         << "If it is unclear whose files the cluster should begin with, the service waits, and 'status' says what to do.\n";
   }
 
   std::cerr << "Run command-line tools that use the database like this"
-            << (options.has("files") ? ", on the active machine" : "") << ":\n  "
+            << (options.is_on("files") ? ", on the active machine" : "") << ":\n  "
             << one_line(tool_command(setup_)) << " PROGRAM\n";
   show_token();
 }

@@ -32,7 +32,7 @@ bool has_drop_in(const Setup& setup);
 std::vector<Setup> installed_setups();
 // Returns the setup that has this unit as its service, or as a further unit.
 std::optional<Setup> installed_setup(const std::string& unit);
-// Returns the setup whose node is in this directory, which has no symbolic links.
+// Returns the setup whose node or database is in this directory, which has no symbolic links.
 std::optional<Setup> setup_of_directory(const std::string& directory);
 
 }  // namespace dqlite::ctl

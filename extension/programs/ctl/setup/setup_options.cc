@@ -5,6 +5,7 @@
 
 #include "codec/base/utf8.h"
 #include "codec/cluster_lock.h"
+#include "extension/programs/common/node_place.h"
 #include "extension/programs/common/own_address.h"
 #include "extension/programs/ctl/setup/token.h"
 #include "extension/programs/ctl/wording.h"
@@ -17,14 +18,15 @@ namespace {
 
 using launcher::option_text;
 
-constexpr std::string_view kSetupFlags[] = {"undo", "token", "yes", "json", "compare"};
+constexpr std::string_view kSetupFlags[] = {"undo", "token", "yes", "json", "compare", "keep_journal"};
 constexpr std::string_view kRunFlags[] = {"serve", "single", "subdirectories", "import",
                                           "allow_unreplicated"};
-constexpr std::string_view kConnectionOptions[] = {"database",  "subdirectories",  "timeout",
-                                                   "read",      "commit_timeout",  "idle",
-                                                   "page_size", "max_transaction", "allow_unreplicated"};
-constexpr std::string_view kMachineOptions[] = {"listen", "http",           "advertise", "url",
-                                                "weight", "failure_domain", "role",      "remove_after"};
+constexpr std::string_view kConnectionOptions[] = {
+    "database",        "subdirectories",     "timeout",       "read", "commit_timeout", "idle", "page_size",
+    "max_transaction", "allow_unreplicated", "node_directory"};
+constexpr std::string_view kMachineOptions[] = {"listen", "http",         "advertise",
+                                                "url",    "weight",       "failure_domain",
+                                                "role",   "remove_after", "node_directory"};
 
 bool is_one_of(const std::string& name, const auto& names) {
   return std::ranges::count(names, name) != 0;
@@ -36,7 +38,7 @@ bool belongs_to_single(const std::string& name) {
 
 launcher::CommandSyntax setup_syntax() {
   launcher::CommandSyntax syntax{.flags = {},
-                                 .options = {"database", "unset"},
+                                 .options = {"database", "node_directory", "unset"},
                                  .repeatable = {std::begin(launcher::kRepeatableOptionNames),
                                                 std::end(launcher::kRepeatableOptionNames)}};
   syntax.repeatable.emplace_back("unset");
@@ -66,10 +68,12 @@ Result<std::string> with_absolute_path(const std::string& name, const std::strin
     return vfs::normal_path(path) + (lacks_slash ? "/" : "");
   }
 
+  if (name == "node_directory") return launcher::node_directory_path(value);
+
   Result<std::string> path = value;
   if (name == "tls") path = vfs::key_path_of(value);
   if (name == "archive" || name == "restore_from") path = vfs::archive_location_of(value);
-  if (name == "files") path = vfs::normal_path(vfs::with_home(value));
+  if (name == "files" || name == "accept_loss") path = vfs::normal_path(vfs::with_home(value));
   if (name == "log") path = vfs::log_destination_of(value);
   if (path.is_ok() && path->empty()) return std::string("off");
   return path;
@@ -80,12 +84,23 @@ Status add_run_option(const std::string& name, const std::string& typed, RunOpti
   if (name == "may_host")
     return {Code::kInvalid, invalid + ": the node gets a unit of its own; omit the option"};
   if (typed.empty()) return {Code::kInvalid, invalid + ": the value is empty"};
-  if (belongs_to_single(name) && name != "single" && name != "files_exclude" &&
-      vfs::is_switch_word(vfs::lower_case(typed)))
+
+  const bool may_be_off = name == "files" || name == "forward";
+  if (may_be_off && typed == launcher::kOffValue) {
+    options.add(name, typed);
+    return Status::ok();
+  }
+
+  const bool is_switch = vfs::is_switch_word(vfs::lower_case(typed));
+  if (may_be_off && is_switch)
+    return {Code::kInvalid,
+            invalid + " '" + typed + "'; to do without it, write " + option_text(name) + " off"};
+  if (belongs_to_single(name) && name != "single" && name != "files_exclude" && is_switch)
     return {Code::kInvalid,
             invalid + " '" + typed + "'; to remove the option, write --unset " + option_text(name).substr(2)};
 
   const Result<std::string> value = with_absolute_path(name, typed);
+  if (!value.is_ok() && name == "node_directory") return value.status();
   if (!value.is_ok()) return {Code::kInvalid, value.status().in(invalid).message()};
   if (base::one_line(*value) != *value)
     return {Code::kInvalid, invalid + ": a unit cannot contain control characters or invalid UTF-8"};
@@ -144,8 +159,19 @@ Status check_combination(const SetupRequest& request) {
   if (request.undoes && (request.reads_token || !request.options.empty() || !request.unset.empty()))
     return {Code::kInvalid, "--undo takes no other option but --yes"};
 
+  RunOptions::Words own_names{"listen", "http"};
+  for (const std::string name : {"files", "forward"}) {
+    const RunOptions::Words values = request.options.values(name);
+    if (std::ranges::count(values, launcher::kOffValue) == 0) continue;
+    if (values.size() > 1)
+      return {Code::kInvalid, option_text(name) + " off cannot be combined with another " +
+                                  option_text(name) + "; omit one of them"};
+
+    own_names.push_back(name);  // the token of an earlier version may lack this choice
+  }
+
   if (!request.reads_token) return Status::ok();
-  const RunOptions::Words shared = request.options.without({"listen", "http"}).shared().words();
+  const RunOptions::Words shared = request.options.without(own_names).shared().words();
   if (shared.empty()) return Status::ok();
   return {Code::kInvalid,
           shared.front().substr(0, shared.front().find('=')) +
@@ -169,6 +195,10 @@ void RunOptions::add_word(const std::string& word) {
   name.erase(0, name.find_first_not_of('-'));
   std::ranges::replace(name, '-', '_');
   add(name, word.substr(std::min(equals + 1, word.size())));
+}
+
+bool RunOptions::is_on(const std::string& name) const {
+  return has(name) && value(name) != launcher::kOffValue;
 }
 
 std::string RunOptions::value(const std::string& name) const {
@@ -277,6 +307,7 @@ Result<SetupRequest> read_setup_request(const RunOptions::Words& arguments) {
   request.reads_token = line.flags.contains("token");
   request.wants_json = line.flags.contains("json");
   request.is_confirmed = line.flags.contains("yes");
+  request.keeps_journal = line.flags.contains("keep_journal");
 
   // Every setup has a separate node, which imports the selected files.
   for (const std::string& flag : line.flags) {
@@ -300,7 +331,7 @@ Result<RunOptions> without_unset(RunOptions options, const std::vector<std::stri
       {"http", "on"},     {"on_delete", "restore"}, {"remove_after", "off"},
       {"standbys", "99"}, {"voters", "3"},          {"weight", "0"}};
   const std::map<std::string, RunOptions::Words> dependents{
-      {"files", {"files_exclude"}},
+      {"files", {"files_exclude", "accept_loss"}},
       {"forward", {"forward_to", "forward_as_remote"}},
       {"health_check", {"health_timeout", "health_start_period"}},
       {"archive", {"restore", "restore_from"}}};
@@ -315,6 +346,18 @@ Result<RunOptions> without_unset(RunOptions options, const std::vector<std::stri
     if (is_one_of(name, kErasableParameters)) options.add(name);
   }
   return options;
+}
+
+Result<RunOptions> with_changes(RunOptions options, const RunOptions& changes) {
+  for (const std::string name : {"files", "forward"}) {
+    if (!changes.has(name) || changes.is_on(name)) continue;
+    DQLITE_TRY_VALUE(options, without_unset(options, {name}));
+  }
+
+  // --forward-to belongs to the form with one port, which the new value may replace.
+  const bool has_two_ports = std::ranges::any_of(changes.forward_rules(), &launcher::ForwardRule::is_mapped);
+  if (has_two_ports) options = options.without({"forward_to"});
+  return options.with(changes);
 }
 
 Result<RunOptions> complete_options(RunOptions options) {

@@ -24,6 +24,10 @@ class RunOptions {
   void add_word(const std::string& word);
   [[nodiscard]] bool empty() const { return values_.empty(); }
   [[nodiscard]] bool has(const std::string& name) const { return values_.contains(name); }
+  // True if --files or --forward is given, and is not `off`.
+  [[nodiscard]] bool is_on(const std::string& name) const;
+  // Returns the directories of --files.
+  [[nodiscard]] Words file_directories() const { return is_on("files") ? values("files") : Words(); }
   // Returns an empty text if the option is missing.
   [[nodiscard]] std::string value(const std::string& name) const;
   // Returns all values of a repeatable option.
@@ -70,12 +74,15 @@ struct SetupRequest {
   bool compares = false;
   bool reads_token = false;
   bool is_confirmed = false;
+  bool keeps_journal = false;
 };
 
 // Reads the words after "setup". Returns kInvalid for wrong usage.
 Result<SetupRequest> read_setup_request(const RunOptions::Words& arguments);
 // Returns the options without these, and without those that depend on them. A parameter that the node stores gets its default instead.
 Result<RunOptions> without_unset(RunOptions options, const std::vector<std::string>& names);
+// Returns the options with `changes`. The value `off` also removes the options that depend on --files or --forward.
+Result<RunOptions> with_changes(RunOptions options, const RunOptions& changes);
 // Checks that the options describe a setup, and adds the default of `listen`.
 Result<RunOptions> complete_options(RunOptions options);
 

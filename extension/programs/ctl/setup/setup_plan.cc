@@ -24,6 +24,9 @@
 extern "C" {
 #include "extension/programs/common/binaries/program_file.h"
 #include "extension/programs/common/binaries/reachability.h"
+#include "extension/programs/common/node_place.h"
+#include "extension/programs/common/rollback_journal.h"
+#include "extension/programs/ctl/setup/setup_choices.h"
 }
 
 namespace dqlite::ctl {
@@ -33,15 +36,16 @@ using Origin = SetupPlan::Origin;
 
 constexpr size_t kMaxShownFiles = 10;
 
-bool has_unreachable_program(const Service& service) {
+// Returns why the library cannot reach the service's program, or an empty text.
+std::string why_program_unreachable(const Service& service) {
   const std::vector<UnitCommand>& commands = service.commands.at("ExecStart");
   Reachability found{};
   if (commands.empty() || find_command(commands.front().program.c_str(), kInPath, found.file) == 0 ||
       follow_interpreters(found.file, kProgramOfEnv) == 0)
-    return false;
+    return "";
 
   examine_program(&found, nullptr);
-  return found.reach == kUnreachable;
+  return found.reach == kUnreachable ? std::string(found.file) + " " + found.explanation : "";
 }
 
 bool overlaps(const launcher::HostAndPort& one, const launcher::HostAndPort& other) {
@@ -49,6 +53,11 @@ bool overlaps(const launcher::HostAndPort& one, const launcher::HostAndPort& oth
     return address.host.empty() || address.is_wildcard();
   };
   return one.port == other.port && (is_any(one) || is_any(other) || one.host == other.host);
+}
+
+bool has_options_for_pages(const RunOptions& options) {
+  return options.has("single") && options.is_on("files") && options.is_on("forward") &&
+         missing_choice(options).empty();
 }
 
 // With "latest", the machine's own data is used if the archive is empty.
@@ -80,7 +89,10 @@ class Planner {
   Status choose_units();
   Status choose_options();
   [[nodiscard]] Status check_lock_name() const;
-  Status choose_paging(const ServiceData& data);
+  Status choose_paging();
+  Status choose_node_directory();
+  Status choose_files_and_ports();
+  [[nodiscard]] bool has_new_files() const;
   Status choose_account(const ServiceData& data);
   [[nodiscard]] Status check_data(const ServiceData& data) const;
   [[nodiscard]] Status check_earlier_setup(const Setup& earlier, const ServiceData& data) const;
@@ -106,18 +118,20 @@ Status Planner::run() {
   DQLITE_TRY(choose_units());
   DQLITE_TRY(choose_options());
   DQLITE_TRY(check_services());
+  DQLITE_TRY(choose_paging());
+  DQLITE_TRY(choose_node_directory());
 
   const ServiceData data(setup_.options);
-  const bool is_by_hand = service().launcher_options && vfs::has_node(data.directory()) && !token_;
+  const bool is_by_hand = service().launcher_options && vfs::has_node(data.node_directory()) && !token_;
   plan_.origin = must_restore(setup_.options) ? Origin::kArchive : Origin::kOwnData;
   if (token_) plan_.origin = Origin::kToken;
   if (is_by_hand) plan_.origin = Origin::kNodeSetUpByHand;
   if (installed_) plan_.origin = Origin::kEarlierSetup;
 
-  DQLITE_TRY(choose_paging(data));
   DQLITE_TRY(choose_account(data));
   DQLITE_TRY(check_data(data));
   if (installed_) DQLITE_TRY(check_earlier_setup(*installed_, data));
+  DQLITE_TRY(choose_files_and_ports());
   DQLITE_TRY(check_ports());
   if (begins_cluster()) DQLITE_TRY(check_first_machine());
   if (token_ && !installed_) DQLITE_TRY(check_further_machine(*token_));
@@ -171,11 +185,13 @@ Status Planner::choose_options() {
   if (token_) {
     RunOptions shared;
     for (const std::string& word : token_->options) shared.add_word(word);
+    DQLITE_TRY(check_choices_beside_token(shared, request_.options));
     setup_.options = setup_.options.with(shared).with(setup_.options.local());
     setup_.first_machine = token_->first_machine;
   }
   DQLITE_TRY_VALUE(const RunOptions kept, without_unset(setup_.options, request_.unset));
-  DQLITE_TRY_VALUE(setup_.options, complete_options(kept.with(request_.options)));
+  DQLITE_TRY_VALUE(const RunOptions changed, with_changes(kept, request_.options));
+  DQLITE_TRY_VALUE(setup_.options, complete_options(changed));
   return Status::ok();
 }
 
@@ -191,22 +207,54 @@ Status Planner::check_lock_name() const {
 }
 
 // The node's unit and the other machines must know what dqlite-run would find out by itself. The trial checks the options further.
-Status Planner::choose_paging(const ServiceData& data) {
+Status Planner::choose_paging() {
   RunOptions& options = setup_.options;
   if (token_ || options.has("paged") || options.has("allow_unreplicated")) return Status::ok();
 
   // A script may start the program.
   std::string cause;
-  const std::vector<std::string> databases = data.databases();
+  const std::vector<std::string> databases = ServiceData(options).databases();
   for (const LocalProcess& process : processes_) {
     if (cause.empty() && process.belongs_to_any(setup_.units()) && !process.opened_file(databases).empty())
       cause = process.why_unreachable();
   }
 
-  const bool may_page = options.has("files") && options.has("forward");
-  if (may_page && (!cause.empty() || has_unreachable_program(service()))) options.add("paged");
-  if (may_page || cause.empty()) return Status::ok();
-  return refusal(cause + "; " + remedy_for_unreachable(setup_));
+  if (cause.empty()) cause = why_program_unreachable(service());
+  if (cause.empty()) return Status::ok();
+
+  if (!has_options_for_pages(options)) return refusal(cause + "; " + remedy_for_unreachable(setup_));
+  options.add("paged");
+  return Status::ok();
+}
+
+// An existing node stays where it is.
+Status Planner::choose_node_directory() {
+  RunOptions& options = setup_.options;
+  const std::string beside = ServiceData(options).directory();
+  if (options.has("paged") && !options.has("node_directory") && !vfs::has_node(beside)) {
+    DQLITE_TRY_VALUE(const std::string path, launcher::node_directory_path(setup_.default_node_directory()));
+    options.add("node_directory", path);
+  }
+
+  const std::string directory = ServiceData(options).node_directory();
+  if (directory != beside && !options.has("paged"))
+    return refusal("--node-directory requires a database that is stored page by page; omit the option");
+
+  const std::string earlier = installed_ ? ServiceData(installed_->options).node_directory() : beside;
+  if (earlier == directory || (!vfs::has_node(earlier) && earlier != beside)) return Status::ok();
+  return launcher::check_node_has_moved(earlier, directory, options.lock_name());
+}
+
+Status Planner::choose_files_and_ports() {
+  if (setup_.options.has("paged") && !has_options_for_pages(setup_.options))
+    return {Code::kInvalid,
+            "--paged requires --single, --files DIR and --forward PORT:PROGRAM_PORT; add those options"};
+  if (missing_choice(setup_.options).empty()) return Status::ok();
+
+  std::vector<std::string> ports = ports_of(processes_, setup_.service);
+  if (ports.empty()) ports = setup_.ports;  // a waiting machine runs no program
+  DQLITE_TRY_VALUE(setup_.options, with_required_choices(setup_.options, request_, ports));
+  return check_service(service(), setup_.options, /*is_main=*/true);
 }
 
 // A service that starts as root has no account of its own, and on a further machine there may be no data whose owner would show it.
@@ -260,7 +308,7 @@ Status Planner::check_data(const ServiceData& data) const {
             "cannot write " + setup_.node_unit_path() + ": it is another unit; rename that unit"};
   if (plan_.origin == Origin::kNodeSetUpByHand) return data.check_other_users(setup_, /*allows_guests=*/true);
 
-  const std::string node = vfs::locate_database(data.directory() + "/database").directory;
+  const std::string node = vfs::locate_database(data.node_directory() + "/database").directory;
   if (vfs::has_node(node) && service().launcher_options)
     return refusal(node +
                    " has a node already; to take it over, run this without --token: dqlite-ctl setup " +
@@ -360,9 +408,16 @@ Status Planner::choose_key() {
   return Status::ok();
 }
 
+bool Planner::has_new_files() const {
+  const auto differs = [this](const char* name) {
+    return installed_->options.values(name) != setup_.options.values(name);
+  };
+  return !installed_ || differs("files") || differs("files_exclude") || differs("paged");
+}
+
 void Planner::choose_layout(const ServiceData& data) {
   const bool has_other_files =
-      installed_ && installed_->options.values("files") != setup_.options.values("files");
+      installed_ && installed_->options.file_directories() != setup_.options.file_directories();
   if (!token_ && (setup_.layout.empty() || has_other_files))
     setup_.layout = describe_layout(setup_.options, account_);
   if (!setup_.options.has("join")) return;
@@ -373,7 +428,7 @@ void Planner::choose_layout(const ServiceData& data) {
     plan_.warnings.push_back("these files in " + data.directory() +
                              " stay on this machine only: " + base::name_list(names, kMaxShownFiles) + ". " +
                              examples + ", or replicate them with --single --files " +
-                             base::shell_word(data.directory()));
+                             base::shell_word(data.directory()) + " --forward PORT:PROGRAM_PORT");
   }
   if (const auto paths =
           plan_.origin == Origin::kToken ? missing_files(setup_.layout, data.directory()) : Layout();
@@ -405,7 +460,7 @@ void Planner::warn_of_units(const ServiceData& data) {
     const bool is_other_launcher =
         process.name == "dqlite-run" && !process.belongs_to_any(setup_.units()) && !process.service().empty();
     if (plan_.origin == Origin::kNodeSetUpByHand && is_other_launcher &&
-        process.has_file_of_node(data.directory()))
+        process.has_file_of_node(data.node_directory()))
       others.insert(process.service());
   }
   for (const std::string& unit : others)
@@ -422,7 +477,13 @@ Status Planner::plan_files(const ServiceData& data) {
   if (plan_.replaces_databases()) setup_.kept_suffix = data.free_suffix();
 
   DQLITE_TRY_VALUE(const std::string launcher, launcher::find_library("dqlite-run"));
-  const Machine machine{launcher, data.directory(), account_};
+  const Machine machine{launcher, data.node_directory(), account_};
+  DQLITE_TRY(plan_.directories.provide_like(data.node_directory(), data.directory(), account_));
+
+  // Later, the database is the active machine's, and a stopped service would start on another machine during the conversion.
+  plan_.switches_to_wal = plan_.origin == Origin::kOwnData && setup_.options.has("paged") &&
+                          !request_.keeps_journal &&
+                          launcher::has_rollback_journal(setup_.options.value("database"));
 
   std::vector<SetupFile>& changes = plan_.changes;
   if (!plan_.key.empty()) changes.push_back({setup_.key_path(), plan_.key, account_.uid});
@@ -437,7 +498,7 @@ Status Planner::plan_files(const ServiceData& data) {
   if (plan_.replaces_databases()) start = NodeStart::kEmpty;
   const Progress progress("checking " + setup_.service);
   DQLITE_TRY_VALUE(const std::vector<std::string> warnings,
-                   run_trials(setup_, plan_.services, machine, start));
+                   run_trials(setup_, plan_.services, machine, start, has_new_files()));
   plan_.warnings.insert(plan_.warnings.end(), warnings.begin(), warnings.end());
   return Status::ok();
 }

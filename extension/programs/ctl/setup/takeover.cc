@@ -8,7 +8,6 @@
 #include "extension/programs/common/command_line.h"
 #include "extension/programs/ctl/setup/trial.h"
 #include "extension/programs/ctl/wording.h"
-#include "vfs/options/path_values.h"
 #include "vfs/options/settings.h"
 #include "vfs/os/database_path.h"
 
@@ -24,7 +23,8 @@ Words options_in_variables(const Words& environment) {
 
   Words words;
   for (const auto& [name, value] : vfs::settings_in(pointers.data())) {
-    const bool is_option = name == "database" || std::ranges::count(vfs::kParameterNames, name) != 0;
+    const bool is_option =
+        name == "database" || name == "node_directory" || std::ranges::count(vfs::kParameterNames, name) != 0;
     if (is_option) words.push_back(launcher::option_text(name) + "=" + value);
   }
   return words;
@@ -78,7 +78,7 @@ Result<RunOptions> options_of_own_launcher(const Service& service, const RunOpti
     return (written.is_ok() ? inherited : written).status().in(failure);
 
   RunOptions options = inherited->with(*written).with(given);
-  const std::string directory = vfs::without_links(options.value("database")).parent_path();
+  const std::string directory = ServiceData(options).node_directory();
   if (!options.has("database") || !vfs::has_node(directory)) return options;
 
   if (options.has("join") && !options.has("listen"))

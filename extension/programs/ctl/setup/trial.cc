@@ -14,6 +14,7 @@
 #include "extension/programs/ctl/setup/systemd.h"
 #include "extension/programs/ctl/table.h"
 #include "extension/programs/ctl/wording.h"
+#include "extension/programs/run/single/single_options.h"
 #include "vfs/options/parameter_names.h"
 
 namespace dqlite::ctl {
@@ -123,7 +124,7 @@ Result<std::string> run_trial_unit(const std::string& service, UnitSettings sett
 
 // A service that was set up by hand has variables with which a scratch node would take the real one's address and archive.
 UnitSetting without_node_variables() {
-  std::string names = "DQLITE_DATABASE DQLITE_IMPORT";
+  std::string names = "DQLITE_DATABASE DQLITE_IMPORT DQLITE_NODE_DIRECTORY";
   for (const std::string_view name : vfs::kParameterNames) names += " " + vfs::variable_of(name);
   return {"UnsetEnvironment", names};
 }
@@ -132,7 +133,7 @@ UnitSetting without_node_variables() {
 Status try_node(const Setup& setup, const Service& service, const Machine& machine, NodeStart start,
                 const RunOptions& scratch) {
   RunOptions options = setup.options.without(setup.options.erased());
-  if (start != NodeStart::kWithOwnData) options = options.without({"paged"}).with(scratch);
+  if (start != NodeStart::kWithOwnData) options = options.without({"paged", "node_directory"}).with(scratch);
   if (start == NodeStart::kAsBefore)
     options = options.without({"listen", "advertise", "http", "join", "role", "remove_after", "archive",
                                "restore", "restore_from"});
@@ -175,6 +176,7 @@ Status try_service(const Setup& setup, const Service& service, const Machine& ma
   // This uses every part of dqlite-run: the launcher, a node, and a guest of that node.
   RunOptions options = scratch;
   options.add("single");
+  options.add("files", launcher::kOffValue);
   std::vector<std::string> words = launcher_words(machine, options);
   words.insert(words.end(), {"--", machine.ctl_path(), "sql", "CREATE TABLE IF NOT EXISTS trial(x)"});
   commands.push_back(command_value(words));
@@ -187,6 +189,7 @@ Status try_placing_file(const Service& service, const Machine& machine, const Sc
   const std::filesystem::path file = directory.path() + "/files/directory/file";
   options.add("single");
   options.add("files", directory.path() + "/files");
+  options.add("forward", launcher::kOffValue);
   std::vector<std::string> words = launcher_words(machine, options);
   words.insert(words.end(), {"--", machine.ctl_path(), "--version"});
 
@@ -213,34 +216,48 @@ Status try_placing_file(const Service& service, const Machine& machine, const Sc
               " keep dqlite-run from creating the files of --files:" + as_error_lines(output)};
 }
 
-// Returns the warnings. This is a trial of its own, because the warnings of the other trials concern the scratch database.
-Result<std::vector<std::string>> try_launcher(const Setup& setup, const Service& service,
-                                              const Machine& machine, const RunOptions& scratch) {
-  constexpr std::string_view kPrefix = "dqlite-run: warning: ";
-  std::vector<std::string> warnings;
-  if (!setup.options.has("files") && !setup.options.has("forward")) return warnings;
-
-  std::vector<std::string> words =
-      launcher_words(machine, setup.options.for_single().without({"paged"}).with(scratch));
+// Runs `dqlite-run --check` with the privileges of the service's launcher, and returns its output.
+Result<std::string> check_launcher(const Service& service, const Machine& machine, const RunOptions& options,
+                                   const UnitSettings& added) {
+  std::vector<std::string> words = launcher_words(machine, options);
   words.insert(words.end(), {"--check", "--unit", "--", "ExecStart=", machine.ctl_path()});
   std::string privileges = service.commands.at("ExecStart").front().prefixes;
   std::erase_if(privileges, [](char prefix) { return prefix != '+' && prefix != '!'; });
-  DQLITE_TRY_VALUE(const std::string output, run_as_service(service, {privileges + command_value(words)}));
+  return run_as_service(service, {privileges + command_value(words)}, added);
+}
 
-  for (const std::string& line : parts_of(output, "\n")) {
-    if (line.starts_with(kPrefix)) warnings.push_back(line.substr(kPrefix.size()));
+Status try_ports(const Setup& setup, const Service& service, const Machine& machine,
+                 const RunOptions& scratch) {
+  RunOptions options =
+      setup.options.for_single().without({"paged", "files", "files_exclude", "accept_loss"}).with(scratch);
+  options.add("files", launcher::kOffValue);
+  return check_launcher(service, machine, options, {without_node_variables()}).status();
+}
+
+// Examines the real directories and the real database, and returns the warnings.
+Result<std::vector<std::string>> try_files(const Setup& setup, const Service& service, const Machine& machine,
+                                           bool has_new_files) {
+  UnitSettings added{without_node_variables()};
+  if (!has_new_files) added.push_back({"SuccessExitStatus", "1"});  // wrong usage has the status 2
+  const RunOptions options = setup.options.for_single().with(setup.options.for_connections());
+  DQLITE_TRY_VALUE(const std::string output, check_launcher(service, machine, options, added));
+
+  constexpr std::string_view kOrigin = "dqlite-run: ";
+  constexpr std::string_view kWarning = "warning: ";
+  std::vector<std::string> warnings;
+  for (std::string line : parts_of(output, "\n")) {
+    if (!line.starts_with(kOrigin)) continue;
+
+    line.erase(0, kOrigin.size());
+    warnings.push_back(line.starts_with(kWarning) ? line.substr(kWarning.size()) : line);
   }
-
-  // Because the trial uses the scratch database, it takes the real databases for ordinary files, whose size is limited.
-  for (const std::string& database : ServiceData(setup.options).databases())
-    std::erase_if(warnings, [&](const std::string& line) { return line.starts_with(database + " "); });
   return warnings;
 }
 
 }  // namespace
 
-Result<std::vector<std::string>> run_trials(const Setup& setup, const std::vector<Service>& services,
-                                            const Machine& machine, NodeStart start) {
+Result<std::vector<std::string>> run_trials(const Setup& setup, std::vector<Service> services,
+                                            const Machine& machine, NodeStart start, bool has_new_files) {
   const ScratchDirectory directory(machine.directory);
   DQLITE_TRY(directory.create());
 
@@ -250,10 +267,16 @@ Result<std::vector<std::string>> run_trials(const Setup& setup, const std::vecto
 
   const Service& service = services.front();
   DQLITE_TRY(try_node(setup, service, machine, start, scratch));
-  for (const Service& each : services) DQLITE_TRY(try_service(setup, each, machine, scratch));
+  for (Service& each : services) {
+    std::ranges::copy(node_access_settings(setup), std::back_inserter(each.settings));
+    DQLITE_TRY(try_service(setup, each, machine, scratch));
+  }
 
-  DQLITE_TRY_VALUE(std::vector<std::string> warnings, try_launcher(setup, service, machine, scratch));
-  if (setup.options.has("files")) DQLITE_TRY(try_placing_file(service, machine, directory, scratch));
+  if (setup.options.is_on("forward")) DQLITE_TRY(try_ports(setup, service, machine, scratch));
+  if (!setup.options.is_on("files")) return std::vector<std::string>();
+
+  DQLITE_TRY_VALUE(std::vector<std::string> warnings, try_files(setup, service, machine, has_new_files));
+  DQLITE_TRY(try_placing_file(service, machine, directory, scratch));
   return warnings;
 }
 

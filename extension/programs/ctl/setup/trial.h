@@ -1,7 +1,7 @@
 // Tries a setup in temporary units before anything is changed.
 //
 // Only systemd can tell what a unit's hardening allows. So a unit with the service's own settings runs dqlite-run on a scratch
-// database in the directory of the real one. The service's programs are examined, but not started.
+// database in the directory of the real node. The service's programs are examined, but not started.
 #pragma once
 
 #include "extension/programs/ctl/setup/service_data.h"
@@ -11,10 +11,11 @@ namespace dqlite::ctl {
 // What the node will find in its directory.
 enum class NodeStart : uint8_t { kWithOwnData, kEmpty, kAsBefore };
 
-// Returns the warnings about --files.
+// Returns the warnings about --files. `has_new_files` is false if the machine replicates the same files already. A path that cannot be
+// stored is then only a warning, because the setup does not cause that problem, and must stay repeatable for an upgrade.
 // Returns kRefused, with the output of the trial, if the node or the service would not work.
-Result<std::vector<std::string>> run_trials(const Setup& setup, const std::vector<Service>& services,
-                                            const Machine& machine, NodeStart start);
+Result<std::vector<std::string>> run_trials(const Setup& setup, std::vector<Service> services,
+                                            const Machine& machine, NodeStart start, bool has_new_files);
 
 // What a command of a service gets from systemd.
 struct ExpandedCommand {

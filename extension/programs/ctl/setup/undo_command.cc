@@ -66,7 +66,7 @@ class Undo {
   Status run(bool is_confirmed);
 
  private:
-  [[nodiscard]] bool has_node() const { return data_ && vfs::has_node(data_->directory()); }
+  [[nodiscard]] bool has_node() const { return data_ && vfs::has_node(data_->node_directory()); }
   [[nodiscard]] bool is_member() const { return !own_id_.empty(); }
   // An operator stops the service on a machine that is given up, so that it does not serve a separate copy.
   // A unit that has dqlite-run in its own command would not use plain SQLite.
@@ -205,10 +205,10 @@ Status Undo::stop_node() {
 
 // The store of --files moves too, because a later setup would take it for the current files.
 Status Undo::retire_node_directory() {
-  const std::string directory = data_->directory();
+  const std::string directory = data_->node_directory();
   const std::string lock = setup_.options.lock_name();
   const std::string store = codec::file_store_name(lock);
-  const bool has_store = setup_.options.has("files") && base::has_sqlite_header(directory + "/" + store);
+  const bool has_store = setup_.options.is_on("files") && base::has_sqlite_header(directory + "/" + store);
   const bool has_files_aside = base::inode_at(directory + codec::kFilesAsideDirectory) != 0;
 
   // The node has followed the cluster even while the service was stopped, but the files have not.

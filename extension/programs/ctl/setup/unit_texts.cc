@@ -86,6 +86,15 @@ std::string Setup::key_path() const {
   return "/etc/dqlite/" + short_name_of(service) + ".key";
 }
 
+std::string Setup::default_node_directory() const {
+  return "/var/lib/dqlite/" + short_name_of(service);
+}
+
+UnitSettings node_access_settings(const Setup& setup) {
+  if (!setup.options.has("node_directory")) return {};
+  return {{"ReadWritePaths", quote_unit_word(with_doubled(setup.options.value("node_directory"), '%'))}};
+}
+
 UnitSettings node_settings(const Setup& setup, const Service& service, const Machine& machine) {
   UnitSettings settings{{"User", machine.account.user},
                         {"Group", machine.account.group},

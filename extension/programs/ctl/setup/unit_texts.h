@@ -34,6 +34,8 @@ struct Setup {
   [[nodiscard]] std::string node_unit() const;
   [[nodiscard]] std::string node_unit_path() const;
   [[nodiscard]] std::string key_path() const;
+  // Returns the place for the node of a database that is stored page by page.
+  [[nodiscard]] std::string default_node_directory() const;
 };
 
 std::string drop_in_path(const std::string& unit);
@@ -56,6 +58,8 @@ struct Machine {
   }
 };
 
+// Returns the settings with which a service in a sandbox can use a node in a directory of its own.
+UnitSettings node_access_settings(const Setup& setup);
 // Returns the settings that the node's unit shares with its trial.
 UnitSettings node_settings(const Setup& setup, const Service& service, const Machine& machine);
 std::string node_unit_text(const Setup& setup, const Service& service, const Machine& machine);

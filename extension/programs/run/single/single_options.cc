@@ -194,6 +194,27 @@ Status read_health_options(const CommandLine& line, SingleOptions& options) {
   return Status::ok();
 }
 
+Result<bool> is_switched_off(const CommandLine& line, const std::string& name) {
+  if (!line.lists.contains(name) || std::ranges::count(line.lists.at(name), kOffValue) == 0) return false;
+  if (line.lists.at(name).size() == 1) return true;
+  return Status(Code::kInvalid, option_text(name) + " off cannot be combined with another " +
+                                    option_text(name) + "; omit one of them");
+}
+
+Status read_files_options(const CommandLine& line, SingleOptions& options) {
+  DQLITE_TRY_VALUE(options.is_files_off, is_switched_off(line, "files"));
+  if (line.lists.contains("files") && !options.is_files_off) options.files = line.lists.at("files");
+
+  for (const auto& [name, list] :
+       {std::pair("files_exclude", &options.files_exclude), {"accept_loss", &options.accept_loss}}) {
+    if (!line.lists.contains(name)) continue;
+    if (options.files.empty())
+      return {Code::kInvalid, option_text(name) + " requires --files DIR; add that option"};
+    *list = line.lists.at(name);
+  }
+  return Status::ok();
+}
+
 Status check_single_program(const CommandLine& line) {
   // A process has one fence, so the child of a replaced instance could commit with that of a second lock.
   if (std::getenv("DQLITE_RUN_FENCE") != nullptr && !line.flags.contains("check")) {
@@ -246,7 +267,8 @@ Result<std::optional<SingleOptions>> read_single_options(const CommandLine& line
     DQLITE_TRY_VALUE(const uint32_t timeout_ms, read_duration(line, "stop_timeout", kMaxStopTimeoutHours));
     options.stop_timeout = std::chrono::milliseconds(timeout_ms);
   }
-  if (line.values.contains("forward")) {
+  DQLITE_TRY_VALUE(options.is_forward_off, is_switched_off(line, "forward"));
+  if (line.values.contains("forward") && !options.is_forward_off) {
     DQLITE_TRY_VALUE(options.forward, read_forward(line));
   }
   if (line.values.contains("forward_to")) {
@@ -254,11 +276,7 @@ Result<std::optional<SingleOptions>> read_single_options(const CommandLine& line
   }
   if (line.flags.contains("forward_as_remote")) DQLITE_TRY(apply_forward_as_remote(options.forward));
   DQLITE_TRY(read_health_options(line, options));
-
-  if (line.lists.contains("files")) options.files = line.lists.at("files");
-  if (line.lists.contains("files_exclude")) options.files_exclude = line.lists.at("files_exclude");
-  if (options.files.empty() && !options.files_exclude.empty())
-    return Status(Code::kInvalid, "--files-exclude requires --files; add that option");
+  DQLITE_TRY(read_files_options(line, options));
   return std::optional(options);
 }
 
@@ -271,6 +289,7 @@ std::string describe(const SingleOptions& options) {
   }
   for (const std::string& directory : options.files)
     text += " The files in " + directory + " would be replicated.";
+  if (options.is_files_off) text += " No files would be replicated besides the database.";
   if (options.health_check) {
     text += " It would be moved or restarted if its port " +
             std::to_string(options.health_check->address.port) + " fails the health check for " +

@@ -19,17 +19,25 @@ struct SingleOptions {
   uint32_t takeover_ms = 10000;
   std::vector<ForwardRule> forward{};
   std::optional<std::chrono::milliseconds> stop_timeout{};
-  std::vector<std::string> files{};  // these two are as typed
+  std::vector<std::string> files{};  // these three are as typed
   std::vector<std::string> files_exclude{};
+  std::vector<std::string> accept_loss{};
+  bool is_files_off =
+      false;  // true with `--files off`, which differs from no option only in that it is a choice
+  bool is_forward_off = false;
   std::optional<HealthCheck> health_check{};
   HealthLimits health_limits{};
 };
 
 inline constexpr std::string_view kSingleOptionNames[] = {
-    "single", "takeover",      "stop_timeout", "forward",        "forward_to",
-    "files",  "files_exclude", "health_check", "health_timeout", "health_start_period"};
+    "single",     "takeover",      "stop_timeout", "forward",        "forward_to",
+    "files",      "files_exclude", "health_check", "health_timeout", "health_start_period",
+    "accept_loss"};
 inline constexpr std::string_view kSingleFlagNames[] = {"paged", "forward_as_remote"};
-inline constexpr std::string_view kRepeatableOptionNames[] = {"forward", "files", "files_exclude"};
+inline constexpr std::string_view kRepeatableOptionNames[] = {"forward", "files", "files_exclude",
+                                                              "accept_loss"};
+// The value of --files or --forward that declines the option.
+inline constexpr const char* kOffValue = "off";
 
 // Returns nothing without --single.
 Result<std::optional<SingleOptions>> read_single_options(const CommandLine& line);

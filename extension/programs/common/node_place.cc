@@ -1,0 +1,98 @@
+#include "extension/programs/common/node_place.h"
+
+#include <sys/stat.h>
+#include <sys/vfs.h>
+
+#include <filesystem>
+
+#include "codec/base/node_files.h"
+#include "codec/base/quoting.h"
+#include "codec/file_store.h"
+#include "vfs/options/path_values.h"
+#include "vfs/options/settings.h"
+#include "vfs/os/database_path.h"
+
+namespace dqlite::launcher {
+namespace {
+
+constexpr int64_t kOverlayFileSystem = 0x794c7630;
+
+// A container that boots systemd is used like a machine, and keeps its root file system.
+bool is_in_application_container() {
+  if (base::inode_at("/run/systemd/system") != 0) return false;
+
+  struct statfs root {};
+  const bool has_overlay =
+      ::statfs("/", &root) == 0 && static_cast<int64_t>(root.f_type) == kOverlayFileSystem;
+  return has_overlay || base::inode_at("/.dockerenv") != 0 || base::inode_at("/run/.containerenv") != 0;
+}
+
+bool is_on_volume(const std::string& directory) {
+  struct stat root {};
+  struct stat found {};
+  return ::stat("/", &root) == 0 && ::stat(nearest_existing(directory).c_str(), &found) == 0 &&
+         found.st_dev != root.st_dev;
+}
+
+}  // namespace
+
+Result<std::string> node_directory_path(const std::string& typed) {
+  const std::string invalid = "invalid --node-directory '" + typed + "': ";
+  if (typed.empty())
+    return Status(Code::kInvalid, invalid + "expected a directory, such as /var/lib/dqlite/app");
+
+  std::string path = vfs::resolved_path(vfs::with_home(typed)).lexically_normal();
+  if (path.size() > 1 && path.ends_with('/')) path.pop_back();
+
+  std::error_code ignored;
+  if (std::filesystem::exists(path, ignored) && !std::filesystem::is_directory(path, ignored))
+    return Status(Code::kInvalid, invalid + "it is not a directory; name one, such as /var/lib/dqlite/app");
+  if ((path + "/").find("/dqlite-node/") != std::string::npos)
+    return Status(Code::kInvalid,
+                  invalid + "the node creates dqlite-node itself; name the directory that contains it");
+  return path;
+}
+
+Status check_node_has_moved(const std::string& database_directory, const std::string& node_directory,
+                            const std::string& lock) {
+  using base::shell_word;
+  const std::string failure = "cannot use the node directory " + node_directory + ": ";
+  if (vfs::has_node(database_directory) && vfs::has_node(node_directory)) {
+    return {Code::kRefused,
+            failure + database_directory +
+                " has a node too; move dqlite-node and dqlite-files out of the directory whose node is "
+                "not the member"};
+  }
+
+  const std::string store = "/" + codec::file_store_name(lock);
+  const bool has_left_store = vfs::has_node(node_directory) && base::inode_at(node_directory + store) == 0 &&
+                              base::inode_at(database_directory + store) != 0;
+  if (!vfs::has_node(database_directory) && !has_left_store) return Status::ok();
+
+  return {Code::kRefused, failure + (has_left_store ? "the node's store" : "the node") + " is in " +
+                              database_directory + "; " + (has_left_store ? "" : "omit the option, or ") +
+                              "stop the node and run as its user: mkdir -p " + shell_word(node_directory) +
+                              " && mv " + shell_word(database_directory) + "/dqlite-* " +
+                              shell_word(node_directory)};
+}
+
+// A node without the files would lose the last edits, and files without their node would come back as a new machine's.
+Status check_volumes(const std::string& database_directory, const std::string& node_directory) {
+  const bool is_node_on_volume = is_on_volume(node_directory);
+  if (is_node_on_volume == is_on_volume(database_directory) || !is_in_application_container())
+    return Status::ok();
+
+  const std::string& kept = is_node_on_volume ? node_directory : database_directory;
+  const std::string& lost = is_node_on_volume ? database_directory : node_directory;
+  return {Code::kRefused, "cannot use the node directory " + node_directory + ": " + kept +
+                              " is on a volume, but " + lost +
+                              " is lost with the container; put both directories on volumes"};
+}
+
+std::string nearest_existing(const std::string& directory) {
+  std::filesystem::path path = directory;
+  while (path.has_relative_path() && base::inode_at(path) == 0) path = path.parent_path();
+  return path;
+}
+
+}  // namespace dqlite::launcher
