@@ -15,6 +15,7 @@
 #include "codec/base/name_list.h"
 #include "codec/base/node_files.h"
 #include "codec/file_store.h"
+#include "codec/separate_node.h"
 #include "extension/node/start/node_start.h"
 #include "extension/node/start/remembered_parameters.h"
 #include "extension/node/start/start_inspection.h"
@@ -31,7 +32,6 @@
 #include "vfs/options/open_request.h"
 #include "vfs/os/mount_point.h"
 #include "vfs/os/paged_databases.h"
-#include "vfs/os/separate_node.h"
 #include "vfs/os/sqlite_api.h"
 #include "vfs/replica/node_permissions.h"
 #include "vfs/sqlite/adopter.h"
@@ -180,7 +180,7 @@ class OpenPlan {
     DQLITE_TRY(read_request());
     if (!recorded_databases(node_directory_).contains(path_.name))
       DQLITE_TRY(vfs::check_not_paged(path_.directory, path_.name));
-    if (!vfs::has_node(path_.directory)) DQLITE_TRY(vfs::check_no_separate_node(path_.directory));
+    if (!vfs::has_node(path_.directory)) DQLITE_TRY(codec::check_no_separate_node(path_.directory));
     DQLITE_TRY(vfs::check_permissions(file_, node_directory_));
     DQLITE_TRY_VALUE(RememberedParameters remembered, RememberedParameters::read(node_directory_));
     if (const std::optional<pid_t> host = raft::DirectoryLock::holder(node_directory_))

@@ -3,13 +3,12 @@
 #include <algorithm>
 
 #include "codec/base/quoting.h"
+#include "codec/separate_node.h"
 #include "extension/programs/common/node_place.h"
-#include "extension/programs/ctl/setup/service_data.h"
 #include "extension/programs/ctl/setup/setup_files.h"
 #include "extension/programs/ctl/wording.h"
 #include "vfs/options/path_values.h"
 #include "vfs/os/database_path.h"
-#include "vfs/os/separate_node.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -108,8 +107,8 @@ Result<Location> local_location(const std::string& database, const launcher::Com
   std::string typed = value_in(is_option ? line.values : variables, "node_directory");
   if (!is_option && typed.empty()) {
     const std::optional<Setup> setup = setup_of_directory(location.directory);
-    if (!setup) return location;
-    typed = ServiceData(setup->options).node_directory();
+    if (!setup || !setup->options.has("node_directory")) return location;
+    typed = setup->options.value("node_directory");
   }
 
   DQLITE_TRY_VALUE(const std::string directory, launcher::node_directory_path(typed));
@@ -169,7 +168,7 @@ bool looks_like_address(const std::string& word) {
 // The typed path may be a misspelled directory, a file in one, or the parent of the node's directory.
 Status no_node_in(const Location& location) {
   const std::filesystem::path& directory = location.directory;
-  if (!vfs::check_no_separate_node(directory).is_ok()) {
+  if (!codec::check_no_separate_node(directory).is_ok()) {
     return {Code::kNotFound,
             "there is no node in " + directory.string() +
                 ": the running dqlite-run has it elsewhere; add the --node-directory of that command"};

@@ -11,10 +11,10 @@
 #include "codec/base/quoting.h"
 #include "codec/base/standard_streams.h"
 #include "codec/cluster_lock.h"
+#include "codec/separate_node.h"
 #include "extension/programs/common/node_place.h"
 #include "vfs/options/path_values.h"
 #include "vfs/os/database_path.h"
-#include "vfs/os/separate_node.h"
 
 namespace dqlite::launcher {
 namespace {
@@ -58,18 +58,6 @@ Status create_durably(const std::filesystem::path& directory) {
 
 }  // namespace
 
-std::string database_directory_of(const Options& options) {
-  return vfs::locate_database(vfs::without_links(options.database)).directory;
-}
-
-std::string node_directory_of(const Options& options) {
-  return options.node_directory.empty() ? database_directory_of(options) : options.node_directory;
-}
-
-bool has_separate_node(const Options& options) {
-  return node_directory_of(options) != database_directory_of(options);
-}
-
 Status check_node_directory(const Options& options, bool is_paged) {
   const std::string beside = database_directory_of(options);
   if (is_paged && options.node_directory.empty() && !vfs::has_node(beside)) {
@@ -102,7 +90,7 @@ Status check_node_directory(const Options& options, bool is_paged) {
   if (::access(nearest_existing(directory).c_str(), W_OK | X_OK) != 0) return cannot_create(directory);
 
   // With --may-host 0, a launcher may run before the process of its node, which must not be refused.
-  return options.single ? vfs::check_no_separate_node(beside) : Status::ok();
+  return options.single ? codec::check_no_separate_node(beside) : Status::ok();
 }
 
 Status prepare_node_directory(const Options& options) {
@@ -113,7 +101,7 @@ Status prepare_node_directory(const Options& options) {
 
   base::
       fill_standard_streams();  // otherwise the descriptor of the sign could take the number of a closed stream
-  vfs::announce_separate_node(database_directory_of(options));
+  codec::announce_separate_node(database_directory_of(options));
   return Status::ok();
 }
 

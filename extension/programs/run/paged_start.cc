@@ -8,7 +8,6 @@
 #include "codec/cluster_lock.h"
 #include "extension/programs/common/rollback_journal.h"
 #include "extension/programs/run/first_import.h"
-#include "extension/programs/run/node_directory.h"
 #include "vfs/options/path_values.h"
 #include "vfs/os/database_path.h"
 #include "vfs/os/paged_databases.h"

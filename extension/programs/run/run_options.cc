@@ -10,7 +10,6 @@
 #include "extension/programs/common/command_line.h"
 #include "extension/programs/common/node_place.h"
 #include "extension/programs/run/files/pattern_advice.h"
-#include "extension/programs/run/node_directory.h"
 #include "vfs/options/parameter_names.h"
 #include "vfs/options/path_values.h"
 #include "vfs/options/similar_names.h"
@@ -308,6 +307,18 @@ Status read_unit_options(const CommandLine& line, Options& options) {
 }
 
 }  // namespace
+
+std::string database_directory_of(const Options& options) {
+  return vfs::locate_database(vfs::without_links(options.database)).directory;
+}
+
+std::string node_directory_of(const Options& options) {
+  return options.node_directory.empty() ? database_directory_of(options) : options.node_directory;
+}
+
+bool has_separate_node(const Options& options) {
+  return node_directory_of(options) != database_directory_of(options);
+}
 
 Result<Options> read_options(const Words& arguments, vfs::Settings inherited) {
   CommandSyntax syntax{

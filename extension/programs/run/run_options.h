@@ -45,6 +45,12 @@ struct Options {
   [[nodiscard]] bool follows_run() const { return !if_active.empty() || !while_active.empty(); }
 };
 
+// Returns the directory that has the node unless --node-directory names another. The keys of --files are relative to it.
+std::string database_directory_of(const Options& options);
+std::string node_directory_of(const Options& options);
+// True if those two differ. Such a node has only stores of --files.
+bool has_separate_node(const Options& options);
+
 // Reads `--name value` and `--name=value` up to `--` or the first word that is no option, which is the program.
 Result<Options> read_options(const std::vector<std::string>& arguments, vfs::Settings inherited);
 

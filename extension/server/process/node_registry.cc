@@ -25,6 +25,7 @@
 #include "codec/base/quoting.h"
 #include "codec/base/standard_streams.h"
 #include "codec/base/thread.h"
+#include "codec/separate_node.h"
 #include "extension/node/start/backoff.h"
 #include "extension/node/start/start_inspection.h"
 #include "extension/server/gateway/guest_session.h"
@@ -36,7 +37,6 @@
 #include "vfs/file/directory_tree.h"
 #include "vfs/options/ctl_timeout.h"
 #include "vfs/os/launcher.h"
-#include "vfs/os/separate_node.h"
 #include "vfs/replica/node_permissions.h"
 
 namespace dqlite::extension {
@@ -303,7 +303,7 @@ Result<std::shared_ptr<NodeEntry>> NodeRegistry::enter_once(const std::string& d
   DQLITE_TRY(check_not_stopped(directory));
   DQLITE_TRY(await_permissions(paths, request.path.name));
   const bool is_new = base::inode_at(paths.node_directory) == 0;
-  if (is_new) DQLITE_TRY(vfs::check_no_separate_node(directory));
+  if (is_new) DQLITE_TRY(codec::check_no_separate_node(directory));
   Status entered = enter(*entry, request, create);
   if (entered) {
     is_first = true;

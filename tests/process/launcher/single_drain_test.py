@@ -199,8 +199,8 @@ class OwnNetworkTest(SiteTest):
         """Runs a Python program under a launcher that forwards port 8080 to its port 8000."""
         if self.execute(*OWN_NETWORK, "true").returncode != 0:
             self.skipTest("cannot create a network namespace")
-        return self.execute(*OWN_NETWORK, "sh", "-ec", f'{setup}; exec "$@"', "sh", RUN, "--single", "--files=off", "--takeover=60s", "--forward=8080:8000", *options,
-                            "--database=n1/app.db", "--", PYTHON, "-Sc", f"""if True:
+        return self.execute(*OWN_NETWORK, "sh", "-ec", f'{setup}; exec "$@"', "sh", RUN, "--single", "--files=off", "--takeover=60s",
+                            "--forward=8080:8000", *options, "--database=n1/app.db", "--", PYTHON, "-Sc", f"""if True:
             import socket, time
             server = socket.create_server(("127.0.0.1", 8000))
             def visit(source_port=0):
@@ -225,7 +225,8 @@ class OwnNetworkTest(SiteTest):
     def test_the_forwarder_on_the_programs_port_does_not_pass_the_health_check(self):
         if self.execute(*OWN_NETWORK, "true").returncode != 0:
             self.skipTest("cannot create a network namespace")
-        done = self.execute(*OWN_NETWORK, "sh", "-ec", 'ip address add 10.0.0.1/24 dev lo; exec "$@"', "sh", RUN, "--single", "--files=off", "--listen=10.0.0.1",
+        done = self.execute(*OWN_NETWORK, "sh", "-ec", 'ip address add 10.0.0.1/24 dev lo; exec "$@"', "sh", RUN,
+                            "--single", "--files=off", "--listen=10.0.0.1",
                             "--forward=10.0.0.1:8000:8000", "--health-check=8000", "--health-timeout=2s", "--health-start-period=0",
                             "--database=n1/app.db", "--", "sh", "-c", "[ -e ran ] || { touch ran; exec sleep 1000; }")
         self.assertIn("is restarted here", done.stderr)

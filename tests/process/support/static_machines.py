@@ -31,7 +31,8 @@ class StaticMachinesTest(FilesTest):
                    "--files", name, "--forward", f"{self.port}:{program_port}", *options,
                    "--", *wrapper, server or static_server(), f"{name}/app.db", setup, str(program_port)]
         with open(self.directory / f"{name}.err", "a") as errors:
-            process = subprocess.Popen([*CLEAN, f"DQLITE_NODE_DIRECTORY={name}", *command], cwd=self.directory, stdin=subprocess.DEVNULL, stderr=errors, start_new_session=True)
+            process = subprocess.Popen([*CLEAN, f"DQLITE_NODE_DIRECTORY={name}", *command], cwd=self.directory, stdin=subprocess.DEVNULL,
+                                       stderr=errors, start_new_session=True)
         self.addCleanup(lambda: (process.kill(), process.wait()))
         self.launchers[name] = Launcher(process, process.pid)
 

@@ -13,7 +13,7 @@
 #include "codec/base/file_error.h"
 #include "codec/base/node_files.h"
 #include "codec/base/posix_io.h"
-#include "extension/programs/ctl/setup/service_data.h"
+#include "vfs/options/path_values.h"
 #include "vfs/os/database_path.h"
 
 namespace dqlite::ctl {
@@ -124,8 +124,8 @@ std::optional<Setup> installed_setup(const std::string& unit) {
 
 std::optional<Setup> setup_of_directory(const std::string& directory) {
   for (Setup& setup : installed_setups()) {
-    const ServiceData data(setup.options);
-    if (data.directory() == directory || data.node_directory() == directory) return std::move(setup);
+    const std::string beside = vfs::without_links(setup.options.value("database")).parent_path();
+    if (beside == directory || setup.options.value("node_directory") == directory) return std::move(setup);
   }
   return std::nullopt;
 }

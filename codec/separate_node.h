@@ -2,7 +2,7 @@
 //
 // The sign is an abstract Unix socket of the launcher, which is named after the directory's inode, and is visible in its network namespace.
 // A file cannot serve as the sign, because programs archive and replace all that is in their directories. Nor can a lock on the directory,
-// which --files and some programs lock themselves. Inline, because the commands use it without linking this module. Any thread.
+// which --files and some programs lock themselves. Any thread.
 #pragma once
 
 #include <fcntl.h>
@@ -15,7 +15,7 @@
 
 #include "codec/base/status.h"
 
-namespace dqlite::vfs {
+namespace dqlite::codec {
 
 // Returns a socket on which `operation`, which is bind() or connect(), has succeeded with the name for `directory`, or else -1.
 // All versions must use the same name, or they miss each other's launchers.
@@ -56,4 +56,4 @@ inline Status check_no_separate_node(const std::string& directory) {
           "without dqlite on the active machine, and give dqlite-ctl the --node-directory of that dqlite-run"};
 }
 
-}  // namespace dqlite::vfs
+}  // namespace dqlite::codec
