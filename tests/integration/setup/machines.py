@@ -139,8 +139,10 @@ class Machine:
         return self.run(f"systemctl show --value -p {name} {unit}")
 
     def install_earlier_release(self) -> None:
+        """Running processes keep their version."""
         for file in EARLIER_RELEASE.iterdir():
             installed, = self.root.glob(f"usr/[bl]i[nb]/**/{file.name}")
+            installed.unlink()
             shutil.copy(file, installed)
 
     def fingerprint(self, *units: str) -> str:

@@ -123,6 +123,16 @@ class UpgradeTest(ServerTest):
         second.run(second.wait_for("journalctl -u notes | grep -o 'dqlite-ctl setup notes.service --files off'").splitlines()[0] + " --yes")
         self.wait_for_failover()
 
+    def test_a_downgrade_removes_the_choice(self):
+        machine, = self.boot(1)
+        self.install(machine, is_static=False)
+        machine.run("install -d -o www-data /var/tmp/archive; "
+                    "dqlite-ctl setup notes --database /var/lib/app/app.db --archive /var/tmp/archive --single --files off --yes")
+        machine.install_earlier_release()
+        machine.run("dqlite-ctl setup notes --unset files --yes; systemctl restart dqlite-notes notes")
+        machine.wait_for(self.request("127.0.0.1/8000", "INSERT INTO t VALUES(1)"))
+        self.assertIn("0.30.0", machine.run("dqlite-ctl status"))
+
     def test_unprotected_paths_stay_with_the_program(self):
         self.set_up_earlier_release("--files /var/lib/app")
         first, second, third = self.machines
