@@ -57,9 +57,12 @@ class UpgradeTest(ServerTest):
         for machine in self.boot(3):
             machine.install_earlier_release()
             self.install(machine, is_static)
+        self.machines[0].run("install -o www-data /dev/stdin /var/lib/app/key", "secret")
+        for machine in self.machines[1:]:
+            machine.run("systemctl stop notes; rm /var/lib/app/*")
         self.set_up_all(f"notes --database /var/lib/app/app.db --join {JOIN} --single {options}")
         for machine in self.machines:
-            machine.run(f"rm -f /var/lib/app/*.orig*; useradd --create-home {USER}")
+            machine.run(f"useradd --create-home {USER}")
             shutil.copy(*WORK.glob("package/*.deb"), machine.root / "home" / USER)
         self.wait_for_failover()
         self.assertEqual("10.0.0.1", self.holder())
