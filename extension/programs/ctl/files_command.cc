@@ -200,12 +200,13 @@ Status check_is_whole(files::Store& store, const std::string& key, const std::st
 
 }  // namespace
 
-// The key is absolute if the directory of --files is above the node's, and may then have symbolic links.
+// The key is absolute if the directory of --files is above the database's, and may then have symbolic links.
 Status extract_database(const Invocation& invocation, const std::string& store_name,
                         const std::string& path) {
   const Location location = invocation.target.location();
   const auto is_chosen = [&location](const std::string& key) {
-    return vfs::without_links(location.directory / key) == location.directory / location.database;
+    const std::filesystem::path& origin = location.database_directory();
+    return vfs::without_links(origin / key) == origin / location.database;
   };
   const vfs::Path file = vfs::split_path(path);
   DQLITE_TRY_VALUE(const files::Directory directory, files::Directory::open(file.directory));
