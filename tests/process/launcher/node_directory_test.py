@@ -59,6 +59,15 @@ class NodeDirectoryTest(StaticMachinesTest):
             self.assertEqual("n1,n2,n3\n", self.output("sqlite3", f"{name}.copy", VALUES))
         self.assertEqual([], [name for name in os.listdir(self.directory / "n1") if "dqlite" in name])
 
+    def test_a_backup_finds_the_database_if_the_files_begin_above_its_directory(self):
+        """The keys of the store are then absolute."""
+        (self.directory / "n1/data").mkdir()
+        self.launch_server("n1", alone=True, database="data/app.db")
+        self.connect("n1").ask("CREATE TABLE t(x); INSERT INTO t VALUES('kept')")
+        done = self.execute(CTL, "backup", "copy.db", "--database", "n1/data/app.db", "--node-directory", "nodes/n1")
+        self.assertEqual(0, done.returncode, done.stderr)
+        self.assertEqual("kept\n", self.output("sqlite3", "copy.db", VALUES))
+
     def test_dqlite_ctl_takes_the_option_or_the_variable(self):
         self.start_alone().ask("CREATE TABLE t(x)")
         self.assertIn("add the --node-directory", self.execute(CTL, "status", "--database", "n1/app.db").stderr)

@@ -29,7 +29,7 @@ class StaticMachinesTest(FilesTest):
         program_port = free_port()
         command = [launcher, "--single", "--takeover", takeover or self.TAKEOVER, *self.node_options(name, database)[:4 if alone else None],
                    "--files", name, "--forward", f"{self.port}:{program_port}", *options,
-                   "--", *wrapper, server or static_server(), f"{name}/app.db", setup, str(program_port)]
+                   "--", *wrapper, server or static_server(), f"{name}/{database or 'app.db'}", setup, str(program_port)]
         with open(self.directory / f"{name}.err", "a") as errors:
             process = subprocess.Popen([*CLEAN, f"DQLITE_NODE_DIRECTORY={name}", *command], cwd=self.directory, stdin=subprocess.DEVNULL,
                                        stderr=errors, start_new_session=True)
