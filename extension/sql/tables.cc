@@ -255,7 +255,8 @@ struct HealthTable : ReadOnlyTable {
     const std::string declaration =
         std::string(kHealthHead) + (kIsForCtl ? "timeout_ms HIDDEN, " : "") + kHealthTail +
         (kIsForCtl
-             ? ", is_current INTEGER, copy_progress TEXT, copy_obstacle TEXT, files TEXT, failover TEXT)"
+             ? ", is_current INTEGER, copy_progress TEXT, copy_obstacle TEXT, files TEXT, failover TEXT, "
+               "feature_level INTEGER, feature_level_reason TEXT)"
              : ")");
     if (int rc = sqlite3_declare_vtab(handle, declaration.c_str()); rc != SQLITE_OK) return rc;
     return sqlite3_vtab_config(handle, SQLITE_VTAB_DIRECTONLY);

@@ -1,6 +1,10 @@
 """The feature level rises in a cluster with members of the previous release, and still allows a downgrade to it."""
 
+import json
+import subprocess
+
 from cluster import Cluster
+from controlling import CTL
 from processes import EXTENSION, ScratchTest
 from releases import PREVIOUS, released
 
@@ -38,3 +42,16 @@ class FeatureLevelTest(ScratchTest):
         for name in ("n1", "n2"):
             cluster.wait_answer(name, f".open file:{name}/acme/main.db?vfs=dqlite\nSELECT x FROM u;", ["8"])
             self.assertEqual("3", self.cluster.status(name, "feature_level"))
+
+    def test_status_shows_the_level_although_the_previous_release_reports_none(self):
+        def status(name, *options, command=CTL):
+            return subprocess.run([command, "status", "--node", self.cluster.address(name), *options], capture_output=True, text=True).stdout
+
+        old = released(PREVIOUS)
+        self.form(old, EXTENSION, old)
+        self.assertEqual([], self.cluster.run("n2", "ATTACH 'file:n2/other.db?vfs=dqlite' AS other; CREATE TABLE other.u(x); DETACH other;"))
+        self.cluster.run("n2", "SELECT dqlite_drop('other.db');")
+        self.assertEqual([None, 2, None], [member["feature_level"] for member in json.loads(status("n2", "--json"))["members"]])
+        self.assertIn("\nfeature level 2: needed for dropping a database", status("n2"))
+        for output in (status("n1"), status("n2", command=old.with_name("dqlite-ctl"))):
+            self.assertEqual(3, output.count(" voter "), output)

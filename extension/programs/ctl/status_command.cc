@@ -1,6 +1,7 @@
 // The subcommand that shows the members of a cluster, their problems, and the locks of `dqlite-run --single`.
 #include <algorithm>
 #include <cerrno>
+#include <cstdlib>
 #include <iostream>
 
 #include "codec/base/node_files.h"
@@ -157,6 +158,20 @@ std::string with_unreachable_members(const std::string& answer, const Table& hea
   return answer;
 }
 
+// Prints the highest level, because a member that is behind or has just started reports a lower one. The first level has no reason.
+void print_feature_level(const Table& health) {
+  int64_t highest = 0;
+  std::string reason;
+  for (size_t row = 0; row < health.rows.size(); row++) {
+    const int64_t level = std::strtoll(health.at(row, "feature_level").text.c_str(), nullptr, 10);
+    if (level <= highest) continue;
+
+    highest = level;
+    reason = health.at(row, "feature_level_reason").text;
+  }
+  if (!reason.empty()) std::cout << "feature level " << highest << ": " << base::one_line(reason) << "\n";
+}
+
 // Returns no rows if the node cannot tell, because it is older. The members are shown in any case.
 Table known_locks(Target& target) {
   const Result<Table> locks = with_progress(
@@ -297,6 +312,7 @@ Status show_status(const Invocation& invocation) {
     if (!locks.rows.empty()) print_locks(locks);
     print_files(*health);
     if (!failover.empty()) std::cout << "failover: " << base::one_line(failover) << "\n";
+    print_feature_level(*health);
     DQLITE_TRY(print_warnings(invocation, *health));
     for (const ServiceProblem& problem : units.problems)
       std::cout << "warning: " << one_line(problem.text) << "\n";

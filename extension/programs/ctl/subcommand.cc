@@ -69,6 +69,7 @@ constexpr Subcommand kSubcommands[] = {
          "A member that runs but cannot report, because it accepts no clients, counts as ready.\n"
          "The locks of dqlite-run --single follow the members. The exit status is 1 if a program does not serve. The line\n"
          "'failover:' says whether the cluster would survive the loss of the active machine, and does not affect it.\n"
+         "The line 'feature level' appears once the cluster uses a feature that prevents a downgrade to some versions.\n"
          "After 'dqlite-ctl setup', the service on this machine is checked too, and the exit status is 1 if it is down.",
      .example = "--node 10.0.0.1:9001 --tls /etc/app/cluster.key",
      .run = show_status},

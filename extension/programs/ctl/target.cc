@@ -186,7 +186,8 @@ Result<Table> Target::query_health(const std::string& sql, int limit_ms) {
 Result<Table> Target::health() {
   return query_health(
       "SELECT id, address, role, state, lag, version, is_self, is_ready, silent_ms, problem, is_replica, advice, "
-      "copy_progress, copy_obstacle, files, failover FROM dqlite_ctl_health(?, ?) ORDER BY id");
+      "copy_progress, copy_obstacle, files, failover, feature_level, feature_level_reason "
+      "FROM dqlite_ctl_health(?, ?) ORDER BY id");
 }
 
 Result<Table> Target::locks() {

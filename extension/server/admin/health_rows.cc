@@ -10,6 +10,7 @@
 #include "extension/node/json_text.h"
 #include "extension/server/admin/lock_commands.h"
 #include "extension/server/admin/table_rows.h"
+#include "raft/core/configuration.h"
 
 namespace dqlite::extension {
 namespace {
@@ -30,10 +31,12 @@ enum HealthColumn : uint8_t {
   kIsReplica,
   kAdvice,
   kIsCurrent,     // only in the node's own row, and shown only by dqlite_ctl_health
-  kCopyProgress,  // these four are shown only by dqlite_ctl_health
+  kCopyProgress,  // these six are shown only by dqlite_ctl_health
   kCopyObstacle,
   kFiles,
   kFailover,
+  kFeatureLevel,
+  kFeatureLevelReason,
   kHealthColumnCount,
 };
 
@@ -142,6 +145,8 @@ SqlRows own_view(LocalNode& node, const HealthFacts& facts) {
   own[kDatabases] = written_databases(node);
   own[kFiles] = text_or_null(files_summary(node.directory()));
   own[kFailover] = failover_text(health.failover_obstacle);
+  own[kFeatureLevel] = int64_t{facts.status.feature_level};
+  own[kFeatureLevelReason] = text_or_null(raft::feature_level_reason(facts.status.feature_level));
   if (!health.is_ready && !is_spare(facts.status)) add_problem(own, health.summary);
   for (const Advice& each : health.advice) {
     if (each.is_warning && !each.is_about_other_member) add_problem(own, advice_text(each, health.context));
@@ -237,7 +242,8 @@ SqlRows ask_member(LocalNode& node, SqlRow& member, const Cancel& is_cancelled) 
                                     : "another node is running at this member's address";
     return {};
   }
-  for (const HealthColumn column : {kMemberState, kVersion, kIsReady, kDatabases, kAdvice, kFiles, kFailover})
+  for (const HealthColumn column : {kMemberState, kVersion, kIsReady, kDatabases, kAdvice, kFiles, kFailover,
+                                    kFeatureLevel, kFeatureLevelReason})
     member[column] = (*own)[column];
   if ((*own)[kCopyProgress] != SqlValue() || (*own)[kIsReady] == flag(true)) {
     for (const HealthColumn column : {kCopyProgress, kCopyObstacle}) member[column] = (*own)[column];

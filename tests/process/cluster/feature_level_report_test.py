@@ -19,6 +19,19 @@ class FeatureLevelReportTest(ControllingTest):
     def events(self, name, words):
         return [line for line in (self.directory / f"{name}.log").read_text().splitlines() if words in line]
 
+    def levels(self, *where):
+        return [(member["feature_level"], member["feature_level_reason"]) for member in self.members(*where).values()]
+
+    def test_status_shows_a_raised_level_with_its_reason(self):
+        self.form()
+        self.assertEqual([(1, None)] * len(NODES), self.levels(*self.here("n1")))
+        self.assertNotIn("feature level", self.ctl("status", *self.here("n1"), code=None))
+
+        self.drop_a_database("n1")
+        wait_until(lambda: self.levels(*self.here("n1")) == [(2, DROP_REASON)] * len(NODES), "all members to report the level")
+        for where in (self.here("n2"), self.there("n3")):
+            self.assertEqual(1, self.ctl("status", *where, code=None).splitlines().count(f"feature level 2: {DROP_REASON}"))
+
     def test_each_member_logs_a_rise_once_with_its_reason(self):
         self.form()
         self.drop_a_database("n1")
