@@ -42,6 +42,12 @@ class ChoicesTest(SingleTest):
             self.assertEqual("it's running\n", self.attempt(*options).stdout)
         self.assertFalse((self.directory / "n1/dqlite-files").exists())
 
+    def test_files_off_claims_the_lock_as_a_launcher_without_files(self):
+        """A claim with files would raise the feature level to 5."""
+        self.launch("n1", "--files", "off", program=["sleep", "1000"], alone=True)
+        self.run_number(1)
+        self.assertRegex(self.ctl("n1", "status").stdout, r"\nfailover: .*\nfeature level 4: needed for a lock of --single")
+
     def test_off_excludes_other_values(self):
         self.assertIn("--files off cannot be combined", self.refusal("--single", "--files=off", "--files=n1"))
         self.assertIn("--forward off cannot be combined", self.refusal("--single", "--files=n1", "--forward=80:81", "--forward=off"))
