@@ -1,5 +1,5 @@
-# Bash completion for dqlite-ctl and dqlite-run. It asks the commands for their subcommands and options, and has no list of its
-# own. If it offers nothing, bash completes a file name.
+# Bash completion for dqlite-ctl and dqlite-run. It asks the commands for their subcommands and options, and knows only the
+# value `off` itself. If it offers nothing, bash completes a file name.
 # shellcheck shell=bash
 
 # _dqlite_offer WORDS: offers those of the words that begin with the current one. After `--most=`, that is the `=` itself.
@@ -12,6 +12,15 @@ _dqlite_offer() {
 _dqlite_value_of() {
   [[ $2 =~ ^--[a-z-]+$ ]] && sed -n "s/^  $2 \([^ ][^ ]*\).*/\1/p" <<<"$1"
   return 0
+}
+
+# Offers `off` as the value of --files or --forward, and fails elsewhere. It needs a first letter, because it is not the safe choice.
+_dqlite_offer_off() {
+  local current=${COMP_WORDS[COMP_CWORD]} option=${COMP_WORDS[COMP_CWORD - 1]}
+  [[ $option != = ]] || option=${COMP_WORDS[COMP_CWORD - 2]}
+  [[ $option =~ ^--(files|forward)$ && -n $current && off == "$current"* ]] || return 1
+  COMPREPLY=(off)
+  [[ $option != --files ]] || mapfile -t -O 1 COMPREPLY < <(compgen -d -S / -- "$current")
 }
 
 _dqlite_ctl() {
@@ -36,6 +45,7 @@ _dqlite_ctl() {
     fi
   done
   if [[ -n $value ]]; then
+    _dqlite_offer_off && return 0
     choices=$value
   elif [[ ${COMP_WORDS[COMP_CWORD]} == -* ]]; then
     _dqlite_offer "--help $(sed -n 's/^  \(--[a-z-]*\)\( .*\)\{0,1\}$/\1/p' <<<"$help")"
@@ -49,11 +59,11 @@ _dqlite_ctl() {
     # In `[list [PATH] | choose]`, each action has arguments of its own.
     if [[ ${usage[*]} == *' | '* ]]; then
       choices=''
-      [[ ${#arguments[@]} -gt 1 ]] || choices=$(grep -oE '[a-z]+' <<<"${usage[*]:1}" | paste -sd '|')
+      [[ ${#arguments[@]} -gt 1 ]] || choices=$(grep -oE '[a-z][a-z-]*' <<<"${usage[*]:1}" | paste -sd '|')
     fi
   fi
   choices=${choices//[][]/}
-  [[ $choices =~ ^[a-z]+(\|[a-z]+)+$ ]] && _dqlite_offer "${choices//|/ }"
+  [[ $choices =~ ^[a-z-]+(\|[a-z-]+)+$ ]] && _dqlite_offer "${choices//|/ }"
   return 0
 }
 
@@ -65,6 +75,7 @@ _dqlite_run() {
     [[ $((i + 1)) -lt $COMP_CWORD ]] || mapfile -t COMPREPLY < <(compgen -c -- "${COMP_WORDS[COMP_CWORD]}")
     return 0
   done
+  _dqlite_offer_off && return 0
   # The refusal of an unknown option lists all options.
   [[ ${COMP_WORDS[COMP_CWORD]} != -* ]] || _dqlite_offer "--help --version $("$program" '--?' 2>&1 | grep -o -- '--[a-z][a-z-]*')"
 }

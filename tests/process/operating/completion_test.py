@@ -56,6 +56,13 @@ class CompletionTest(unittest.TestCase):
                 (("archive", "--archive", "=", "x", "c"), "check choose"),
                 (("files", ""), "list extract choose deleted unprotected accept-loss"),
                 (("files", "extract", ""), ""),
+                (("files", "accept-loss", ""), ""),
+                (("files", "choose", "--f"), "--force"),
+                (("setup", "--k"), "--keep-journal"),
+                (("setup", "--acc"), "--accept-loss"),
+                (("setup", "--files", "of"), "off"),
+                (("setup", "--forward", "=", "o"), "off"),
+                (("setup", "--forward", ""), ""),
                 (("backup", ""), ""),
                 (("status", "--database", ""), ""),
                 (("nonsense", "--"), "")):
@@ -64,7 +71,9 @@ class CompletionTest(unittest.TestCase):
     def test_the_launcher_offers_every_parameter_and_then_a_program(self):
         options = {"--" + name.replace("_", "-") for name in parameters()} | {"--database", "--serve", "--check", "--allow-unreplicated"}
         options |= {"--single", "--takeover", "--stop-timeout", "--forward", "--forward-to", "--files", "--files-exclude", "--paged"}
-        options |= {"--forward-as-remote", "--health-check", "--health-timeout", "--health-start-period"}
+        options |= {"--forward-as-remote", "--health-check", "--health-timeout", "--health-start-period", "--node-directory", "--accept-loss"}
         self.assertLessEqual(options, offered("--", command="dqlite-run"))
+        self.assertEqual({"off"}, offered("--files", "of", command="dqlite-run"))
+        self.assertEqual(set(), offered("--files", "", command="dqlite-run"))
         self.assertIn("bash", offered("--database", "app.db", "--", "bas", command="dqlite-run"))
         self.assertEqual(set(), offered("--", "bash", "--", command="dqlite-run"))
