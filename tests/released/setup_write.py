@@ -10,7 +10,7 @@ of a second machine, which was set up with the token. The key protects nothing b
 import shutil
 import sys
 
-from states import HERE
+from states import HERE, knows_off
 
 sys.path.insert(0, str(HERE.parent / "integration" / "setup"))
 import app_service  # noqa: E402
@@ -19,6 +19,7 @@ from cluster import REPOSITORY  # noqa: E402
 from static_program import WAL, static_server  # noqa: E402
 
 COMMIT = (HERE / "commits.txt").read_text().split()[-1]
+BINARIES = REPOSITORY / "build" / "released" / COMMIT
 # The programs have absolute paths, so that the units can be compared with their drop-ins without systemd.
 COMMANDS = ("ExecStart=", f"ExecStart=/usr/local/bin/app {DATABASE}", f"ExecStartPre=/usr/local/bin/app {DATABASE} once",
             "ExecReload=/bin/kill -CONT $MAINPID", "ExecStopPost=/bin/true")
@@ -27,11 +28,15 @@ WORKER = f"[Service]\nUser=www-data\nExecStart=/usr/local/bin/app {DATABASE} wor
 FILES = "--single --files /var/lib/app"
 
 
+def off(option):
+    return f" {option} off" if knows_off(BINARIES / "dqlite.so") else ""
+
+
 class RecordSetup(app_service.AppTest):
     def record(self, case, options, settings, has_worker=False):
         first, second = self.boot(2)
         for machine in self.machines:
-            for file in (REPOSITORY / "build" / "released" / COMMIT).iterdir():
+            for file in BINARIES.iterdir():
                 installed, = machine.root.glob(f"usr/[bl]i[nb]/**/{file.name}")
                 shutil.copy(file, installed)
             shutil.copy(static_server(), machine.root / "usr/local/bin/server")
@@ -61,10 +66,10 @@ class RecordSetup(app_service.AppTest):
         self.record("plain", "--http :8008", COMMANDS, has_worker=True)
 
     def test_single(self):
-        self.record("single", "--single", COMMANDS)
+        self.record("single", "--single" + off("--files"), COMMANDS)
 
     def test_files(self):
-        self.record("files", FILES, COMMANDS)
+        self.record("files", FILES + off("--forward"), COMMANDS)
 
     def test_static(self):
         self.record("static", f"{FILES} --forward 8080:8000 --health-check 8000", SERVER)

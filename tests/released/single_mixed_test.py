@@ -14,7 +14,7 @@ class SingleMixedTest(SingleTest):
         return program, f"file:{uri}&vfs=dqlite&timeout=60s"
 
     def single(self, *program):
-        return self.execute(RUN, "--single", "--database", "n1/app.db", "--", *program)
+        return self.execute(RUN, "--single", "--files", "off", "--database", "n1/app.db", "--", *program)
 
     def test_a_leader_of_the_previous_release_grants_the_lock(self):
         older, uri = self.with_library(released(PREVIOUS), f"n2/app.db?listen={self.addresses['n2']}")

@@ -4,12 +4,17 @@ Every state has the databases app.db and second.db, each with a table whose rows
 any number of rows can be checked, and none needs to be stored.
 """
 
+import atexit
+import functools
 import lzma
 import os
 import pathlib
+import shlex
+import shutil
 import subprocess
 import sys
 import tarfile
+import tempfile
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "lib"))
@@ -30,6 +35,17 @@ FACTS = ("node_id", "cluster_id", "listen", "role")
 MEMBERS = "SELECT id, role, is_replica, remove_after_ms FROM dqlite_cluster ORDER BY id;"
 # By state. These nodes remember the path of an archive that no longer exists.
 OPEN_PARAMETERS = {"alone_restored": "archive=off", "alone_provisional": "archive=off"}
+WITHOUT_OFF = """#!/bin/bash
+options=()
+while [ $# -gt 0 ] && [ "$1" != -- ]; do
+  case "$1 ${2-}" in
+    "--files off" | "--forward off") shift ;;
+    *) options+=("$1") ;;
+  esac
+  shift
+done
+exec LAUNCHER "${options[@]}" "$@"
+"""
 
 
 def start(root, extension, scratch):
@@ -40,9 +56,24 @@ def start(root, extension, scratch):
     return Cluster(root, extension, environment={"LD_PRELOAD": str(library)})
 
 
+def knows_off(library):
+    """Returns True if the commands beside a library take `--files off` and `--forward off`. Earlier versions mean that by no option."""
+    version = subprocess.check_output([library.with_name("dqlite-run"), "--version"], text=True).split()[1]
+    return tuple(map(int, version.split("."))) >= (0, 31, 0)
+
+
+@functools.cache
 def launcher_of(library):
-    """Returns the dqlite-run that belongs to a library, of the present build or of a release."""
-    return library.with_name("dqlite-run")
+    """Returns the dqlite-run that belongs to a library. If that does not know `off`, it returns a script that omits those options."""
+    launcher = library.with_name("dqlite-run")
+    if knows_off(library):
+        return launcher
+
+    script = pathlib.Path(tempfile.mkdtemp(prefix="dqlite-launcher-")) / launcher.name
+    atexit.register(shutil.rmtree, script.parent, ignore_errors=True)
+    script.write_text(WITHOUT_OFF.replace("LAUNCHER", shlex.quote(str(launcher.absolute()))))
+    script.chmod(0o755)
+    return script
 
 
 def run_with_files(cluster, name, script):
@@ -50,8 +81,8 @@ def run_with_files(cluster, name, script):
     uploads = cluster.root / name / "uploads"
     uploads.mkdir(exist_ok=True)
     return subprocess.run([launcher_of(cluster.extension), "--database", f"{uploads.parent}/", "--single", "--files", uploads,
-                           "--", "sh", "-ec", script], cwd=uploads, env=os.environ | cluster.environment, check=True, timeout=100,
-                          stdout=subprocess.PIPE, text=True).stdout
+                           "--forward", "off", "--", "sh", "-ec", script], cwd=uploads, env=os.environ | cluster.environment, check=True,
+                          timeout=100, stdout=subprocess.PIPE, text=True).stdout
 
 
 def run_static_program(cluster, name, sql):

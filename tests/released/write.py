@@ -212,7 +212,7 @@ def three_with_locks(cluster, addresses):
     launcher = [launcher_of(cluster.extension), "--database", "n2/", "--takeover", "1h"]
     options = {"cwd": cluster.root, "env": os.environ | cluster.environment}
     subprocess.run([*launcher, "--single=migrate", "--", "true"], check=True, **options)
-    holder = subprocess.Popen([*launcher, "--single", "--", "sleep", "60"], **options)
+    holder = subprocess.Popen([*launcher, "--single", "--files", "off", "--", "sleep", "60"], **options)
     cluster.wait_answer("n1", "SELECT name FROM dqlite_single WHERE epoch;", ["default"])
     write_rows(cluster, "n1", 21, 40)
     holder.send_signal(signal.SIGSTOP)

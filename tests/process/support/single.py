@@ -46,10 +46,8 @@ class SingleTest(SupervisingTest):
     def node_options(self, name, database="app.db"):
         return ["--database", f"{name}/{database}", "--listen", self.addresses[name], "--join", ",".join(self.addresses.values())]
 
-    def declined_choices(self, name, single, options):
-        """Returns `off` for the choice that the launcher of this machine requires, unless the options make it."""
-        if RUN.parent != EXTENSION.parent:
-            return []  # a release before 0.31.0 has no such choice
+    def declined_choices(self, single, options):
+        """Returns `off` for the choice that the launcher requires, unless the options make it."""
         given = {str(word).split("=")[0] for word in options}
         if "--files" in given:
             return ["--forward", "off"] * ("--forward" not in given and "off" not in options)
@@ -63,7 +61,7 @@ class SingleTest(SupervisingTest):
         record = f"echo {tag} $$ >>runs; exec " + (shlex.join(map(str, program)) if program else '"$@"')
         self.launchers[tag] = self.idle(prefix=[*CLEAN, *prefix, "setsid", "sh", "-c", f'exec "$@" 2>>{tag}.err', "sh", RUN, single,
                                                 "--takeover", takeover or self.TAKEOVER, *node, *options,
-                                                *self.declined_choices(name, single, options), "--", "sh", "-c", record, "sh"])
+                                                *self.declined_choices(single, options), "--", "sh", "-c", record, "sh"])
         return self.launchers[tag]
 
     def launch_all(self, *options, **settings):
