@@ -897,3 +897,14 @@ mutation("pages: a file that is open elsewhere is patched", FILES + "patch.cc", 
 mutation("pages: a forged page is written", FILES + "store.cc", " && page_checksum(number, data) == chunk.checksum", "")
 mutation("pages: the list of changed pages is trusted", FILES + "patch.cc", "return sum == pages_.sum;", "return true;")
 mutation("pages: an edit in a WAL is undone", FILES + "own_changes.cc", " || has_changed_side_file(plan, is_changed, key)", "")
+
+# --- a node outside the database's directory ---
+mutation("node directory: the keys are relative to the node's directory", "extension/programs/run/run_options.cc",
+         "options.single->files_exclude, directory));", "options.single->files_exclude, node_directory_of(options)));",
+         process_test="test_machines_with_both_layouts_work_together")
+mutation("node directory: an empty one gets a second node", "extension/programs/common/node_place.cc",
+         "if (!vfs::has_node(database_directory) && !has_left_store) return", "if (!has_left_store) return",
+         process_test="test_an_existing_node_stays_until_it_is_moved_as_advised")
+mutation("node directory: a tool creates a second node beside a running launcher", "extension/programs/run/node_directory.cc",
+         "  codec::announce_separate_node(database_directory_of(options));\n", "",
+         process_test="test_no_tool_creates_a_second_node_beside_a_running_launcher")
