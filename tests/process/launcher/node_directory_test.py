@@ -62,7 +62,7 @@ class NodeDirectoryTest(StaticMachinesTest):
     def test_a_backup_finds_the_database_if_the_files_begin_above_its_directory(self):
         """The keys of the store are then absolute."""
         (self.directory / "n1/data").mkdir()
-        self.launch_server("n1", alone=True, database="data/app.db")
+        self.launch_server("n1", alone=True, database="data/app.db", opened="data/app.db")
         self.connect("n1").ask("CREATE TABLE t(x); INSERT INTO t VALUES('kept')")
         done = self.execute(CTL, "backup", "copy.db", "--database", "n1/data/app.db", "--node-directory", "nodes/n1")
         self.assertEqual(0, done.returncode, done.stderr)

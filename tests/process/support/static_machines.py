@@ -24,12 +24,14 @@ class StaticMachinesTest(FilesTest):
         super().setUp()
         self.port = free_port()
 
-    def launch_server(self, name, *options, setup=WAL, takeover=None, alone=False, server=None, wrapper=(), launcher=RUN, database="app.db"):
-        """`wrapper` is a command prefix for the server. Unless the options name another place, the node is beside the database."""
+    def launch_server(self, name, *options, setup=WAL, takeover=None, alone=False, server=None, wrapper=(), launcher=RUN, database="app.db",
+                      opened="app.db"):
+        """`wrapper` is a command prefix for the server, which opens `opened` whichever `database` the launcher is given.
+        Unless the options name another place, the node is beside the database."""
         program_port = free_port()
         command = [launcher, "--single", "--takeover", takeover or self.TAKEOVER, *self.node_options(name, database)[:4 if alone else None],
                    "--files", name, "--forward", f"{self.port}:{program_port}", *options,
-                   "--", *wrapper, server or static_server(), f"{name}/{database or 'app.db'}", setup, str(program_port)]
+                   "--", *wrapper, server or static_server(), f"{name}/{opened}", setup, str(program_port)]
         with open(self.directory / f"{name}.err", "a") as errors:
             process = subprocess.Popen([*CLEAN, f"DQLITE_NODE_DIRECTORY={name}", *command], cwd=self.directory, stdin=subprocess.DEVNULL,
                                        stderr=errors, start_new_session=True)
