@@ -21,7 +21,7 @@ class CommandLineTest(LaunchingTest):
                                ("--databse x", "unknown option --databse; did you mean --database?"),
                                ("--database x --ssl key", "unknown option --ssl; did you mean --tls?"),
                                ("-listen db1", "unknown option -listen; did you mean --listen?"),
-                               ("--colour x", "unknown option --colour; the options are --database, --listen"),
+                               ("--colour x", "unknown option --colour; the options are --database, --node-directory, --listen"),
                                ("-d x", "unknown option -d"),
                                ("--database", "--database requires a value"),
                                ("--database x --listen -- true", "--listen requires a value"),

@@ -58,7 +58,7 @@ class MistakesTest(ControllingTest):
                 ("status --timout 1s", "did you mean --timeout?"),
                 ("remove 1 -y", "did you mean --yes?"),
                 ("key k --readonly", "did you mean --read-only?"),
-                ("status --colour", "the options are --database, --node, --tls, --timeout, --json and --yes\n"),
+                ("status --colour", "the options are --database, --node-directory, --node, --tls, --timeout, --json and --yes\n"),
                 ("backup --database n1", "FILE is missing"),
                 ("backup --all --database n1", "DIRECTORY is missing"),
                 ("role 1 --database n1", "voter|standby|spare is missing"),
