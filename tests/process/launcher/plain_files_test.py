@@ -10,7 +10,7 @@ import child
 from calls import python_command
 from child import connect, last_error
 from launching import RUN, STATE, LaunchingTest
-from processes import C_SOURCES, EXTENSION, free_port
+from processes import C_SOURCES, EXTENSION, free_port, wait_until
 
 WRITE = "CREATE TABLE t(x); INSERT INTO t VALUES(1)"
 
@@ -58,7 +58,7 @@ class PlainFilesTest(LaunchingTest):
         self.assertIn("app.sqlite3 is being written but is not replicated", warning())
         self.launched("sqlite3", "n1/app.db", WRITE)
         self.run_program("sqlite3", "n1/cache.db", WRITE)
-        self.assertNotIn("not replicated", warning())
+        wait_until(lambda: "not replicated" not in warning(), "the warning to end")  # the node reuses a recent status
 
     def test_a_program_that_uses_the_database_may_write_files_elsewhere(self):
         self.launched("sqlite3", "n1/app.db", STATE, ".open cache.db", WRITE)
