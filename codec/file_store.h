@@ -29,6 +29,9 @@ inline bool is_file_store(std::string_view database) {
   return database == "dqlite-files";
 }
 
+// The limit for the size of all stored files of one lock.
+inline constexpr uint64_t kMaxStoredBytes = uint64_t{32} << 30;
+
 // The store's application_id, which is "dqlf" in ASCII.
 inline constexpr uint32_t kFileStoreId = 0x64716c66;
 
@@ -129,6 +132,7 @@ struct UnprotectedPath {
     kUnstable,           // a large open file that gives no consistent read
     kUnreachedDatabase,  // the file of --database, which a program has written without the library
     kMissingDatabase,    // that file, if it is to be stored page by page, and the program has not created it
+    kSharedStorage,      // a directory that a waiting machine shares with another one
   };
 
   std::string path{};  // absolute
@@ -143,7 +147,7 @@ struct UnprotectedPath {
 struct FilesRisks {
   static constexpr size_t kMaxPaths = 1000;
 
-  // True if FilesStatus::problem makes COMMITs and responses fail, or keeps the program from starting.
+  // True if FilesStatus::problem makes COMMITs and responses fail, or keeps the program from starting here or on the other machines.
   bool is_blocked = false;
   uint64_t unprotected_count = 0;
   std::vector<UnprotectedPath> unprotected{};  // the first kMaxPaths

@@ -1,69 +1,91 @@
 #include "codec/unprotected_path_text.h"
 
 namespace dqlite::codec {
+namespace {
 
-std::string unprotected_path_text(const UnprotectedPath& path) {
-  const auto unprotected = [&path](const std::string& cause, const char* remedy) {
-    return path.path + " is not protected: " + cause + "; " + remedy +
-           ", or leave it out with --files-exclude";
-  };
+using Cause = UnprotectedPath::Cause;
 
-  using Cause = UnprotectedPath::Cause;
+struct Explanation {
+  std::string cause;
+  const char* remedy;
+};
+
+Explanation explain(const UnprotectedPath& path) {
   switch (path.cause) {
     case Cause::kUnreadable:
-      return unprotected("it is unreadable for the user of dqlite-run", "change its owner or permissions");
+      return {"it is unreadable for the user of dqlite-run", "change its owner or permissions"};
     case Cause::kTooLarge:
-      return unprotected("it is too large, because the limit for one file is 4 GiB", "move it elsewhere");
+      return {
+          "it is too large, because the limit is 4 GiB for one file, and 32 GiB for a database with all other files",
+          "make it smaller"};
     case Cause::kOutsideLink:
-      return unprotected("it is a link to " + path.detail + ", which is not replicated",
-                         "add --files for that directory");
+      return {"it is a link to " + path.detail + ", which is not replicated",
+              "add --files for that directory"};
     case Cause::kNetworkMount:
-      return unprotected(
-          "it is a network mount (" + path.detail + "), on which changes by other machines are not seen",
-          "use a local disk");
+      return {"it is a network mount (" + path.detail + "), on which changes by other machines are not seen",
+              "use a local disk"};
+    case Cause::kSharedStorage:
+      return {
+          "it is storage that this machine shares with another one, so this machine leaves it alone while it waits",
+          "use a local disk"};
     case Cause::kMapped:
-      return unprotected("it is mapped for writing, and such changes are stored only when the file is closed",
-                         "turn off mmap in the program");
+      return {
+          "it is a file above 64 KiB that is mapped for writing, and such changes are stored only when the mapping ends",
+          "turn off mmap in the program"};
     case Cause::kLargeOpenFile:
-      return unprotected("it is an open file above 8 MiB, whose changes are stored only when it is closed",
-                         "let the program close or rotate it");
+      return {"it is an open file above 8 MiB, whose changes are stored only when it is closed",
+              "let the program close or rotate it"};
     case Cause::kLargeOpenDatabase:
-      return unprotected(
+      return {
           "it is an open database above 8 MiB, whose changes are stored only when it is closed",
-          "import it if --database names its directory; otherwise upgrade all nodes and launchers to 0.27 or later, and exclude neither its -wal nor its -journal file");
+          "import it if --database names its directory; otherwise do not encrypt it, and exclude neither its -wal nor its -journal file"};
     case Cause::kUnstable:
-      return unprotected("it is an open file above 8 MiB that has changed during every read for two seconds",
-                         "use PRAGMA journal_mode = WAL if it is a SQLite database");
+      return {"it is an open file above 8 MiB that has changed during every read for two seconds",
+              "use PRAGMA journal_mode = WAL if it is a SQLite database"};
     case Cause::kHardLink:
-      return unprotected(
+      return {
           "it was changed while it had several hard links, whose other names keep their old stored content",
-          "replace the links with copies");
+          "replace the links with copies"};
     case Cause::kLocalDatabase:
-      return unprotected(
+      return {
           "it is a database that the other machines lack",
-          "delete it if it is unused; to store it, copy it to the active machine or run 'touch' on it there");
+          "delete it if it is unused; to store it, copy it to the active machine or run 'touch' on it there"};
     case Cause::kUnwritable:
-      return unprotected("the user of dqlite-run cannot write to this directory",
-                         "change its owner or permissions");
+      return {"the user of dqlite-run cannot write to this directory", "change its owner or permissions"};
     case Cause::kCopyOfKey:
-      return unprotected("it is a copy of the cluster key, which is never stored", "move it elsewhere");
+      return {"it is a copy of the cluster key, which is never stored", "move it elsewhere"};
     case Cause::kSideFile:
-      return unprotected("its side file " + path.detail + " cannot be stored",
-                         "follow the advice for that file");
+      return {"its side file " + path.detail + " cannot be stored", "follow the advice for that file"};
     case Cause::kReservedDatabase:
-      return unprotected("it is a database that versions before 0.25 neither replicate nor store",
-                         "upgrade all members and then restart the program on this machine");
+      return {"it is a database that versions before 0.25 neither replicate nor store",
+              "upgrade all members and then restart the program on this machine"};
     case Cause::kUnreachedDatabase:
-      return unprotected("a program that the library cannot reach has written it as a plain file",
-                         "add --paged to dqlite-run");
+      return {"a program that the library cannot reach has written it as a plain file",
+              "add --paged to dqlite-run"};
     case Cause::kMissingDatabase:
-      return path.path +
-             " does not exist, so the program may keep its data elsewhere, where it is not protected; give dqlite-run and the program the same path";
     case Cause::kStoredKey:
-      return "the cluster key " + path.path +
-             " is stored with the files: launchers before 0.25 would otherwise remove their own; upgrade all nodes and launchers, or move the key elsewhere, and then rotate it";
+      break;
   }
-  return unprotected("the log of dqlite-run has the cause", "follow the advice there");
+  return {"the log of dqlite-run has the cause", "follow the advice there"};
+}
+
+}  // namespace
+
+std::string unprotected_cause_text(const UnprotectedPath& path) {
+  return explain(path).cause;
+}
+
+std::string unprotected_path_text(const UnprotectedPath& path) {
+  if (path.cause == Cause::kMissingDatabase)
+    return path.path +
+           " does not exist, so the program may keep its data elsewhere, where it is not protected; give dqlite-run and the program the same path";
+  if (path.cause == Cause::kStoredKey)
+    return "the cluster key " + path.path +
+           " is stored with the files: launchers before 0.25 would otherwise remove their own; upgrade all nodes and launchers, or move the key elsewhere, and then rotate it";
+
+  const Explanation explanation = explain(path);
+  return path.path + " is not protected: " + explanation.cause + "; " + explanation.remedy +
+         ", or leave it out with --files-exclude";
 }
 
 }  // namespace dqlite::codec

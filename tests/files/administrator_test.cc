@@ -67,6 +67,8 @@ struct Totals {
   unsigned counted_edits = 0;
   unsigned undone_deletions = 0;
   unsigned kept_held_files = 0;
+  unsigned refused_starts = 0;
+  unsigned marked_starts = 0;
 };
 
 class AdministeredCluster {
@@ -166,6 +168,16 @@ class AdministeredCluster {
       if (without({{path, content}}, held_).empty())
         expect(stored_[path] == content, path + " has lost its stored version");
     }
+    const std::map<std::string, Cause> marks = last_->marks();
+    for (const auto& [path, cause] : holder_->unprotected()) {
+      const auto covers = [&path = path](const std::string& each) {
+        return main_file_of(each) == main_file_of(path);
+      };
+      if (cause == Cause::kTooLarge && before.contains(path))
+        expect(std::ranges::any_of(accepted_, covers) ||
+                   std::ranges::any_of(marks, covers, [](const auto& mark) { return mark.first; }),
+               path + " is stale, and not marked");
+    }
     for (const auto& [path, content] : stored_) {
       expect(!content.starts_with('\0'), "the result of a power failure is published");
       ever_stored_.insert(content);
@@ -235,6 +247,7 @@ class AdministeredCluster {
     if (&host == last_ && do_edits_count_)
       expect(files_in(host.files) == before, "the last holder has undone an edit");
     if (!has_finished || !outcome.is_ok() || comparison != Comparison::kAll) return;
+    if (&host == last_ && plan.has_stale_copy()) return;
 
     in_step_[&host] = contents_of(stored_);
     if (!holder_ && one_in(2)) take_over(host, true);
@@ -243,8 +256,12 @@ class AdministeredCluster {
   void take_over(Host& host, bool is_current) {
     const Files before = files_in(host.files);
     wait_for_file_clock();  // otherwise chance would decide which files count as changed during the run
+    const std::map<std::string, Cause> marks = host.marks();
     const Status outcome = holder_.emplace(host).try_to_hold();
     check_nothing_lost(host, before, holder_->plan);
+    if (outcome.message().find("accept-loss") != std::string::npos) return meet_refusal(host, before);
+    expect(marks.empty() || &host == last_, "a stale copy is used without an order");
+    totals_.marked_starts += marks.empty() ? 0 : 1;
     if (!outcome.is_ok()) {
       expect(!is_current, "a current machine cannot take over: " + outcome.message());
       expect(outcome.message().find(host.files.string() + "/") != std::string::npos,
@@ -261,6 +278,18 @@ class AdministeredCluster {
     host.deleted_here.clear();
     in_step_.erase(&host);
     flush();
+  }
+
+  // The administrator often gives the order that the message names.
+  void meet_refusal(Host& host, const Files& before) {
+    holder_.reset();
+    totals_.refused_starts++;
+    expect(&host != last_ || !is_held_intact_, "the marked machine does not start");
+    expect(files_in(host.files) == before, "a refused start has changed files");
+    if (one_in(2)) return;
+
+    for (const auto& [path, cause] : host.marks()) host.accept_loss_of(*accepted_.insert(path).first);
+    take_over(host, false);
   }
 
   void check_takeover(const Host& host, const Files& before) {
@@ -321,6 +350,7 @@ class AdministeredCluster {
   bool do_edits_count_ = false;
   std::set<std::string> held_;  // the unprotected paths at the last flush
   bool is_held_intact_ = true;  // true if no file was deleted or replaced since then
+  std::set<std::string> accepted_;
   Files stored_;
   std::set<std::string> ever_stored_;
 };
@@ -333,6 +363,7 @@ TEST(FilesAdministrator, nothing_is_lost_without_a_report_and_a_current_machine_
   Totals totals;
   for (unsigned seed = 1; seed <= seed_count(); seed++) AdministeredCluster(seed, totals).run();
   CHECK(totals.counted_edits != 0 && totals.undone_deletions != 0 && totals.kept_held_files != 0);
+  CHECK(totals.refused_starts != 0 && totals.marked_starts != 0);
 }
 
 }  // namespace dqlite::launcher::files::test

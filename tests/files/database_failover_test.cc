@@ -1,6 +1,8 @@
 // A program changes SQLite databases and ordinary files, also between any two steps of the recorder. Its writers pause and are killed
-// at any step, and so are holders and waiters. DQLITE_FILES_SEEDS sets the number of seeds, and DQLITE_FILES_FIRST_SEED the first.
+// at any step, and so are holders and waiters. It restores backups, and with some seeds its databases outgrow the limit and shrink again.
+// DQLITE_FILES_SEEDS sets the number of seeds, and DQLITE_FILES_FIRST_SEED the first.
 #include <CppUTest/TestHarness.h>
+#include <fcntl.h>
 #include <poll.h>
 
 #include <algorithm>
@@ -17,26 +19,39 @@ namespace {
 constexpr uint64_t kLoweredLargeBytes = 96 << 10;
 constexpr size_t kSmallestPageBytes = 512;
 
+struct MarkTotals {
+  unsigned lifted = 0;
+  unsigned refused_starts = 0;
+  unsigned marked_starts = 0;
+};
+
 class DatabaseFailoverRun {
  public:
-  explicit DatabaseFailoverRun(unsigned seed) : seed_(seed), random_(seed) {
-    for (Machine& machine : machines_)
+  DatabaseFailoverRun(unsigned seed, MarkTotals& totals) : seed_(seed), random_(seed), totals_(totals) {
+    for (Machine& machine : machines_) {
       machine.follow_databases(kDatabaseNames[0], has_ballast() ? kLargeFileBytes : kLoweredLargeBytes);
+      if (seed % 3 == 1 && !has_ballast()) machine.limits.transaction_bytes = 32 << 10;
+      if (!has_low_limit()) continue;
+
+      machine.limits.file_bytes = kLoweredLargeBytes + (8 << 10);
+      machine.limits.database_bytes = kLoweredLargeBytes + (24 << 10);
+    }
   }
 
   void run() {
     create_first_content();
     for (int tenure = 0; tenure < (has_ballast() ? 3 : 6); tenure++) {
-      Machine& machine = machines_[random_() % machines_.size()];
+      Machine& machine = choose_successor();
       while (!catch_up(machine, Comparison::kAll)) {
       }
-      hold(machine, check_state(files_in(machine.files), "the successor"));
+      hold(machine, check_successor(machine));
     }
   }
 
  private:
   // True if the second database is really large, which is slow.
   [[nodiscard]] bool has_ballast() const { return seed_ % 10 == 0; }
+  [[nodiscard]] bool has_low_limit() const { return seed_ % 4 == 1; }
   bool one_in(unsigned count) { return random_() % count == 0; }
 
   void expect(bool is_true, const std::string& failure) const {
@@ -60,7 +75,8 @@ class DatabaseFailoverRun {
       if (one_in(2)) process.run(SqliteProcess::kClose);
     }
 
-    program_.emplace(directory, state_of(files_in(directory), "the first content"), random_, numbers_);
+    program_.emplace(directory, state_of(files_in(directory), "the first content"), random_, numbers_,
+                     has_low_limit());
     Process(machines_[0]).hold();
     check_store();
   }
@@ -87,11 +103,56 @@ class DatabaseFailoverRun {
     return state;
   }
 
-  DirectoryState check_state(const Files& files, const std::string& owner) {
+  // A database may be stale only if it is marked, or if an order has accepted that.
+  DirectoryState check_state(const Files& files, const std::string& owner,
+                             std::set<std::string> ignored = {}) {
+    ignored.insert(accepted_.begin(), accepted_.end());
+    ignored.insert(marked_.begin(), marked_.end());
     DirectoryState state = state_of(files, owner);
-    expect(program_->has_had(state, barrier_),
+    expect(program_->has_had(state, barrier_, ignored),
            owner + " has " + state.text() + ", which is no moment since the barrier");
     return state;
+  }
+
+  // The last holder keeps what it could not store, which is then later than its other files.
+  DirectoryState check_successor(const Machine& machine) {
+    DirectoryState state = check_state(files_in(machine.files), "the successor", kept_);
+    for (size_t index = 0; index < kDatabaseNames.size(); index++) {
+      const std::string& name = kDatabaseNames[index];
+      expect(accepted_.contains(name) || program_->has_had(index, state.transactions[index], barrier_),
+             "the successor has lost answered changes of " + name);
+    }
+    return state;
+  }
+
+  // Only the marked machine starts without an order, and only if it still has the files that it had at its last flush.
+  Machine& choose_successor() {
+    Machine& machine = machines_[random_() % machines_.size()];
+    if (marked_.empty()) return machine;
+
+    Machine& candidate = one_in(2) ? machine : *last_;
+    Process process(candidate);
+    const Result<Plan> plan = Planner(process.tree, process.store, process.applied,
+                                      {.lineage = candidate.lineage, .limits = candidate.limits})
+                                  .make(Comparison::kTakeover);
+    if (plan.is_ok()) {
+      expect(&candidate == last_, "a stale copy starts without an order");
+      totals_.marked_starts++;
+      return candidate;
+    }
+
+    expect(&candidate != last_ || births_ != births_in(candidate),
+           "the marked machine does not start: " + plan.status().message());
+    totals_.refused_starts++;
+    for (const std::string& name : std::exchange(marked_, {}))
+      candidate.accept_loss_of(*accepted_.insert(name).first);
+    return candidate;
+  }
+
+  static std::vector<Birth> births_in(const Machine& machine) {
+    std::vector<Birth> births;
+    for (const std::string& name : kDatabaseNames) births.push_back(birth_of(AT_FDCWD, machine.files / name));
+    return births;
   }
 
   // Returns a hash for each part of a file that is not zero, which also depends on its offset.
@@ -115,6 +176,11 @@ class DatabaseFailoverRun {
         for (const size_t part : parts_of(content)) stored_parts_.insert(part);
       }
     }
+    const size_t mark_count = std::exchange(marked_, {}).size();
+    for (const auto& [name, cause] : machines_[0].marks()) marked_.insert(name);
+    totals_.lifted += marked_.size() < mark_count ? 1 : 0;
+    expect(marked_.empty() || has_low_limit(), "a path is marked");
+
     for (const int number : check_state(stored_, "the store").transactions)
       stored_transactions_.insert(number);
   }
@@ -165,6 +231,8 @@ class DatabaseFailoverRun {
       expect(updated.is_ok(), updated.message());
       is_clean_[&machine] = true;
       move_local_databases_aside(process);
+      kept_.clear();
+      for (const std::string& key : process.plan.kept) kept_.insert(relative_path_of(key));
     } catch (const Crash&) {
     }
     before_step = {};
@@ -250,10 +318,12 @@ class DatabaseFailoverRun {
     if (const unsigned kind = random_() % 32; kind < 4) failure.emplace(kind / 3, kind % 2 == 0);
 
     const size_t moment = program_->now();
+    const std::vector<Birth> births = births_in(process.machine);
     const Status flushed = interleave([&] { return process.recorder->flush(Clock::now()); });
     expect(flushed.is_ok() || flushed.code() == Code::kTimeout || flushed.code() == Code::kBusy,
            flushed.message());
     is_idle_ = !process.recorder->has_changes();
+    if (flushed.is_ok()) births_ = births;
     pass_barrier(flushed.is_ok() ? moment : barrier_);
   }
 
@@ -265,7 +335,8 @@ class DatabaseFailoverRun {
     pass_barrier(program_->now());
     is_idle_ = !process.recorder->has_changes();
     expect(is_idle_, "the holder stays busy");
-    expect(process.unprotected().empty(), "a path is unprotected");
+    expect(process.unprotected().empty() || has_low_limit(), "a path is unprotected");
+    births_ = births_in(process.machine);
   }
 
   void stop(Process& process) {
@@ -276,7 +347,7 @@ class DatabaseFailoverRun {
   }
 
   void hold(Machine& machine, const DirectoryState& found) {
-    program_.emplace(machine.files, found, random_, numbers_);
+    program_.emplace(machine.files, found, random_, numbers_, has_low_limit());
     barrier_ = 0;
     is_idle_ = false;
     steps_left_ = random_() % (has_ballast() ? 1500 : 3000);
@@ -285,6 +356,8 @@ class DatabaseFailoverRun {
     try {
       Process process(machine);
       process.hold();
+      last_ = &machine;
+      births_ = births_in(machine);
       while (!one_in(100)) {
         for (unsigned count = random_() % 4; count > 0; count--) step_and_check_fast_path(process);
         if (one_in(12)) program_->rush();
@@ -300,7 +373,7 @@ class DatabaseFailoverRun {
     check_store();
     for (unsigned count = random_() % 4; count > 0; count--) program_->step();
     program_->kill();
-    if (one_in(4)) lose_a_write(machine.files / kDatabaseNames[random_() % 2]);
+    if (one_in(4) && !has_low_limit()) lose_a_write(machine.files / kDatabaseNames[random_() % 2]);
   }
 
   // After a power cut, a file may have its size and its time, but not all of its content.
@@ -315,11 +388,18 @@ class DatabaseFailoverRun {
 
   const unsigned seed_;
   std::mt19937 random_;
+  MarkTotals& totals_;
   Scratch scratch_;
   std::vector<Machine> machines_{{scratch_.path(), "n1"}, {scratch_.path(), "n2"}, {scratch_.path(), "n3"}};
   // True if the machine's last update has finished, and nothing has used its files since.
   std::map<const Machine*, bool> is_clean_;
   std::map<const Machine*, Files> unstored_;
+
+  Machine* last_ = machines_.data();  // runs the program, or ran it last
+  std::vector<Birth> births_;         // of its databases, at its last flush
+  std::set<std::string> marked_;
+  std::set<std::string> accepted_;
+  std::set<std::string> kept_;  // by the last update
 
   int numbers_ = 0;
   std::optional<DatabaseProgram> program_;  // the last that has run
@@ -343,7 +423,9 @@ TEST_GROUP(FilesDatabaseFailover){};
 TEST(FilesDatabaseFailover, each_successor_finds_intact_databases_of_one_moment_since_the_last_barrier) {
   const char* given = std::getenv("DQLITE_FILES_FIRST_SEED");
   const unsigned first = given != nullptr ? std::atoi(given) : 1;
-  for (unsigned seed = first; seed < first + seed_count(); seed++) DatabaseFailoverRun(seed).run();
+  MarkTotals totals;
+  for (unsigned seed = first; seed < first + seed_count(); seed++) DatabaseFailoverRun(seed, totals).run();
+  if (given == nullptr) CHECK(totals.lifted != 0 && totals.refused_starts != 0 && totals.marked_starts != 0);
 }
 
 }  // namespace dqlite::launcher::files::test

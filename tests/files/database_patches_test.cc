@@ -1,5 +1,8 @@
 // How waiters and former holders bring their copies of a database that is stored page by page to the stored version.
 #include <CppUTest/TestHarness.h>
+#include <sqlite3.h>
+
+#include <fstream>
 
 #include "extension/programs/run/files/patch.h"
 #include "tests/files/database_cluster.h"
@@ -57,6 +60,10 @@ static Files files_aside(const Machine& machine) {
     CHECK(files.emplace(fs::path(path).filename(), content).second);
   return files;
 }
+// False while the name is missing, or is that of a placeholder.
+static bool has_database(const Machine& machine) {
+  return content_at(machine.files / "db").starts_with("SQLite");
+}
 void expect_stored_version(const Machine& machine) const {
   CHECK(files_in(machine.files) == first.stored_files());
   LONGS_EQUAL(1, machine.snapshot().size());
@@ -92,7 +99,7 @@ TEST(FilesDatabasePatches, a_half_patched_database_has_no_name_and_is_repaired_b
     commit(transaction(number, replace_rows(number, 100, 3, 3000)));
     if (!crash_update(second, step)) break;
 
-    const bool has_name = fs::exists(second.files / "db");
+    const bool has_name = has_database(second);
     half_patched += has_name ? 0 : 1;
     CHECK(!has_name || transaction_in(second.files) >= number - 1);
     must_work(Process(second).update(Comparison::kTakeover));
@@ -113,11 +120,12 @@ TEST(FilesDatabasePatches,
 
   before_sync = [&](const fs::path& path) {
     if (path == temporary) synced = content_at(path);
-    if (path == second.files) are_names_gone |= files_in(second.files).empty();
+    if (path == second.files) are_names_gone |= files_in(second.files).size() == 1 && !has_database(second);
   };
   before_step = [&, original = synced] {
-    if (fs::exists(temporary)) CHECK(are_names_gone || content_at(temporary) == original);
-    if (fs::exists(second.files / "db")) CHECK(content_at(second.files / "db") == synced);
+    if (content_at(temporary).starts_with("SQLite"))
+      CHECK(are_names_gone || content_at(temporary) == original);
+    if (has_database(second)) CHECK(content_at(second.files / "db") == synced);
   };
   must_work(Process(second).update());
   before_step = {};
@@ -130,6 +138,60 @@ TEST(FilesDatabasePatches, a_tool_that_has_read_a_waiters_copy_leaves_nothing_to
   must_work(Process(second).update(Comparison::kChanges));
 
   expect_stored_version(second);
+  CHECK(second.contents_aside().empty());
+}
+
+TEST(FilesDatabasePatches,
+     a_tool_that_reads_a_waiters_copy_at_any_step_gets_data_or_a_lock_and_disturbs_nothing) {
+  int locked = 0;
+  bool has_read = true;
+  for (int number = 3, step = 0; has_read; number++) {
+    // A tool that has the copy open makes the waiter replace it.
+    std::optional<SqliteProcess> earlier;
+    if (number % 2 == 0) earlier.emplace(second.files / "db").run(kSelectTransaction);
+    commit(transaction(number));
+
+    has_read = false;
+    before_step = [&, steps_left = step++ / 2]() mutable {
+      if (steps_left-- != 0) return;
+
+      SqliteProcess tool(second.files / "db");
+      const SqliteProcess::Answer answer = tool.start(kSelectTransaction).value();
+      CHECK_TEXT(
+          answer.code == SQLITE_BUSY || (answer.code == SQLITE_OK && std::stoi(answer.value) >= number - 1),
+          answer.value.c_str());
+      if (number % 4 < 2) tool.run(SqliteProcess::kClose);
+      locked += answer.code == SQLITE_BUSY ? 1 : 0;
+      has_read = true;
+    };
+    must_work(Process(second).update(Comparison::kChanges));
+    before_step = {};
+    CHECK(content_at(second.files / "db") == first.stored_files().at("db"));
+    CHECK(second.contents_aside().empty());
+  }
+  CHECK(locked > 3);
+}
+
+TEST(FilesDatabasePatches, the_empty_file_of_a_tool_does_not_keep_a_database_from_its_name) {
+  Machine third(scratch.path(), "n3");
+  before_step = [&] { std::ofstream(third.files / "db", std::ios::app); };
+  must_work(Process(third).update());
+  before_step = {};
+  expect_stored_version(third);
+  CHECK(third.contents_aside().empty());
+}
+
+TEST(FilesDatabasePatches, a_placeholder_that_a_crash_has_left_is_deleted_with_its_database) {
+  for (int number = 3; has_database(second); number++) {
+    commit(transaction(number));
+    crash_update(second, number);
+  }
+  program->run(SqliteProcess::kClose);
+  fs::remove(first.files / "db");
+  must_work(holder->flush());
+
+  must_work(Process(second).update());
+  CHECK(second.snapshot().empty());
   CHECK(second.contents_aside().empty());
 }
 
@@ -180,7 +242,7 @@ TEST(FilesDatabasePatches, forged_pages_never_get_the_name_of_the_database) {
     Machine empty(scratch.path(), "n3");
     for (Machine* machine : {&second, &empty}) {
       CHECK_TEXT(!Process(*machine).update().is_ok(), forgery);
-      CHECK_TEXT(!fs::exists(machine->files / "db") || transaction_in(machine->files) == 2, forgery);
+      CHECK_TEXT(!has_database(*machine) || transaction_in(machine->files) == 2, forgery);
     }
     write_file(first.store, intact);
   }

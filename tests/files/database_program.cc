@@ -40,8 +40,12 @@ Files ordinary_files(const Files& files) {
 }
 
 DatabaseProgram::DatabaseProgram(fs::path directory, const DirectoryState& found, std::mt19937& random,
-                                 int& numbers)
-    : directory_(std::move(directory)), random_(random), numbers_(numbers), ordinary_(found.ordinary) {
+                                 int& numbers, bool is_recoverable)
+    : directory_(std::move(directory)),
+      random_(random),
+      numbers_(numbers),
+      is_recoverable_(is_recoverable),
+      ordinary_(found.ordinary) {
   for (size_t index = 0; index < databases_.size(); index++)
     databases_[index] = {.index = index, .committed = found.transactions[index]};
   record("start");
@@ -67,11 +71,21 @@ void DatabaseProgram::record(const Database& database, const Connection& connect
          (&connection == database.connections.data() ? ", program: " : ", tool: ") + event);
 }
 
-bool DatabaseProgram::has_had(const DirectoryState& state, size_t since) const {
-  return std::any_of(history_.begin() + since, history_.end(), [&state](const Moment& moment) {
-    const auto contains = [](const std::set<int>& possible, int number) { return possible.contains(number); };
-    return std::ranges::equal(moment.transactions, state.transactions, contains) &&
-           moment.ordinary == state.ordinary;
+bool DatabaseProgram::has_had(const DirectoryState& state, size_t since,
+                              const std::set<std::string>& ignored) const {
+  return std::any_of(history_.begin() + since, history_.end(), [&](const Moment& moment) {
+    for (size_t index = 0; index < kDatabaseNames.size(); index++) {
+      if (!ignored.contains(kDatabaseNames[index]) &&
+          !moment.transactions[index].contains(state.transactions[index]))
+        return false;
+    }
+    return moment.ordinary == state.ordinary;
+  });
+}
+
+bool DatabaseProgram::has_had(size_t database, int transaction, size_t since) const {
+  return std::any_of(history_.begin() + since, history_.end(), [&](const Moment& moment) {
+    return moment.transactions[database].contains(transaction);
   });
 }
 
@@ -141,7 +155,8 @@ DatabaseProgram::Operation DatabaseProgram::random_transaction(Database& databas
 
     // Only the -shm file tells of commits without checksums, and only the program's database is always followed by it.
     const bool lacks_checksums = spills && sqlite3_libversion_number() < kVersionWithAllChecksums;
-    if (lacks_checksums) spills = database.index == kProgramDatabase && !connection.is_exclusive;
+    if (lacks_checksums)
+      spills = database.index == kProgramDatabase && !connection.is_exclusive && !is_recoverable_;
     database.has_frames_without_checksums |= lacks_checksums && spills;
   }
   return {
@@ -174,7 +189,8 @@ DatabaseProgram::Operation DatabaseProgram::change_mode(Database& database, Conn
       close(database, connection);
     connection.is_exclusive = true;
     script = "PRAGMA locking_mode = EXCLUSIVE;" + (one_in(4) ? "" : script);
-  } else if (choice == 3 && database.index == kProgramDatabase && !connection.is_exclusive) {
+  } else if (choice == 3 && database.index == kProgramDatabase && !connection.is_exclusive &&
+             !is_recoverable_) {
     connection.has_no_journal = true;
     script = "PRAGMA journal_mode = MEMORY;";
   }
@@ -223,6 +239,7 @@ void DatabaseProgram::step() {
   Database& database = databases_[one_of({0, 0, 0, 1, 1, 2})];
   if (database.paused != nullptr) return step_paused(database);
   if (one_in(80)) return replace(database);
+  if (one_in(60)) return restore(database);
 
   Connection& connection = database.connections[one_in(4) ? 1 : 0];
   if (one_in(25)) return maybe_kill(database, connection);
@@ -317,24 +334,48 @@ void DatabaseProgram::kill() {
   for (Database& database : databases_) database.connections = {};
 }
 
-// The closed database is copied, changed elsewhere, and then renamed or copied back.
-void DatabaseProgram::replace(Database& database) {
-  settle(database);
-  close(database, database.connections[0]);
-
-  const fs::path copy = directory_.parent_path() / "replacement";
+fs::path DatabaseProgram::change_copy(Database& database) {
+  fs::path copy = directory_.parent_path() / "replacement";
   fs::copy_file(path_of(database), copy);
   const int number = ++numbers_;
   SqliteProcess tool(copy, random_());
   tool.run(transaction(number, random_change(database, number)));
   tool.run(SqliteProcess::kClose);
 
+  database.committed = number;
+  database.undecided.clear();
+  return copy;
+}
+
+// The closed database is copied, changed elsewhere, and then renamed or copied back.
+void DatabaseProgram::replace(Database& database) {
+  settle(database);
+  close(database, database.connections[0]);
+
+  const fs::path copy = change_copy(database);
   const bool renames = one_in(2);
   renames ? fs::rename(copy, path_of(database)) : write_file(path_of(database), content_at(copy));
   fs::remove(copy);
-  database.committed = number;
-  database.undecided.clear();
   record(kDatabaseNames[database.index] + (renames ? " is replaced" : " is overwritten"));
+}
+
+// The program checkpoints, copies a backup over its open database, and closes that. Or it dies, and a script deletes the WAL after the copy.
+void DatabaseProgram::restore(Database& database) {
+  settle(database);
+  Connection& connection = database.connections[0];
+  start(database, connection, {"checkpoint before a restore", "PRAGMA wal_checkpoint(FULL)"});
+
+  const bool is_script = one_in(2);
+  if (is_script) connection = {};
+  const fs::path copy = change_copy(database);
+  write_file(path_of(database), content_at(copy));
+  fs::remove(copy);
+  if (is_script) {
+    for (const char* ending : {"-wal", "-shm"}) fs::remove(path_of(database) += ending);
+  }
+  database.has_frames_without_checksums = false;
+  record(kDatabaseNames[database.index] + (is_script ? " is restored by a script" : " is restored"));
+  close(database, connection);
 }
 
 void DatabaseProgram::change_ordinary_file() {

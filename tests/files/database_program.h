@@ -30,8 +30,10 @@ Files ordinary_files(const Files& files);
 
 class DatabaseProgram {
  public:
-  // `numbers` is the last number of a transaction, on any machine.
-  DatabaseProgram(fs::path directory, const DirectoryState& found, std::mt19937& random, int& numbers);
+  // `numbers` is the last number of a transaction, on any machine. With `is_recoverable`, the program uses no mode in which SQLite itself
+  // loses commits in a crash.
+  DatabaseProgram(fs::path directory, const DirectoryState& found, std::mt19937& random, int& numbers,
+                  bool is_recoverable);
 
   // Starts, continues or kills one operation.
   void step();
@@ -44,7 +46,10 @@ class DatabaseProgram {
 
   // A *moment* is an index into the history of the directory.
   [[nodiscard]] size_t now() const { return history_.size() - 1; }
-  [[nodiscard]] bool has_had(const DirectoryState& state, size_t since) const;
+  // Ignores the databases with the names `ignored`.
+  [[nodiscard]] bool has_had(const DirectoryState& state, size_t since,
+                             const std::set<std::string>& ignored) const;
+  [[nodiscard]] bool has_had(size_t database, int transaction, size_t since) const;
   [[nodiscard]] std::string describe(size_t since) const;
 
  private:
@@ -100,6 +105,9 @@ class DatabaseProgram {
   void settle(Database& database);
   void close(Database& database, Connection& connection);
   void replace(Database& database);
+  void restore(Database& database);
+  // Returns the path of a copy of the main file with a further transaction, which then counts as committed.
+  fs::path change_copy(Database& database);
   void change_ordinary_file();
   void record(const std::string& cause);
   void record(const Database& database, const Connection& connection, const std::string& event);
@@ -107,6 +115,7 @@ class DatabaseProgram {
   const fs::path directory_;
   std::mt19937& random_;
   int& numbers_;
+  const bool is_recoverable_;
   std::array<Database, kDatabaseNames.size()> databases_;
   Files ordinary_;
   std::vector<Moment> history_;

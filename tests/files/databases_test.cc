@@ -2,6 +2,8 @@
 #include <CppUTest/TestHarness.h>
 #include <poll.h>
 
+#include <fstream>
+
 #include "tests/files/database_cluster.h"
 
 namespace dqlite::launcher::files::test {
@@ -38,6 +40,7 @@ TEST(FilesDatabases, the_programs_database_is_stored_at_any_size_and_without_its
 }
 
 TEST(FilesDatabases, another_database_enters_the_form_in_one_publication_when_it_is_open_and_large) {
+  first.pages->program_database.clear();
   start("other");
   CHECK_FALSE(is_paged("other"));
   CHECK(first.stored_files().contains("other-wal"));
@@ -51,6 +54,7 @@ TEST(FilesDatabases, another_database_enters_the_form_in_one_publication_when_it
 }
 
 TEST(FilesDatabases, a_large_wal_makes_a_small_database_enter_the_form) {
+  first.pages->program_database.clear();
   start("other");
   program->run(large_transaction(2));
   flush_and_watch("other", 1, 2);
@@ -63,6 +67,9 @@ TEST(FilesDatabases, a_database_leaves_the_form_in_one_publication_with_its_hot_
   must_work(holder->flush());
   kill_within_transaction();
 
+  // Its outcome depends on a super-journal now.
+  std::ofstream(first.files / "db-journal", std::ios::app) << "\xd9\xd5\x05\xf9\x20\xa1\x63\xd7";
+  CHECK(holder->recorder->flush(Clock::now()).code() == Code::kTimeout);
   holder->recorder->close_files();
   flush_and_watch("db", 2, 2);
   CHECK_FALSE(is_paged());
@@ -90,8 +97,8 @@ TEST(FilesDatabases, the_form_is_not_used_before_the_cluster_supports_it) {
   program->run(transaction(2, kAddBallast));
   must_work(holder->flush());
   LONGS_EQUAL(1, stored_transaction());
-  LONGS_EQUAL(1, value_of(holder->database.number("PRAGMA user_version")));
-  CHECK_FALSE(holder->unprotected(std::chrono::hours(1)).empty());
+  CHECK_FALSE(is_paged());
+  CHECK(first.marks().at("db") == Cause::kLargeOpenDatabase);
 }
 
 TEST(FilesDatabases, a_commit_is_stored_while_the_holder_finds_that_it_cannot_use_the_form) {
@@ -233,6 +240,24 @@ TEST(FilesDatabases, a_restart_of_the_wal_between_any_two_steps_leaves_the_store
   }
 }
 
+TEST(FilesDatabases, the_only_commit_of_a_wal_is_stored_if_its_last_close_comes_at_any_step) {
+  start();
+  bool has_closed = true;
+  for (int number = 2; has_closed; number++) {
+    program->run(SqliteProcess::kClose);
+    must_work(holder->flush());
+
+    program->run(transaction(number));
+    has_closed = false;
+    before_step = [&, steps_left = number - 2]() mutable {
+      if (steps_left-- == 0) has_closed = program->start(SqliteProcess::kClose).has_value();
+    };
+    must_work(holder->flush());
+    before_step = {};
+    LONGS_EQUAL(number, stored_transaction());
+  }
+}
+
 TEST(FilesDatabases, a_database_with_exclusive_locking_is_followed_in_each_journal_mode) {
   start();
   int number = 1;
@@ -255,20 +280,19 @@ TEST(FilesDatabases, a_commit_that_shrinks_a_database_with_exclusive_locking_is_
   LONGS_EQUAL(3, stored_transaction());
 }
 
-TEST(FilesDatabases, a_transaction_that_has_written_to_the_main_file_is_not_stored_before_its_end) {
+TEST(FilesDatabases,
+     a_transaction_without_a_journal_that_has_written_to_the_main_file_is_not_stored_before_its_end) {
   start("db", "DELETE");
   program->run(large_transaction(2));
   must_work(holder->flush());
 
-  for (const std::string mode : {"DELETE", "MEMORY"}) {
-    program->run("PRAGMA journal_mode = " + mode + ";" + kSpillUncommitted);
-    CHECK(holder->recorder->flush(Clock::now()).code() == Code::kTimeout);
-    LONGS_EQUAL(2, stored_transaction());
+  program->run(std::string("PRAGMA journal_mode = MEMORY;") + kSpillUncommitted);
+  CHECK(holder->recorder->flush(Clock::now()).code() == Code::kTimeout);
+  LONGS_EQUAL(2, stored_transaction());
 
-    program->run(kSelectTransaction);
-    must_work(holder->flush());
-    LONGS_EQUAL(2, stored_transaction());
-  }
+  program->run(kSelectTransaction);
+  must_work(holder->flush());
+  LONGS_EQUAL(2, stored_transaction());
 }
 
 // --- rule 17 ---
@@ -282,16 +306,12 @@ TEST(FilesDatabases, a_first_start_stores_the_commits_in_a_hot_wal) {
   LONGS_EQUAL(1, successor_transaction());
 }
 
-TEST(FilesDatabases, a_first_start_stores_a_hot_journal_with_its_database_until_the_recovery) {
+TEST(FilesDatabases, a_first_start_stores_the_commit_before_a_hot_journal) {
   create("db", "DELETE");
   program->run(large_transaction(2));
   kill_within_transaction();
   holder.emplace(first).hold();
-  CHECK(first.stored_files().contains("db-journal"));
-  LONGS_EQUAL(2, successor_transaction());
 
-  program.emplace(first.files / "db").run(kSelectTransaction);
-  flush_and_watch("db", 2, 2);
   CHECK(is_paged());
   LONGS_EQUAL(2, successor_transaction());
   LONGS_EQUAL(1, files_in(second.files).size());

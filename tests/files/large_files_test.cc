@@ -105,10 +105,12 @@ TEST(FilesLarge, a_file_without_a_consistent_read_is_named_and_blocks_nothing) {
   before_step = {};
   CHECK(first.stored_files() == Files({{"large", content_at(copy)}, {"other", "stored"}}));
   CHECK(holder.unprotected().at("large") == Cause::kUnstable);
+  CHECK(first.marks().at("large") == Cause::kUnstable);
 
-  holder.recorder->review({});
+  holder.recorder->review();
   expect_replicated();
   CHECK(holder.unprotected().empty());
+  CHECK(first.marks().empty());
 }
 
 TEST(FilesLarge, an_append_to_an_open_log_costs_what_was_appended) {

@@ -164,7 +164,8 @@ void Machine::follow_databases(const std::string& program_database, uint64_t lar
   pages = {.program_database = "./" + program_database,
            .enable = Status::ok,
            .large_bytes = large_bytes,
-           .read_timeout = std::chrono::hours(1)};
+           .read_timeout = std::chrono::hours(1),
+           .old_wal_age_per_byte = std::chrono::seconds(1)};
 }
 
 Process::Process(Machine& of)
@@ -175,7 +176,8 @@ Process::Process(Machine& of)
                                [&of] { return of.databases; }))) {}
 
 Status Process::update(Comparison comparison) {
-  PlanSettings settings{machine.lineage, machine.limits.file_bytes};
+  PlanSettings settings{
+      .lineage = machine.lineage, .limits = machine.limits, .shared_prefixes = machine.shared_prefixes};
   if (machine.pages) settings.large_bytes = machine.pages->large_bytes;
   Mirror mirror(tree, store, applied, {machine.aside, machine.deleted, settings});
   return mirror.update(comparison, [this](const Plan& announced) { plan = announced; }).status();
@@ -188,8 +190,8 @@ Status Process::try_to_hold() {
   DQLITE_TRY(has_stored_state ? update(Comparison::kTakeover) : RunRecord(applied).clear());
 
   const RunId run = value_of(RunRecord(applied).begin_run(++epoch));
-  writer = std::make_unique<StoreWriter>(
-      value_of(StoreWriter::open(store, tree.selection().text(), run, machine.limits)));
+  writer = std::make_unique<StoreWriter>(value_of(StoreWriter::open(
+      store, {tree.selection().text(), run, machine.state.string() + ".spool", "", machine.limits})));
   watch = std::make_unique<ChangeWatch>(value_of(ChangeWatch::open(tree)));
   recorder = std::make_unique<Recorder>(tree, store, *writer, *watch, applied);
   if (machine.pages) recorder->use_pages(*machine.pages);
@@ -232,6 +234,25 @@ Files Machine::stored_files() const {
     CHECK_TEXT(sum == entry->pages->sum, "the stored pages do not match their entry");
   }));
   return stored;
+}
+
+std::map<std::string, Cause> Machine::marks() const {
+  SqlDatabase database = value_of(SqlDatabase::open(store, "vfs=unix"));
+  Store reader(database);
+  std::map<std::string, Cause> causes;
+  for (const auto& [key, mark] : value_of(read_marks(reader)).marks)
+    causes[relative_path_of(key)] = mark.cause;
+  return causes;
+}
+
+void Machine::accept_loss_of(const std::string& path) const {
+  SqlDatabase database = value_of(SqlDatabase::open(store, "vfs=unix"));
+  Store writer(database);
+  must_work(accept_loss(writer, "./" + path, limits));
+}
+
+int64_t Machine::store_format() const {
+  return value_of(value_of(SqlDatabase::open(store, "vfs=unix")).number("PRAGMA user_version"));
 }
 
 std::map<std::string, Cause> Process::unprotected(Clock::duration time) const {

@@ -101,10 +101,15 @@ struct Machine {
   std::vector<std::string> patterns{};
   std::vector<std::string> databases{};
   std::optional<PageSettings> pages{};
+  std::set<std::string> shared_prefixes{};
 
   // Lets databases be stored page by page. No database is then held back because of the time that a test takes.
   void follow_databases(const std::string& program_database, uint64_t large_bytes);
   [[nodiscard]] Files stored_files() const;
+  // Returns the causes by path.
+  [[nodiscard]] std::map<std::string, Cause> marks() const;
+  void accept_loss_of(const std::string& path) const;
+  [[nodiscard]] int64_t store_format() const;
   [[nodiscard]] Snapshot snapshot() const { return snapshot_of(files); }
   [[nodiscard]] Contents contents_aside() const { return contents_of(files_in(aside)); }
   [[nodiscard]] Contents contents_deleted() const { return contents_of(files_in(deleted)); }

@@ -103,6 +103,7 @@ TEST(FilesUnprotected, a_new_wal_of_a_database_that_was_never_stored_counts_as_a
   holder->hold();
   write_file(first.files / "db-wal", "frames");
   must_work(holder->flush());
+  second.accept_loss_of("db");
   Process(second).hold();
   restart();
   CHECK(first.contents_aside() == Contents({"above the limit", "frames"}));
@@ -133,6 +134,7 @@ TEST(FilesUnprotected, a_held_file_is_moved_aside_after_another_machine_has_run_
   grow_database("db");
   write_file(first.files / "db-wal", old_database.at("db-wal"));
   const Files written = files_in(first.files);
+  second.accept_loss_of("db");
   Process(second).hold();
   restart();
 
@@ -145,6 +147,9 @@ TEST(FilesUnprotected, a_file_of_an_image_does_not_count_as_the_held_file) {
   grow_database("db");
   fs::remove(first.files / "db");
   write_file(first.files / "db", "of the image");
+  CHECK(holder.emplace(first).try_to_hold().code() == Code::kRefused);
+
+  first.accept_loss_of("db");
   restart();
   CHECK(files_in(first.files) == old_database);
 }
@@ -159,18 +164,19 @@ TEST(FilesUnprotected, an_upload_is_named_only_after_a_minute) {
   CHECK(holder->unprotected(std::chrono::minutes(1)) == Causes({{"upload", Cause::kLargeOpenFile}}));
 }
 
-TEST(FilesUnprotected, a_mapped_file_is_named_and_is_not_rolled_back) {
-  write_file(first.files / "index", "old");
+TEST(FilesUnprotected, a_large_mapped_file_is_named_and_is_not_rolled_back) {
+  const std::string rest(64 << 10, '.');
+  write_file(first.files / "index", "old" + rest);
   holder->hold();
-  holder->recorder->review({"./index"});
-  write_file(first.files / "index", "stored");
+  holder->recorder->set_mapped({"./index"});
+  write_file(first.files / "index", "stored" + rest);
   must_work(holder->flush());
   CHECK(holder->unprotected() == Causes({{"index", Cause::kMapped}}));
-  CHECK(first.stored_files() == Files({{"index", "stored"}}));
+  CHECK(first.stored_files() == Files({{"index", "stored" + rest}}));
 
-  write_file(first.files / "index", "unseen");
+  write_file(first.files / "index", "unseen" + rest);
   restart();
-  CHECK(first.stored_files() == Files({{"index", "unseen"}}));
+  CHECK(first.stored_files() == Files({{"index", "unseen" + rest}}));
 }
 
 TEST(FilesUnprotected, links_to_data_that_is_not_stored_are_named) {
@@ -183,11 +189,12 @@ TEST(FilesUnprotected, links_to_data_that_is_not_stored_are_named) {
 
   fs::create_directory(scratch.path() / "disk");
   write_file(first.files / "file", "new");
-  holder->recorder->review({});
+  holder->recorder->review();
   must_work(holder->flush());
   CHECK(holder->unprotected() == Causes({{"file", Cause::kHardLink}, {"uploads", Cause::kOutsideLink}}));
 
   holder->stop();
+  second.accept_loss_of("uploads");
   Process successor(second);
   successor.hold();
   CHECK(content_at(second.files / "other name") == "new");

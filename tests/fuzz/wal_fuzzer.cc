@@ -1,4 +1,4 @@
-// A SQLite database of another process, with a WAL and a -shm file of any bytes, which change while the holder follows them.
+// A SQLite database of another process, with a WAL, a journal and a -shm file of any bytes, which change while the holder follows them.
 //
 // An input has a byte of flags, the sizes of the main file and the WAL in two bytes each, the two headers of the -shm file, those two files,
 // and then edits of four bytes each.
@@ -22,6 +22,7 @@ namespace {
 
 constexpr uint8_t kIsIndexHeld = 1;
 constexpr uint8_t kRepairsChecksums = 2;  // otherwise almost every mutation would only invalidate a header
+constexpr uint8_t kHasJournal = 4;        // in place of the WAL
 constexpr uint64_t kMaxBytes = 256 << 10;
 constexpr size_t kMaxEdits = 16;
 constexpr size_t kIndexHeaderBytes = 48;
@@ -147,7 +148,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   Contents contents;
   contents[kIndex] = take(input, 2 * kIndexHeaderBytes);
   contents[kMain] = take(input, main_bytes);
-  contents[kWal] = take(input, wal_bytes);
+  contents[(flags & kHasJournal) != 0 ? kJournal : kWal] = take(input, wal_bytes);
   write_files(path, contents, flags);
 
   const Descriptor index(::open((path + kEndings[kIndex]).c_str(), O_RDONLY));
@@ -160,7 +161,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const auto place = [&path] {
     return Place{Descriptor(::open(kScratch.path.c_str(), O_RDONLY)), "db", path};
   };
-  DatabaseReader reader(place(), Descriptor(::open(path.c_str(), O_RDONLY)), {}, kMaxBytes, [] {});
+  DatabaseReader reader({.locate = place, .drain = [] {}, .max_bytes = kMaxBytes}, place().birth().inode, {});
   follow(reader);
   for (size_t count = 0; count < kMaxEdits && !input.empty(); count++) {
     edit(input, contents, path, reader);

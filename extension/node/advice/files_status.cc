@@ -28,7 +28,7 @@ enum class LeftBehind : uint8_t { kNever, kIfKilled, kAlways };
 
 LeftBehind when_left_behind(UnprotectedPath::Cause cause) {
   using enum UnprotectedPath::Cause;
-  if (cause == kStoredKey || cause == kUnwritable) return LeftBehind::kNever;
+  if (cause == kStoredKey || cause == kUnwritable || cause == kSharedStorage) return LeftBehind::kNever;
   if (cause == kMapped || cause == kLargeOpenFile || cause == kLargeOpenDatabase)
     return LeftBehind::kIfKilled;
   return LeftBehind::kAlways;
@@ -162,6 +162,11 @@ std::vector<Advice> files_warnings(const std::string& directory) {
                           .lost_with_lock = status.lock});
     }
     warn_of_unprotected_paths(risks, status.lock, warnings);
+    if (status.bytes > codec::kMaxStoredBytes / 4 * 3) {
+      warnings.push_back({"the files of the lock '" + status.lock + "' take " +
+                          base::amount_text(status.bytes) +
+                          ", and the limit is 32 GiB; delete some, or leave them out with --files-exclude"});
+    }
   }
 
   if (has_files_aside(directory)) {

@@ -6,6 +6,7 @@
 #include <iostream>
 
 #include "codec/file_store.h"
+#include "extension/programs/ctl/files_orders.h"
 #include "extension/programs/ctl/spool_file.h"
 #include "extension/programs/ctl/subcommand.h"
 #include "extension/programs/ctl/terminal.h"
@@ -62,6 +63,7 @@ Status back_up_all(const Invocation& invocation) {
                        "json_extract(?2, '$.databases') AS databases, json_extract(?2, '$.bytes') AS bytes",
                        {path, json->at(0, "json").text}));
   warn_if_stale(why_stale);
+  DQLITE_TRY(check_backup_not_stale(path));
   const std::string count = result.at(0, "databases").text;
   invocation.report(result, "wrote " + path + " (" + count + (count == "1" ? " database, " : " databases, ") +
                                 size_text(std::stoull(result.at(0, "bytes").text)) + "), the state at " +

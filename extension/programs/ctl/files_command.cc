@@ -1,4 +1,4 @@
-// The subcommand for the files of `dqlite-run --files`: it lists and extracts them, and chooses their first content.
+// The subcommand for the files of `dqlite-run --files`: it lists and extracts them, and passes on the other actions.
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -9,11 +9,13 @@
 #include "codec/base/node_files.h"
 #include "codec/file_store.h"
 #include "extension/archive/settings/utc_time.h"
+#include "extension/programs/ctl/files_orders.h"
 #include "extension/programs/ctl/local_files.h"
 #include "extension/programs/ctl/spool_file.h"
 #include "extension/programs/ctl/subcommand.h"
 #include "extension/programs/ctl/terminal.h"
 #include "extension/programs/ctl/wording.h"
+#include "extension/programs/run/files/marks.h"
 #include "extension/programs/run/files/placement.h"
 #include "extension/programs/run/files/selection.h"
 #include "vfs/options/path_values.h"
@@ -59,19 +61,21 @@ Result<files::SqlDatabase> open_store(const Invocation& invocation, const std::s
   return files::SqlDatabase::open(spool.path(), "vfs=unix&mode=ro&immutable=1");
 }
 
-// Returns the entries at and below `path`, which is as in the list, or empty.
-Result<StoredEntries> entries_below(files::Store& store, std::string path) {
+// `path` is as in the list, or empty.
+bool is_below_path(std::string path, const std::string& key) {
+  if (path.starts_with("./")) path.erase(0, 2);
+  path.erase(path.find_last_not_of('/') + 1);
+  return path.empty() || path == "." ||
+         files::is_at_or_below(key, path.starts_with('/') ? path : "./" + path);
+}
+
+Result<StoredEntries> entries_below(files::Store& store, const std::string& path) {
   DQLITE_TRY_VALUE(const std::optional<files::Head> head, store.head());
   if (!head) return no_stored_files("that database");
 
-  if (path.starts_with("./")) path.erase(0, 2);
-  path.erase(path.find_last_not_of('/') + 1);
-  const std::string key = path.starts_with('/') ? path : "./" + path;
-
   StoredEntries entries;
   DQLITE_TRY(store.list("", [&](const std::string& each, std::optional<files::Entry> entry) {
-    const bool is_selected = path.empty() || path == "." || each == key || each.starts_with(key + "/");
-    if (is_selected && entry) entries.emplace_back(each, std::move(*entry));
+    if (is_below_path(path, each) && entry) entries.emplace_back(each, std::move(*entry));
   }));
   if (entries.empty() && !path.empty())
     return Status(Code::kNotFound, "no stored file has the path " + path + "; 'dqlite-ctl files' lists them");
@@ -151,36 +155,16 @@ bool is_about_this_machine(const Invocation& invocation) {
   return invocation.target.location().is_local() && !invocation.line.values.contains("at");
 }
 
-Status choose_files(const Invocation& invocation, const std::string& lock) {
-  const Location& location = invocation.target.location();
-  if (!is_about_this_machine(invocation))
-    return {Code::kInvalid,
-            "'files choose' takes only --database; run it on the machine whose files should be used"};
-
-  const std::string marker = codec::files_state_path(location.directory, lock, ".chosen");
-  if (base::inode_at(codec::files_state_path(location.directory, lock, ".lock")) == 0)
-    return {Code::kRefused, "no launcher with --files has waited for the lock '" + lock +
-                                "' on this machine; start it first"};
-
-  DQLITE_TRY(invocation.confirm(
-      "If the cluster has no files yet, or was started with other --files options, it will store those of this "
-      "machine. Other machines then move their differing files aside. Continue?"));
-  if (!files::Descriptor(base::create_node_file(marker, O_WRONLY)).is_open() && errno != EEXIST)
-    return files::failed_to("create", marker);
-
-  invocation.report(
-      {{"lock"}, {{{Cell::Type::kText, lock}}}},
-      "chose the files of this machine; this has no effect if the cluster already stores files with the same options");
-  return Status::ok();
-}
-
 Status check_files_arguments(const std::string& action, size_t count) {
-  const std::vector<std::string> actions = {"list", "extract", "choose", "deleted", "unprotected"};
+  const std::vector<std::string> actions = {"list",    "extract",     "choose",
+                                            "deleted", "unprotected", "accept-loss"};
   if (std::ranges::count(actions, action) == 0)
     return {Code::kInvalid, "unknown action '" + action + "'; " + suggestion(action, actions)};
   if (action == "extract" && count < 2)
     return {Code::kInvalid, "DIRECTORY is missing, as in: dqlite-ctl files extract /tmp/files"};
-  if (action != "extract" && count > (action == "list" ? 2 : 1))
+  if (action == "accept-loss" && count < 2)
+    return {Code::kInvalid, "PATH is missing; 'dqlite-ctl status' prints the whole command"};
+  if (action != "accept-loss" && count > (action == "extract" ? 3 : action == "list" ? 2 : 1))
     return {Code::kInvalid, "too many arguments for 'files " + action + "'; see 'dqlite-ctl files --help'"};
   return Status::ok();
 }
@@ -216,6 +200,8 @@ Status extract_database(const Invocation& invocation, const std::string& store_n
   DQLITE_TRY_VALUE(files::SqlDatabase database, open_store(invocation, store_name, unused));
   files::Store store(database);
   DQLITE_TRY(database.read([&] {
+    DQLITE_TRY(check_not_stale(store, is_chosen, "back it up on that machine with sqlite3")
+                   .in("backup not written"));
     DQLITE_TRY_VALUE(const StoredEntries entries, entries_below(store, ""));
     for (auto [key, entry] : entries) {
       if (!key.ends_with("/" + vfs::split_path(location.database).name) || !entry.is_file() ||
@@ -240,9 +226,15 @@ Status run_files(const Invocation& invocation) {
   const std::string lock = invocation.option("single", codec::kDefaultLockName);
   if (!codec::is_lock_name(lock))
     return {Code::kInvalid, "invalid --single '" + lock + "': " + codec::kLockNameRule};
-  if (action == "choose") return choose_files(invocation, lock);
 
   const bool is_local = is_about_this_machine(invocation);
+  if (!is_local && action == "choose")
+    return {Code::kInvalid,
+            "'files choose' takes only --database; run it on the machine whose files should be used"};
+  if (!is_local && action == "accept-loss")
+    return {Code::kInvalid, "'files accept-loss' takes only --database; run it on a machine of the cluster"};
+  if (action == "choose") return choose_files(invocation, lock);
+  if (action == "accept-loss") return accept_losses(invocation, lock);
   if (!is_local && (action == "deleted" || action == "unprotected"))
     return {Code::kInvalid, "'files " + action +
                                 "' takes only --database; run it on the machine whose files you want to see"};
@@ -254,8 +246,18 @@ Status run_files(const Invocation& invocation) {
   files::Store store(database);
   return database.read([&] {
     const size_t path_index = action == "extract" ? 2 : 1;
-    DQLITE_TRY_VALUE(const StoredEntries entries,
-                     entries_below(store, arguments.size() > path_index ? arguments[path_index] : ""));
+    const std::string path = arguments.size() > path_index ? arguments[path_index] : "";
+    if (action == "extract" && !invocation.line.flags.contains("force")) {
+      const auto is_copied = [&path](const std::string& key) {
+        return is_below_path(path, key) ||
+               files::is_at_or_below(path.starts_with('/') ? path : "./" + path, key);
+      };
+      DQLITE_TRY(
+          check_not_stale(store, is_copied, "copy that from there or, to extract what is stored, add --force")
+              .in("cannot extract the files"));
+    }
+
+    DQLITE_TRY_VALUE(const StoredEntries entries, entries_below(store, path));
     if (action == "extract") return extract_entries(invocation, store, entries);
 
     print_entries(invocation, entries);

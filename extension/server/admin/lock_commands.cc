@@ -296,7 +296,13 @@ Result<SqlRows> switch_over(LocalNode& node, const CommandCall& call) {
 
   LockRequest order{LockRequest::Action::kSwitchover, before.name, before.fence, successor};
   order.is_forced = is_forced;
-  DQLITE_TRY_VALUE(const LockView after, await_successor(node, order, call));
+  const Result<LockView> moved = await_successor(node, order, call);
+  if (moved.status().code() == Code::kRefused && !before.report.files_problem.empty())
+    return Status(Code::kRefused, "switchover refused: " + before.report.files_problem +
+                                      "; no other machine is ready, and 'dqlite-ctl status' has the remedy");
+  DQLITE_TRY(moved);
+
+  const LockView& after = *moved;
   if (successor == 0 || after.member == successor) return one_value(after.address);
   return Status(Code::kRefused,
                 "switchover failed: the program runs on " + after.address +

@@ -64,7 +64,7 @@ class FailoverTest(StaticMachinesTest):
     def test_a_rollback_journal_is_protected_and_causes_a_warning_when_it_is_large(self):
         client = self.start_servers(setup=ROLLBACK_JOURNAL, takeover="4s")
         client.ask(INSERT)
-        self.assertNotIn("journal", self.errors("n1"))
+        self.assertNotRegex(self.errors("n1"), "warning: .*journal")
 
         client.ask(MAKE_LARGE)
         client.ask(INSERT)

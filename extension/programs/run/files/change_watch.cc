@@ -110,12 +110,15 @@ void ChangeWatch::handle_overflow(Changes& changes) {
 }
 
 void ChangeWatch::handle_event(const std::string& key, uint32_t mask, bool is_diverted, Changes& changes) {
-  if (!tree_.is_tracked(key)) return;
+  if ((mask & IN_ISDIR) != 0 ? !tree_.is_tracked(key) : !tree_.is_tracked_file(key)) return;
 
   if (!is_diverted) changes.keys.insert(key);
   if ((mask & IN_ISDIR) == 0) {
-    if ((mask & IN_MODIFY) != 0) written_.insert(key);
-    if ((mask & (IN_MODIFY | IN_ATTRIB)) == 0) written_.erase(key);
+    if ((mask & IN_MODIFY) != 0 && written_.insert(key).second && !is_diverted) newly_written_.insert(key);
+    if ((mask & (IN_MODIFY | IN_ATTRIB)) != 0) return;
+
+    written_.erase(key);
+    newly_written_.erase(key);
     return;
   }
   if ((mask & (IN_MODIFY | IN_ATTRIB)) != 0) return;

@@ -37,6 +37,8 @@ class ChangeWatch {
   [[nodiscard]] bool is_being_written(const std::string& key) const { return written_.contains(key); }
   // Returns the keys of all such files, and takes them for closed.
   std::set<std::string> take_written() { return std::exchange(written_, {}); }
+  // True if such a file was first written after the previous call.
+  bool take_new_writer() { return !std::exchange(newly_written_, {}).empty(); }
   [[nodiscard]] size_t overflows() const { return overflows_; }
 
  private:
@@ -57,6 +59,7 @@ class ChangeWatch {
   std::map<std::string, Watch> watches_;  // by prefix
   std::map<int, std::string> prefixes_;   // by the number of the watch
   std::set<std::string> written_;
+  std::set<std::string> newly_written_;
   size_t overflows_ = 0;
 };
 

@@ -17,19 +17,79 @@ bool is_next_salt(uint64_t salt, uint64_t former) {
 
 }  // namespace
 
+// Keeps the main file open for one call. The database is lost if that is impossible.
+class DatabaseReader::OpenMainFile {
+ public:
+  explicit OpenMainFile(DatabaseReader& reader) : reader_(reader) {
+    if (reader.main_.is_open()) return;
+
+    FileInfo info{};
+    Result<Place> place = reader.settings_.locate();
+    Result<Descriptor> main = place.is_ok() ? place->open_file(info) : place.status();
+    if (!main.is_ok() || info.st_ino != reader.inode_) {
+      reader.state_ = State::kLost;
+      return;
+    }
+    reader.place_ = std::move(*place);
+    reader.main_ = std::move(*main);
+  }
+  ~OpenMainFile() {
+    if (reader_.wal_.is_open() || reader_.journal_) return;
+
+    reader_.place_.parent = Descriptor();
+    reader_.main_ = Descriptor();
+    reader_.index_ = WalIndex();
+  }
+  OpenMainFile(const OpenMainFile&) = delete;
+  OpenMainFile& operator=(const OpenMainFile&) = delete;
+
+ private:
+  DatabaseReader& reader_;
+};
+
+std::optional<FileInfo> DatabaseReader::main_file_info() {
+  const OpenMainFile open(*this);
+  FileInfo info{};
+  return ::fstat(main_.get(), &info) == 0 ? std::optional(info) : std::nullopt;
+}
+
+MainLock DatabaseReader::main_lock() {
+  const OpenMainFile open(*this);
+  return main_lock_of(main_);
+}
+
 void DatabaseReader::note_event(std::string_view ending, uint32_t mask) {
   has_event_ = true;
   const bool is_moved = (mask & IN_MOVE) != 0;
   const bool is_replaced = ending.empty() ? is_moved || (mask & (IN_CREATE | IN_DELETE)) != 0 : is_moved;
   if (is_replaced) state_ = State::kLost;
 
+  note_restore(ending, mask);
   if (ending == "-wal" && (mask & IN_DELETE) != 0) is_wal_deleted_ = true;
+  // A last close may move the first commit of a WAL to the main file, and delete the WAL, while the next look is under way.
+  if (ending == "-wal") is_main_examined_ = false;
   if (ending == "-journal") is_journal_newer_ = is_journal_used_ = true;
   if (!ending.empty() || (mask & IN_MODIFY) == 0) return;
 
   is_main_written_ = true;
   is_write_explained_ = is_main_examined_ = is_journal_newer_ = false;
   is_written_without_wal_ |= is_wal_deleted_;
+}
+
+// A program that copies its backup over an open database writes the main file just as a checkpoint does. But SQLite's last close deletes
+// the WAL before it closes that file, and a copy is closed first. A copy that stays open is noticed when the WAL is deleted.
+void DatabaseReader::note_restore(std::string_view ending, uint32_t mask) {
+  if (ending.empty() && (mask & IN_MODIFY) != 0) may_be_restored_ = true;
+  if (ending == "-wal" && (mask & IN_CREATE) != 0) wal_created_at_ = Clock::now();
+
+  const bool is_closed = ending.empty() && (mask & IN_CLOSE_WRITE) != 0;
+  const bool is_deleted = (ending == "-wal" || ending == "-journal") && (mask & IN_DELETE) != 0;
+  if ((!is_closed && !is_deleted) || !std::exchange(may_be_restored_, false)) return;
+
+  // A transaction with a hot journal overwrites free pages without saving them, so the close of its killed writer counts too.
+  const auto old_age = settings_.old_wal_age_per_byte * static_cast<int64_t>(size_.bytes());
+  const bool is_wal_old = !wal_created_at_ || Clock::now() - *wal_created_at_ >= old_age;
+  if (is_closed ? !has_rollback_journal_ || journal_ : ending == "-wal" && is_wal_old) forget_image();
 }
 
 void DatabaseReader::forget_image() {
@@ -44,7 +104,8 @@ void DatabaseReader::mark_unread(uint32_t page) {
 }
 
 void DatabaseReader::resize(const DatabaseSize& size) {
-  if (size.bytes() > max_bytes_) state_ = State::kLost;
+  is_too_large_ = size.bytes() > settings_.max_bytes;
+  if (is_too_large_) state_ = State::kLost;
   if (size == size_ || state_ == State::kLost) return;
 
   if (size.page_size != size_.page_size) forget_image();
@@ -58,6 +119,7 @@ void DatabaseReader::resize(const DatabaseSize& size) {
 
 bool DatabaseReader::look() {
   const std::pair before(changes_, state_);
+  const OpenMainFile open(*this);
   bool is_done = false;
   for (int attempt = 0; attempt < kLookAttempts && !is_done && state_ != State::kLost; attempt++)
     is_done = try_look();
@@ -78,7 +140,7 @@ bool DatabaseReader::try_look() {
   if (!commit) return false;
 
   if (commit->salt != run_.commit.salt) {
-    drain_();  // so that the checkpoint before this restart is known
+    settings_.drain();  // so that the checkpoint before this restart is known
     if (!is_wal_deleted_) begin_run(commit->salt, is_next_salt(commit->salt, run_.commit.salt));
     return false;
   }
@@ -87,6 +149,7 @@ bool DatabaseReader::try_look() {
   is_main_written_ = false;
   if (commit->frames == 0) return examine_main_file();
 
+  if (std::exchange(journal_, std::nullopt)) forget_image();
   is_write_explained_ = true;
   has_rollback_journal_ = false;
   state_ = State::kAtCommit;
@@ -205,6 +268,7 @@ bool DatabaseReader::add_remainder() {
 
 // Called while the WAL has no commit. Returns false if the file was written meanwhile.
 bool DatabaseReader::examine_main_file() {
+  if (journal_ && follow_hot_journal()) return true;
   if (!std::exchange(is_write_explained_, true)) forget_image();
   if (is_main_examined_) {
     state_ = State::kAtCommit;
@@ -217,7 +281,12 @@ bool DatabaseReader::examine_main_file() {
     is_journal_newer_ = true;
 
   const bool is_at_commit = header && is_between_transactions(*header);
-  drain_();
+  if (header && !is_at_commit && (journal_ = HotJournal::open(place_))) {
+    forget_image();
+    if (follow_hot_journal()) return true;
+  }
+
+  settings_.drain();
   changes_++;
   if (is_main_written_ || state_ == State::kLost) return false;
 
@@ -228,6 +297,21 @@ bool DatabaseReader::examine_main_file() {
   is_journal_used_ &= header->has_surplus;
   has_rollback_journal_ = !header->uses_wal;
   resize(header->size);
+  return true;
+}
+
+// Returns false if its transaction has ended. New pages in the journal change no commit, so they do not count as a change.
+bool DatabaseReader::follow_hot_journal() {
+  journal_->find_pages([this](uint32_t number) { mark_unread(number); });
+  if (!journal_->is_pending()) {
+    journal_.reset();
+    is_write_explained_ = is_main_examined_ = false;
+    return false;
+  }
+
+  state_ = State::kAtCommit;
+  has_rollback_journal_ = true;
+  resize(journal_->size());
   return true;
 }
 
@@ -250,18 +334,27 @@ uint32_t DatabaseReader::next_unread() const {
   return unread_.empty() ? static_cast<uint32_t>(first_unread_) : *unread_.begin();
 }
 
-// Returns false if the WAL no longer has the page.
+bool DatabaseReader::is_in_side_file(uint32_t page) const {
+  return journal_ ? journal_->has_page(page) : run_.frame_of.contains(page);
+}
+
+// Returns false if the WAL or the journal no longer has the page.
+Result<bool> DatabaseReader::read_page(uint32_t number) {
+  page_.resize(size_.page_size);
+  if (is_in_side_file(number))
+    return journal_ ? journal_->read_page(number, page_) : wal_.read_page(run_.frame_of.at(number), page_);
+
+  // The event of a concurrent write may come late, but not after the writer has released its lock.
+  has_event_ = true;
+  is_main_examined_ = false;
+  DQLITE_TRY(read_main_page(main_, place_.path, number, page_));
+  return true;
+}
+
 Result<bool> DatabaseReader::read_next(const TakePage& take) {
   const uint32_t number = next_unread();
-  page_.resize(size_.page_size);
-  if (const auto frame = run_.frame_of.find(number); frame == run_.frame_of.end()) {
-    // The event of a concurrent write may come late, but not after the writer has released its lock.
-    has_event_ = true;
-    is_main_examined_ = false;
-    DQLITE_TRY(read_main_page(main_, place_.path, number, page_));
-  } else if (!wal_.read_page(frame->second, page_)) {
-    return false;
-  }
+  DQLITE_TRY_VALUE(const bool has_read, read_page(number));
+  if (!has_read) return false;
 
   DQLITE_TRY(take(number, page_));
   if (unread_.erase(number) == 0) first_unread_++;
@@ -269,8 +362,19 @@ Result<bool> DatabaseReader::read_next(const TakePage& take) {
 }
 
 Status DatabaseReader::read_some(uint64_t count, const TakePage& take) {
-  for (bool has_read = true; has_read && count > 0 && unread_pages() > 0; count--) {
+  const OpenMainFile open(*this);
+  for (bool has_read = main_.is_open(); has_read && count > 0 && unread_pages() > 0; count--) {
     DQLITE_TRY_VALUE(has_read, read_next(take));
+  }
+  return Status::ok();
+}
+
+Status DatabaseReader::read_again(uint64_t first, uint64_t count, const TakePage& take) {
+  const OpenMainFile open(*this);
+  for (uint64_t number = first; main_.is_open() && number < first + count && number <= size_.pages;
+       number++) {
+    DQLITE_TRY_VALUE(const bool has_read, read_page(static_cast<uint32_t>(number)));
+    if (has_read) DQLITE_TRY(take(static_cast<uint32_t>(number), page_));
   }
   return Status::ok();
 }
@@ -279,13 +383,14 @@ Result<bool> DatabaseReader::read_rest(const TakePage& take) {
   if (state_ != State::kAtCommit) return false;
   if (unread_pages() == 0) return true;
 
-  // A checkpoint may have copied a later commit to the main file.
+  // A checkpoint or a transaction may have written something later to the main file.
   while (unread_pages() > 0) {
-    if (!run_.frame_of.contains(next_unread())) return false;
+    if (!is_in_side_file(next_unread())) return false;
 
     DQLITE_TRY_VALUE(const bool has_read, read_next(take));
     if (!has_read) return false;
   }
+  if (journal_) return journal_->is_pending();
 
   const std::optional<WalCommit> now = index_.is_held() ? index_.last_commit() : std::nullopt;
   const bool has_lost_frames = now && now->salt == run_.commit.salt && now->frames < run_.commit.frames;

@@ -14,7 +14,7 @@ struct LocalVersion {
   std::optional<uint64_t> digest{};  // unset if the file cannot be read
   // True if its attributes are not the stored ones, and it has another hard link, which a change of them would affect too.
   bool has_conflicting_link = false;
-  // True if the digest is that of a database together with its WAL.
+  // True if the digest is that of a database together with its WAL or its hot journal.
   bool needs_wal = false;
 };
 

@@ -14,8 +14,10 @@ constexpr uint64_t kBytesBetweenLooks = 1 << 20;
 constexpr uint64_t kMaxRestBytes = 16 << 20;
 constexpr int kMomentAttempts = 20;
 constexpr std::chrono::seconds kEnableRetry{1};
-// Overwriting the main file under a live WAL, and a journal_size_limit exactly at the end of a frame, may escape a reader.
+// Overwriting the main file under a WAL that stays, and a journal_size_limit exactly at the end of a frame, may escape a reader.
 constexpr std::chrono::hours kFullComparisonInterval{24};
+// With a call every ten seconds, the largest store takes one day.
+constexpr uint64_t kComparedBytesAtOnce = 4 << 20;
 
 DatabaseReader::TakePage passing_pages_to(PageChanges& changes) {
   return std::bind_front(&PageChanges::set, &changes);
@@ -25,24 +27,51 @@ DatabaseReader::TakePage passing_pages_to(PageChanges& changes) {
 
 // --- which databases are followed ---
 
-std::unique_ptr<DatabaseReader> FollowedDatabases::open_reader(const std::string& key,
-                                                               const DatabaseSize& stored) const {
+// Returns nothing if the file cannot take this form.
+std::optional<FollowedDatabases::Candidate> FollowedDatabases::examine(const std::string& key) const {
   // Other machines would keep an excluded WAL or journal, and SQLite would apply it to a newer main file.
   const bool is_selected =
       tree_.is_tracked(key) && tree_.is_tracked(key + "-wal") && tree_.is_tracked(key + "-journal");
   std::optional<Tree::Found> found =
       is_selected && !settings_.is_for_node(key) ? tree_.find(key) : std::nullopt;
-  if (!found || !S_ISREG(found->info.st_mode)) return nullptr;
+  if (!found || !S_ISREG(found->info.st_mode)) return std::nullopt;
 
-  Result<Descriptor> main = found->place.open_file(found->info);
-  if (!main.is_ok() || !read_main_header(*main)) return nullptr;
-  return std::make_unique<DatabaseReader>(std::move(found->place), std::move(*main), stored,
-                                          writer_.limits().file_bytes, drain_);
+  const Result<Descriptor> main = found->place.open_file(found->info);
+  if (!main.is_ok() || !read_main_header(*main)) return std::nullopt;
+  return Candidate{found->info.st_ino, static_cast<uint64_t>(found->info.st_size)};
 }
 
-Status FollowedDatabases::add(const std::string& key, std::unique_ptr<DatabaseReader> reader) {
-  DQLITE_TRY_VALUE(PageChanges* const changes, writer_.open_pages(key));
-  followed_[key] = {std::move(reader), changes, false, Clock::now() + kFullComparisonInterval};
+bool FollowedDatabases::is_small(const std::string& key) const {
+  return std::ranges::all_of(database_files_of(key), [this](const std::string& member) {
+    const std::optional<Tree::Found> found = tree_.find(member);
+    return !found || static_cast<uint64_t>(found->info.st_size) <= settings_.large_bytes;
+  });
+}
+
+// Returns the size that the other stored files leave for a database.
+uint64_t FollowedDatabases::room_beside(const std::optional<Entry>& stored) const {
+  const uint64_t own = stored ? stored->size : 0;
+  const uint64_t total = writer_.limits().total_bytes;
+  return std::min(std::min(own, total) + total - std::min(writer_.head().bytes, total),
+                  writer_.limits().database_bytes);
+}
+
+FollowedDatabases::Followed& FollowedDatabases::add(const std::string& key, const Candidate& candidate,
+                                                    const DatabaseSize& image, uint64_t max_bytes) {
+  DatabaseReader::Settings settings{[this, key] { return tree_.locate(key); }, drain_, max_bytes,
+                                    settings_.old_wal_age_per_byte};
+  return followed_[key] = {
+             .reader = std::make_unique<DatabaseReader>(std::move(settings), candidate.inode, image),
+             .compare_at = Clock::now() + kFullComparisonInterval};
+}
+
+Status FollowedDatabases::open_pages(const std::string& key) {
+  const Result<PageChanges*> changes = writer_.open_pages(key);
+  if (!changes.is_ok()) followed_.erase(key);
+  DQLITE_TRY(changes);
+
+  followed_.at(key).changes = *changes;
+  followed_.at(key).is_on_trial = false;
   return Status::ok();
 }
 
@@ -58,36 +87,56 @@ Result<bool> FollowedDatabases::resume(const std::string& key) {
   DQLITE_TRY_VALUE(const std::optional<Entry> stored, store_.find(key));
   if (!stored || !stored->pages || !stored->is_valid()) return false;
 
-  std::unique_ptr<DatabaseReader> reader = open_reader(key, {stored->pages->page_size, stored->page_count()});
-  if (reader == nullptr) return false;
+  const std::optional<Candidate> candidate = examine(key);
+  if (!candidate) return false;
 
-  DQLITE_TRY(add(key, std::move(reader)));
+  add(key, *candidate, {stored->pages->page_size, stored->page_count()}, room_beside(stored));
+  DQLITE_TRY(open_pages(key));
   return true;
 }
 
-Result<bool> FollowedDatabases::maybe_follow(const std::string& key, bool is_large_and_open) {
-  std::unique_ptr<DatabaseReader> opened = open_reader(key, {});
-  if (opened == nullptr) return false;
+Result<FollowedDatabases::Form> FollowedDatabases::maybe_follow(const std::string& key, Use use) {
+  if (ordinary_.contains(key) && is_small(key)) return Form::kOrdinary;
+  ordinary_.erase(key);
+
+  const std::optional<Candidate> candidate = examine(key);
+  if (!candidate) return Form::kOrdinary;
 
   DQLITE_TRY_VALUE(const std::optional<Entry> stored, store_.find(key));
   const bool is_paged = stored && stored->is_paged();
-  if (!is_paged && !is_large_and_open && key != settings_.program_database) return false;
+  if (!is_paged && use == Use::kClosed && key != settings_.program_database) return Form::kOrdinary;
+  if (candidate->bytes > room_beside(stored)) return Form::kTooLarge;
 
-  DatabaseReader& reader = *opened;
-  DQLITE_TRY(add(key, std::move(opened)));
+  Followed& followed = add(key, *candidate, {}, room_beside(stored));
+  DatabaseReader& reader = *followed.reader;
+  followed.is_on_trial = true;
 
-  // An upload of a database has no lock, nor has a database with the hot journal of a killed writer. Both stay ordinary files.
-  const bool is_in_use = main_lock_of(reader.main_file()) != MainLock::kNone;
-  followed_.at(key).is_on_trial = true;
+  // An upload of a database has no lock, and stays an ordinary file.
+  const bool was_in_use = reader.main_lock() != MainLock::kNone;
   reader.look();
-  followed_.at(key).is_on_trial = false;
   const bool is_usable =
       reader.state() == State::kAtCommit ||
-      (reader.state() == State::kBusy && (is_in_use || main_lock_of(reader.main_file()) != MainLock::kNone));
-  if (is_usable && (is_paged || is_enabled())) return true;
+      (reader.state() == State::kBusy && (was_in_use || reader.main_lock() != MainLock::kNone));
+  if (is_usable && (is_paged || is_enabled())) {
+    DQLITE_TRY(open_pages(key));
+    return Form::kPaged;
+  }
 
-  stop_following(key);
-  return false;
+  const Form form = reader.is_too_large() ? Form::kTooLarge : Form::kOrdinary;
+  followed_.erase(key);
+  return form;
+}
+
+bool FollowedDatabases::make_ordinary(const std::string& key) {
+  if (!followed_.contains(key) || !is_small(key)) return false;
+
+  ordinary_.insert(key);
+  return true;
+}
+
+bool FollowedDatabases::is_at_commit(const std::string& key) const {
+  const auto found = followed_.find(key);
+  return found != followed_.end() && found->second.reader->state() == State::kAtCommit;
 }
 
 void FollowedDatabases::stop_following(const std::string& key) {
@@ -144,30 +193,51 @@ bool FollowedDatabases::has_changes() const {
   });
 }
 
-void FollowedDatabases::review(Deadline now) {
+// A page that differs is explained by a new commit only if the next look finds it.
+Status FollowedDatabases::compare_some(Deadline now) {
+  uint64_t bytes_left = kComparedBytesAtOnce;
   for (auto& [key, followed] : followed_) {
-    if (now < followed.compare_at) continue;
+    DatabaseReader& reader = *followed.reader;
+    if (now < followed.compare_at || reader.state() != State::kAtCommit) continue;
 
-    followed.reader->forget_image();
-    followed.compare_at = now + kFullComparisonInterval;
+    const uint64_t count = std::min(bytes_left / reader.size().page_size, reader.size().pages);
+    std::vector<uint32_t> differing;
+    DQLITE_TRY(reader.read_again(followed.compared_pages + 1, count,
+                                 [&, &changes = *followed.changes](uint32_t number, ByteView page) {
+                                   DQLITE_TRY_VALUE(const bool is_known, changes.has(number, page));
+                                   if (!is_known) differing.push_back(number);
+                                   return Status::ok();
+                                 }));
+    bytes_left -= count * reader.size().page_size;
+    followed.compared_pages += count;
+    if (followed.compared_pages >= reader.size().pages) {
+      followed.compared_pages = 0;
+      followed.compare_at = now + kFullComparisonInterval;
+    }
+
+    if (!differing.empty()) keep_up();
+    if (!std::ranges::all_of(differing, std::bind_front(&DatabaseReader::is_unread, &reader)))
+      reader.forget_image();
   }
+  return Status::ok();
 }
 
 // --- a round ---
 
-Status FollowedDatabases::read_ahead() {
+Status FollowedDatabases::read_ahead(bool may_program_write) {
   for (auto& [key, followed] : followed_) {
     DatabaseReader& reader = *followed.reader;
     followed.is_changed |= reader.unread_pages() != 0;
 
-    // A writer may add pages faster than they are stored.
+    // A writer may add pages faster than they are read. It would always outrun a reader that waited for the store.
     const uint64_t comparisons = reader.comparisons();
     for (uint64_t left = reader.unread_pages(); left > 0;) {
       if (reader.state() != State::kAtCommit || reader.comparisons() != comparisons) break;
 
       const uint64_t count = std::min(left, kBytesBetweenLooks / reader.size().page_size);
       DQLITE_TRY(reader.read_some(count, passing_pages_to(*followed.changes)));
-      DQLITE_TRY(writer_.maybe_write_ahead(*followed.changes));
+      DQLITE_TRY(may_program_write ? writer_.maybe_spool(*followed.changes)
+                                   : writer_.maybe_write_ahead(*followed.changes));
       left -= count;
       if (left > 0) keep_up();
     }
@@ -204,10 +274,10 @@ Result<bool> FollowedDatabases::complete(const std::string& key, Followed& follo
   DQLITE_TRY_VALUE(const bool is_whole, reader.read_rest(passing_pages_to(*followed.changes)));
   if (!is_whole) return false;
 
-  FileInfo info{};
-  if (::fstat(reader.main_file().get(), &info) != 0) return failed_to("examine", tree_.path_of(key));
+  const std::optional<FileInfo> info = reader.main_file_info();
+  if (!info) return false;
 
-  Entry entry = attributes_of(info);
+  Entry entry = attributes_of(*info);
   entry.size = reader.size().bytes();
   DQLITE_TRY_VALUE(entry.pages, followed.changes->resize(reader.size()));
   batch[key] = std::move(entry);

@@ -27,10 +27,16 @@ struct PageSettings {
   uint64_t large_bytes = kLargeFileBytes;
   // Any other large file is held back if it gives no consistent read for this long.
   Clock::duration read_timeout = std::chrono::seconds(2);
+  // All pages are compared when a WAL is deleted that has lived this long for each byte of its database. A comparison takes about half a
+  // nanosecond for each byte, so this costs at most a twentieth of the time.
+  Clock::duration old_wal_age_per_byte = std::chrono::nanoseconds(10);
 };
 
 class FollowedDatabases {
  public:
+  enum class Use : uint8_t { kClosed, kSmallAndOpen, kLarge };
+  enum class Form : uint8_t { kOrdinary, kPaged, kTooLarge };
+
   // `drain` must pass all queued events to `note_event`.
   FollowedDatabases(const Tree& tree, Store& store, StoreWriter& writer, const ChangeWatch& watch,
                     std::function<void()> drain)
@@ -43,10 +49,18 @@ class FollowedDatabases {
   [[nodiscard]] bool covers(const std::string& key) const {
     return !followed_.empty() && followed_.contains(main_file_of(key));
   }
+  [[nodiscard]] bool is_at_commit(const std::string& key) const;
+  // True if the cluster needs pages anyway, so that small databases may take that form too.
+  [[nodiscard]] bool are_pages_in_use() const {
+    return !followed_.empty() || !settings_.program_database.empty();
+  }
+
   // Follows a database whose main file has the stored content, and which has no side files. Returns false if that is impossible.
   Result<bool> resume(const std::string& key);
-  // Follows a database if it is to be stored page by page, and if it is whole or in use. Returns true if it does so now.
-  Result<bool> maybe_follow(const std::string& key, bool is_large_and_open);
+  // Follows a database if it is to be stored page by page, and if it is whole or in use. Returns kPaged if it does so now.
+  Result<Form> maybe_follow(const std::string& key, Use use);
+  // Returns true if the database is followed and small. It then stays an ordinary file until it is large.
+  bool make_ordinary(const std::string& key);
   // Does nothing if the database is not followed.
   void stop_following(const std::string& key);
   // Returns the databases that can no longer be followed. After the end of the program, those include the ones that are in a transaction.
@@ -60,11 +74,11 @@ class FollowedDatabases {
   // Finds new commits. The sooner this follows their events, the less often all pages must be compared.
   void keep_up();
   [[nodiscard]] bool has_changes() const;
-  // Called every few seconds.
-  void review(Deadline now);
+  // Called every few seconds. Compares a part of the databases with their stored checksums, and so all of them about once a day.
+  Status compare_some(Deadline now);
 
-  // Reads most of what has changed, and writes large changes ahead.
-  Status read_ahead();
+  // Reads most of what has changed. Large changes wait on the local disk if the program may write, and are otherwise written ahead.
+  Status read_ahead(bool may_program_write);
   // Puts into `batch` the commits that all databases had at one moment, at which the other files had the changes that are drained on
   // return. Returns the keys of the databases for which that has failed.
   Result<std::set<std::string>> fix_moment(Batch& batch);
@@ -80,12 +94,22 @@ class FollowedDatabases {
     PageChanges* changes = nullptr;
     bool is_changed = false;  // since its entry was last put into a batch
     Deadline compare_at{};
+    uint64_t compared_pages = 0;  // since then
     // True while it may still be read as ordinary files, which then need their events.
     bool is_on_trial = false;
   };
 
-  std::unique_ptr<DatabaseReader> open_reader(const std::string& key, const DatabaseSize& stored) const;
-  Status add(const std::string& key, std::unique_ptr<DatabaseReader> reader);
+  struct Candidate {
+    ino_t inode = 0;
+    uint64_t bytes = 0;
+  };
+
+  [[nodiscard]] std::optional<Candidate> examine(const std::string& key) const;
+  [[nodiscard]] bool is_small(const std::string& key) const;
+  [[nodiscard]] uint64_t room_beside(const std::optional<Entry>& stored) const;
+  Followed& add(const std::string& key, const Candidate& candidate, const DatabaseSize& image,
+                uint64_t max_bytes);
+  Status open_pages(const std::string& key);
   bool is_enabled();
   std::set<std::string> look_at_all();
   std::set<std::string> find_moment();
@@ -99,6 +123,7 @@ class FollowedDatabases {
   PageSettings settings_;
 
   std::map<std::string, Followed> followed_;  // by the key of the main file
+  std::set<std::string> ordinary_;            // the keys that were given to `make_ordinary`
   uint64_t other_events_ = 0;
   bool is_enabled_ = false;
   Deadline enable_at_{};

@@ -1,5 +1,5 @@
 // The holder's files whose changes are left out of the store, which keeps their former versions. A directory is held back with all that it
-// contains, and a database with its side files. One thread.
+// contains, and a database with its side files. This class also decides which paths are marked. One thread.
 #pragma once
 
 #include <map>
@@ -19,6 +19,7 @@ class HeldBack {
     Cause cause = Cause::kUnreadable;
     bool is_directory = false;
     Deadline since{};
+    bool was_mapped = false;  // true if it may have changes through a mapping that has ended
   };
 
   HeldBack(const Tree& tree, Store& store, AppliedState& applied)
@@ -33,10 +34,14 @@ class HeldBack {
   // True if the key is held back, by itself or with another one.
   [[nodiscard]] bool covers(const std::string& key) const;
 
-  // Mapped files are stored, but changes may be missed, so they are recorded and listed too.
+  // Large mapped files and links to outside directories are stored, but changes through them are missed. So they are recorded and marked
+  // too. The setters return true if the set has changed.
   [[nodiscard]] const std::set<std::string>& mapped() const { return mapped_; }
-  void set_mapped(const std::set<std::string>& keys);
+  bool set_mapped(const std::set<std::string>& keys);
+  bool set_links(const std::map<std::string, std::string>& targets);
 
+  // Called before each publication. The RunRecord has the marked files on return, because they identify the marked machine.
+  Result<Marks> prepare_marks();
   // Updates the RunRecord. Called after each publication.
   Status save(const Batch& published);
   void add_to(UnprotectedList& list, Deadline now) const;
@@ -44,7 +49,10 @@ class HeldBack {
  private:
   [[nodiscard]] std::string database_or_file(const std::string& key) const;
   [[nodiscard]] bool has_changed_in_run(const std::string& key) const;
+  [[nodiscard]] bool is_open_database(const std::string& key) const;
+  [[nodiscard]] std::optional<Cause> why_stale(const std::string& key) const;
   Result<HeldFiles> records_for(const std::string& main_file);
+  Status save_records(const std::set<std::string>& main_files, bool may_remove);
 
   const Tree& tree_;
   Store& store_;
@@ -53,6 +61,7 @@ class HeldBack {
 
   std::map<std::string, Hold> holds_;  // by key
   std::set<std::string> mapped_;
+  std::map<std::string, std::string> links_;  // by key: the target
   HeldFiles recorded_;
   std::set<std::string> unsaved_;  // the main files whose records may be out of date
 };

@@ -1,15 +1,20 @@
 #include "extension/programs/run/files/link_survey.h"
 
+#include <unistd.h>
+
 namespace dqlite::launcher::files {
 
 void LinkSurvey::note_symbolic_link(const std::string& key) {
   const LinkTarget target = target_of_link(tree_, key);
+  forget_symbolic_link(key);
   if (!target.exists) dangling_.insert(key);
+  if (target.is_missing_outside) dangling_outside_.insert(key);
   if (!target.outside_directory.empty()) outside_[key] = target.outside_directory;
 }
 
 void LinkSurvey::forget_symbolic_link(const std::string& key) {
   dangling_.erase(key);
+  dangling_outside_.erase(key);
   outside_.erase(key);
 }
 
@@ -24,6 +29,18 @@ void LinkSurvey::review() {
     const std::optional<Tree::Found> found = tree_.find(key);
     return !found || !S_ISREG(found->info.st_mode) || found->info.st_nlink == 1;
   });
+}
+
+void LinkSurvey::poll() {
+  for (const std::string& key : std::set(dangling_outside_)) {
+    if (::access(tree_.path_of(key).c_str(), F_OK) == 0) note_symbolic_link(key);
+  }
+}
+
+std::map<std::string, std::string> LinkSurvey::data_links() const {
+  std::map<std::string, std::string> links = outside_;
+  std::erase_if(links, [](const auto& each) { return is_system_path(each.second); });
+  return links;
 }
 
 std::set<std::string> LinkSurvey::other_hard_links() const {

@@ -19,8 +19,13 @@ class LinkSurvey {
   void note_write(const std::string& key, const FileInfo& file);
   // Notices new targets of dangling links, and files that have lost their other hard links.
   void review();
+  // True while a link names a missing path outside the directories. Its creation causes no event, so only `poll` notices it.
+  [[nodiscard]] bool needs_polling() const { return !dangling_outside_.empty(); }
+  void poll();
 
   [[nodiscard]] bool leads_outside(const std::string& key) const { return outside_.contains(key); }
+  // Returns, by key, the targets of the links to outside directories that may have the program's data.
+  [[nodiscard]] std::map<std::string, std::string> data_links() const;
   // Returns all keys of the files that `note_write` has found to have several. Scans the directories if there is such a file.
   [[nodiscard]] std::set<std::string> other_hard_links() const;
   void add_to(UnprotectedList& list) const;
@@ -28,6 +33,7 @@ class LinkSurvey {
  private:
   const Tree& tree_;
   std::set<std::string> dangling_;
+  std::set<std::string> dangling_outside_;
   std::map<std::string, std::string> outside_;  // by key: the target
   std::set<std::string> hard_linked_;
 };

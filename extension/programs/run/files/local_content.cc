@@ -42,14 +42,19 @@ std::optional<uint64_t> read_paged_digest(const Place& main, uint64_t max_bytes)
   FileInfo info{};
   const Result<Descriptor> file = main.open_file(info);
   const std::optional<MainHeader> header = file.is_ok() ? read_main_header(*file) : std::nullopt;
-  if (!header || journal_of(main) == Journal::kHot || ::fsync(file->get()) != 0) return std::nullopt;
+  if (!header || ::fsync(file->get()) != 0) return std::nullopt;
 
   Result<Descriptor> opened = open_side_file(main, "-wal");
   if (!opened.is_ok()) return std::nullopt;
 
   const WalFile wal(std::move(*opened));
   const WalCommit commit = wal.recover();
-  const DatabaseSize size = commit.frames != 0 ? commit.size : header->size;
+  std::optional<HotJournal> journal = HotJournal::open(main);
+  if (journal_of(main) == Journal::kHot && (!journal || !journal->is_pending() || commit.frames != 0))
+    return std::nullopt;
+  if (journal) journal->find_pages();
+
+  const DatabaseSize size = commit.frames != 0 ? commit.size : journal ? journal->size() : header->size;
   if (size.bytes() > max_bytes) return std::nullopt;
 
   std::unordered_map<uint64_t, uint32_t> frame_of;
@@ -58,11 +63,14 @@ std::optional<uint64_t> read_paged_digest(const Place& main, uint64_t max_bytes)
 
   uint64_t sum = 0;
   Bytes page(size.page_size);
+  const auto read_page = [&](uint32_t number) {
+    if (const auto frame = frame_of.find(number); frame != frame_of.end())
+      return wal.read_page(frame->second, page);
+    if (journal && journal->has_page(number)) return journal->read_page(number, page);
+    return read_main_page(*file, main.path, number, page).is_ok();
+  };
   for (uint64_t number = 1; number <= size.pages; number++) {
-    const auto frame = frame_of.find(number);
-    const bool has_read = frame != frame_of.end() ? wal.read_page(frame->second, page)
-                                                  : read_main_page(*file, main.path, number, page).is_ok();
-    if (!has_read) return std::nullopt;
+    if (!read_page(static_cast<uint32_t>(number))) return std::nullopt;
     sum += page_checksum(number, page);
   }
   return sum;

@@ -7,6 +7,7 @@
 
 #include "codec/base/check_evidence.h"
 #include "extension/programs/run/files/patch.h"
+#include "extension/programs/run/files/placeholder.h"
 #include "extension/programs/run/files/placement.h"
 
 namespace dqlite::launcher::files {
@@ -81,6 +82,7 @@ bool is_long_work(const Plan& plan) {
 }
 
 Result<Plan> Mirror::update(Comparison comparison, const std::function<void(const Plan&)>& announce) {
+  release_placeholders();
   DQLITE_TRY(tree_.check_in_place());
   DQLITE_TRY(store_.database().read([&] {
     DQLITE_TRY_VALUE(plan_, Planner(tree_, store_, applied_, settings_.plan).make(comparison));
@@ -121,13 +123,16 @@ Status Mirror::clear_places() {
   // A database loses its name before its WAL. A file that the holder has renamed is reused whole.
   for (const auto& [key, item] : plan_.items) {
     const bool is_renamed = !item.local.needs_wal && wanted_files.contains(item.local.digest.value_or(0));
-    if (item.needs_removal() && !is_renamed) DQLITE_TRY(maybe_begin_patch(key, item));
+    if (!item.needs_removal() || is_renamed) continue;
+
+    DQLITE_TRY(maybe_begin_patch(key, item));
+    if (!patched_.contains(key)) DQLITE_TRY(maybe_begin_replacement(key, item));
   }
   if (!patched_.empty()) DQLITE_TRY(sync_directories());
 
   for (auto each = plan_.items.rbegin(); each != plan_.items.rend(); ++each) {
     const auto& [key, item] = *each;
-    if (item.needs_removal()) DQLITE_TRY(clear(key, item, wanted_files));
+    if (item.needs_removal() && !displaced_.contains(key)) DQLITE_TRY(clear(key, item, wanted_files));
   }
   return Status::ok();
 }
@@ -151,11 +156,30 @@ Status Mirror::maybe_begin_patch(const std::string& key, const Item& item) {
   }
 
   DQLITE_TRY_VALUE(const Place temporary, patch_place_of(place));
-  if (!rename_place(place, temporary).is_ok()) return Status::ok();
+  const Status moved = item.stored->is_paged() ? displace_database(place, temporary, *item.stored)
+                                               : rename_place(place, temporary);
+  if (!moved.is_ok()) return Status::ok();
 
   patched_.insert(key);
+  displaced_.insert(key);
   changed_directories_.insert(parent_prefix(key));
   return Status::ok();
+}
+
+// Deletes a known version of a database that cannot be patched, and leaves a placeholder. If this does nothing, `clear` removes the file.
+Status Mirror::maybe_begin_replacement(const std::string& key, const Item& item) {
+  if (!item.stored || !item.stored->is_paged() || item.disposal != Disposal::kDelete) return Status::ok();
+
+  DQLITE_TRY_VALUE(const std::optional<Tree::Found> found, tree_.examine(key));
+  if (!found || identity_of(found->info) != item.local_identity) return Status::ok();
+
+  DQLITE_TRY(DQLITE_CHECK_EVIDENCE(has_stored_content(item) || has_applied_content(item)));
+  DQLITE_TRY_VALUE(const Place temporary, temporary_beside(found->place));
+  if (!displace_database(found->place, temporary, *item.stored).is_ok()) return Status::ok();
+
+  displaced_.insert(key);
+  changed_directories_.insert(parent_prefix(key));
+  return delete_file(temporary);
 }
 
 Status Mirror::clear(const std::string& key, const Item& item, std::multiset<uint64_t>& wanted_files) {
@@ -165,6 +189,9 @@ Status Mirror::clear(const std::string& key, const Item& item, std::multiset<uin
 
   const auto& [place, info] = *found;
   if (item.disposal == Disposal::kRemoveIfEmpty) return clear_directory(place, item.needs_creation());
+  // A tool that only reads the database creates these two files anew each time.
+  if (item.is_redundant && item.disposal == Disposal::kDelete && (key.ends_with("-shm") || info.st_size == 0))
+    return delete_file(place);
   if (item.disposal == Disposal::kMoveAside || identity_of(info) != item.local_identity)
     return move_aside(key, item, place);
 

@@ -43,6 +43,7 @@ class Mirror {
   Status carry_out();
   Status clear_places();
   Status maybe_begin_patch(const std::string& key, const Item& item);
+  Status maybe_begin_replacement(const std::string& key, const Item& item);
   Result<Place> place_aside(const std::string& key);
   Status clear(const std::string& key, const Item& item, std::multiset<uint64_t>& wanted_files);
   Status move_aside(const std::string& key, const Item& item, const Place& place);
@@ -64,6 +65,8 @@ class Mirror {
   std::multimap<uint64_t, std::string>
       reusable_;                   // by digest: the keys of temporary files, which were to be deleted
   std::set<std::string> patched_;  // the keys of the files that this update has renamed for a patch
+  std::set<std::string>
+      displaced_;  // those keys, and the ones whose files it has deleted before their side files
   std::set<std::string> changed_directories_;
   std::optional<Directory> aside_;
 };

@@ -45,6 +45,12 @@ bool Mount::is_network() const {
   return std::ranges::count(kTypes, type) != 0;
 }
 
+bool Mount::may_be_shared() const {
+  constexpr std::string_view kLocalTypes[] = {"btrfs",   "ext2",  "ext3", "ext4", "f2fs",
+                                              "overlay", "tmpfs", "xfs",  "zfs"};
+  return !is_selected_directory() || std::ranges::count(kLocalTypes, type) == 0;
+}
+
 std::vector<Mount> mounts_of(const Tree& tree) {
   const std::map<std::string, std::string> table = read_mount_table();
   std::vector<Mount> mounts;
@@ -72,7 +78,7 @@ std::vector<std::string> mount_notes(const Tree& tree) {
     const std::string path = tree.path_of(mount.key);
     notes.push_back(
         path +
-        " is a mount point: if this is shared storage, waiting machines can undo the program's changes there; in that case add --files-exclude " +
+        " is a mount point: if the machines share this storage, their first start is refused; in that case add --files-exclude " +
         base::shell_word(path));
   }
   return notes;

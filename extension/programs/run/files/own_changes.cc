@@ -117,6 +117,31 @@ void keep_parents(Plan& plan, const Tree& tree, const std::string& key) {
   }
 }
 
+void keep_local_state(Plan& plan, const Tree& tree, const std::string& key) {
+  const std::optional<Tree::Found> found = tree.find(key);
+  plan.items.try_emplace(key);
+  for (const std::string& member :
+       found&& S_ISDIR(found->info.st_mode) ? std::vector{key} : with_side_files(plan, tree, key)) {
+    for (std::string& each : drop_tree(plan, member)) plan.kept.insert(std::move(each));
+  }
+  if (found) keep_parents(plan, tree, key);
+}
+
+// A record without a birth is that of a file that had just been deleted.
+bool is_recorded_file(const std::optional<Tree::Found>& found, const HeldFile& recorded) {
+  if (!found) return recorded.birth == Birth();
+  return found->place.birth() == recorded.birth && ctime_ns_of(found->info) >= recorded.not_before_ns;
+}
+
+bool is_empty(const Tree& tree, const Root& root) {
+  const Result<Descriptor> directory = tree.open_directory(root.prefix);
+  const Result<std::vector<ListedName>> names =
+      directory.is_ok() ? list_directory(*directory, root.path) : directory.status();
+  return !names.is_ok() || std::ranges::none_of(*names, [&](const ListedName& each) {
+    return tree.is_tracked(root.prefix + each.name);
+  });
+}
+
 }  // namespace
 
 std::vector<std::string> drop_tree(Plan& plan, const std::string& key) {
@@ -126,20 +151,25 @@ std::vector<std::string> drop_tree(Plan& plan, const std::string& key) {
   return keys;
 }
 
+bool has_marked_file(const Tree& tree, const std::string& key, const HeldFiles& held,
+                     const std::optional<CleanStop>& stop) {
+  const auto recorded = held.find(key);
+  if (recorded == held.end() || !tree.selection().contains(key)) return false;
+  if (is_recorded_file(tree.find(key), recorded->second)) return true;
+  return stop && stop->has_changed(tree, key) && !is_empty(tree, *tree.selection().root_of(key));
+}
+
 Status keep_held_files(Plan& plan, const Tree& tree, Store& store, const HeldFiles& held) {
+  for (const auto& [key, mark] : plan.marks.marks) {
+    if (tree.is_tracked(key)) keep_local_state(plan, tree, key);
+  }
+
   for (const auto& [key, recorded] : held) {
     const std::optional<Tree::Found> found = tree.is_tracked(key) ? tree.find(key) : std::nullopt;
-    if (!found || !recorded.has_changes) continue;
+    if (!found || !recorded.has_changes || !is_recorded_file(found, recorded)) continue;
 
     DQLITE_TRY_VALUE(const HeldFile present, HeldFile::of(store, key, *found));
-    const bool is_same = present.birth == recorded.birth && present.stored_digest == recorded.stored_digest;
-    if (!is_same || ctime_ns_of(found->info) < recorded.not_before_ns) continue;
-
-    for (const std::string& member :
-         S_ISDIR(found->info.st_mode) ? std::vector{key} : with_side_files(plan, tree, key)) {
-      for (std::string& each : drop_tree(plan, member)) plan.kept.insert(std::move(each));
-    }
-    keep_parents(plan, tree, key);
+    if (present.stored_digest == recorded.stored_digest) keep_local_state(plan, tree, key);
   }
   return Status::ok();
 }

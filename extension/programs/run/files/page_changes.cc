@@ -8,6 +8,7 @@ namespace dqlite::launcher::files {
 namespace {
 
 constexpr uint64_t kChecksumsAtOnce = 128;
+constexpr uint64_t kNoContent = 1;
 // A chunk without a checksum is never shared with another file.
 constexpr const char* kMarkAsGarbage = "INSERT OR IGNORE INTO chunk_use VALUES(?, NULL, 0)";
 
@@ -34,18 +35,36 @@ Result<uint64_t> PageChanges::checksum_of(uint32_t number) {
   return checksums_[number - 1];
 }
 
+Result<bool> PageChanges::has(uint32_t number, ByteView page) {
+  DQLITE_TRY_VALUE(const uint64_t known, checksum_of(number));
+  return known == page_checksum(number, page);
+}
+
+// Forgets the changed content of a page, but not its checksum.
+void PageChanges::drop(uint32_t number) {
+  if (const auto dropped = in_memory_.extract(number)) bytes_in_memory_ -= dropped.mapped().size();
+  spool_.remove(number);
+  if (number < ahead_.size()) ahead_[number] = 0;
+}
+
 Status PageChanges::set(uint32_t number, ByteView page) {
+  // All pages are set again after a change of their size. Those that wait get a checksum that no content has.
+  while (page.size() != pages_.page_size && (spool_.first() != 0 || !in_memory_.empty())) {
+    const uint32_t waiting = spool_.first() != 0 ? spool_.first() : in_memory_.begin()->first;
+    pages_.sum += kNoContent - std::exchange(checksums_[waiting - 1], kNoContent);
+    drop(waiting);
+  }
+  pages_.page_size = static_cast<uint32_t>(page.size());
+
   const uint64_t checksum = page_checksum(number, page);
   DQLITE_TRY_VALUE(const uint64_t former, checksum_of(number));
   if (checksum == former) return Status::ok();
 
   pages_.sum += checksum - former;
   checksums_[number - 1] = checksum;
-  ahead_.erase(number);
-
-  Bytes& kept = in_memory_[number];
-  bytes_in_memory_ += page.size() - kept.size();
-  kept.assign(page.begin(), page.end());
+  drop(number);
+  in_memory_[number].assign(page.begin(), page.end());
+  bytes_in_memory_ += page.size();
   return Status::ok();
 }
 
@@ -56,12 +75,33 @@ Result<Pages> PageChanges::resize(const DatabaseSize& size) {
     pages_.sum -= checksum;
     checksums_.pop_back();
     stored_count_ = std::min<uint64_t>(stored_count_, checksums_.size());
-
-    ahead_.erase(last);
-    if (const auto dropped = in_memory_.extract(last)) bytes_in_memory_ -= dropped.mapped().size();
+    drop(last);
   }
   pages_.page_size = size.page_size;
   return pages_;
+}
+
+Status PageChanges::spool() {
+  for (; !in_memory_.empty(); in_memory_.erase(in_memory_.begin())) {
+    const auto& [number, page] = *in_memory_.begin();
+    DQLITE_TRY(spool_.add(number, page));
+    bytes_in_memory_ -= page.size();
+  }
+  return Status::ok();
+}
+
+Result<bool> PageChanges::unspool(size_t bytes) {
+  if (spool_.first() == 0) return false;
+
+  while (spool_.first() != 0 && bytes_in_memory_ < bytes) {
+    const uint32_t number = spool_.first();
+    DQLITE_TRY_VALUE(Bytes page, spool_.read(number));
+    spool_.remove(number);
+    bytes_in_memory_ += page.size();
+    in_memory_[number] = std::move(page);
+  }
+  spool_.trim();
+  return true;
 }
 
 Status PageChanges::write_ahead(int64_t first_id) {
@@ -75,6 +115,7 @@ Status PageChanges::write_ahead(int64_t first_id) {
 
 void PageChanges::note_written_ahead(int64_t first_id) {
   first_chunk_ahead_ = std::min(first_chunk_ahead_, first_id);
+  ahead_.resize(std::max(ahead_.size(), checksums_.size() + 1));
   for (const auto& [number, page] : std::exchange(in_memory_, {})) ahead_[number] = first_id++;
   bytes_in_memory_ = 0;
 }
@@ -104,7 +145,10 @@ Status PageChanges::publish(int64_t version, const NewId& new_id) {
     numbers.push_back(number);
   }
 
-  for (const auto& [number, chunk] : ahead_) {
+  for (uint32_t number = 1; number < ahead_.size(); number++) {
+    const int64_t chunk = ahead_[number];
+    if (chunk == 0) continue;
+
     DQLITE_TRY_VALUE(const int64_t stored, stored_chunk_of(number));
     if (stored != 0) DQLITE_TRY(database.run(kMarkAsGarbage, {stored}));
     DQLITE_TRY(database.run("DELETE FROM chunk_use WHERE id = ?", {chunk}));
@@ -121,7 +165,7 @@ void PageChanges::note_published() {
   stored_count_ = checksums_.size();
   in_memory_.clear();
   bytes_in_memory_ = 0;
-  ahead_.clear();
+  ahead_ = std::vector<int64_t>();
   first_chunk_ahead_ = INT64_MAX;
 }
 

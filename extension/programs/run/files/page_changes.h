@@ -1,5 +1,6 @@
 // The unpublished changes of one database that is stored page by page. Up to a few megabytes wait in memory, and then overwrite the
-// chunks of their pages. Larger changes are written ahead to new chunks, which stay invisible until they are published. One thread.
+// chunks of their pages. Larger changes wait in a PageSpool. They are then written ahead to new chunks, which stay invisible until they
+// are published. One thread.
 //
 // Any call may be repeated after a failure, also if its outcome is unknown.
 #pragma once
@@ -8,6 +9,7 @@
 #include <map>
 #include <vector>
 
+#include "extension/programs/run/files/page_spool.h"
 #include "extension/programs/run/files/sqlite_files.h"
 #include "extension/programs/run/files/store.h"
 
@@ -18,9 +20,15 @@ class PageChanges {
   using NewId = std::function<int64_t()>;
 
   // `pages` has the ID of a new file if `stored_count` is 0.
-  PageChanges(Store& store, const Pages& pages, uint64_t stored_count)
-      : store_(store), pages_(pages), stored_count_(stored_count), checksums_(stored_count) {}
+  PageChanges(Store& store, const Pages& pages, uint64_t stored_count, const std::string& spool_path)
+      : store_(store),
+        pages_(pages),
+        stored_count_(stored_count),
+        checksums_(stored_count),
+        spool_(spool_path) {}
 
+  // True if the page has been stored or set with that content.
+  Result<bool> has(uint32_t number, ByteView page);
   // Ignores a page that has not changed.
   Status set(uint32_t number, ByteView page);
   // Returns the content for an entry. All pages up to that size must have been set or stored.
@@ -30,6 +38,11 @@ class PageChanges {
   [[nodiscard]] size_t pages_in_memory() const { return in_memory_.size(); }
   // No chunk that was written ahead has a lower ID.
   [[nodiscard]] int64_t first_chunk_ahead() const { return first_chunk_ahead_; }
+
+  // Moves the pages in memory to the spool.
+  Status spool();
+  // Moves pages back until so many bytes are in memory. Returns false if the spool is empty.
+  Result<bool> unspool(size_t bytes);
 
   // Must be called within a write transaction. `first_id` begins as many unused IDs as there are pages in memory.
   Status write_ahead(int64_t first_id);
@@ -41,6 +54,7 @@ class PageChanges {
 
  private:
   Result<uint64_t> checksum_of(uint32_t number);
+  void drop(uint32_t number);
   Result<int64_t> stored_chunk_of(uint32_t number);
   Status link(uint32_t number, int64_t chunk);
 
@@ -49,9 +63,11 @@ class PageChanges {
   uint64_t stored_count_;  // the rows of later pages do not count
   // With the changes; 0 if it has not been loaded, or there is no such page.
   std::vector<uint64_t> checksums_;
+  // A changed page is in one of these three.
   std::map<uint32_t, Bytes> in_memory_;
+  PageSpool spool_;
+  std::vector<int64_t> ahead_;  // by number: the ID of its chunk, or 0
   size_t bytes_in_memory_ = 0;
-  std::map<uint32_t, int64_t> ahead_;  // the IDs of the chunks
   int64_t first_chunk_ahead_ = INT64_MAX;
 };
 

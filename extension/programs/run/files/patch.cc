@@ -18,15 +18,6 @@ namespace {
 
 constexpr size_t kDiskBlockBytes = 4096;
 
-// The kernel refuses a lease if the file is open elsewhere, and to other users than its owner. Some file systems have no leases.
-bool is_sole_user(const Descriptor& file) {
-  ::fcntl(file.get(), F_SETSIG, SIGURG);  // unlike SIGIO, it is ignored
-  if (::fcntl(file.get(), F_SETLEASE, F_WRLCK) != 0) return errno == EINVAL;
-
-  ::fcntl(file.get(), F_SETLEASE, F_UNLCK);
-  return true;
-}
-
 Status write_part(const Descriptor& file, const std::string& path, uint64_t offset, ByteView data) {
   begin_step();
   errno = base::write_at(file.get(), offset, data).error;
@@ -152,6 +143,15 @@ Status write_differing_pages(const Descriptor& file, const std::string& path, co
 }
 
 }  // namespace
+
+// The kernel refuses a lease if the file is open elsewhere, and to other users than its owner. Some file systems have no leases.
+bool is_sole_user(const Descriptor& file) {
+  ::fcntl(file.get(), F_SETSIG, SIGURG);  // unlike SIGIO, it is ignored
+  if (::fcntl(file.get(), F_SETLEASE, F_WRLCK) != 0) return errno == EINVAL;
+
+  ::fcntl(file.get(), F_SETLEASE, F_UNLCK);
+  return true;
+}
 
 bool is_worth_patching(const Entry& stored) {
   return stored.is_paged() || stored.chunks.size() > 1;

@@ -15,6 +15,9 @@ namespace dqlite::launcher::files {
 // Follows the name of a database in the directory of the files that were moved aside.
 inline constexpr const char* kDifferingPagesEnding = ".pages";
 
+// True if no other process has the file open.
+bool is_sole_user(const Descriptor& file);
+
 bool is_worth_patching(const Entry& stored);
 // The temporary name depends only on the real one, so that a patch can continue after a crash.
 std::string patch_name_of(const std::string& name);

@@ -12,6 +12,7 @@
 #include "codec/base/posix_io.h"
 #include "codec/base/random.h"
 #include "extension/programs/run/files/owners.h"
+#include "extension/programs/run/files/placeholder.h"
 #include "extension/programs/run/files/selection.h"
 
 namespace dqlite::launcher::files {
@@ -19,6 +20,7 @@ namespace {
 
 constexpr mode_t kPermissionBits = 07777;
 constexpr unsigned kRenameNoReplace = 1;
+constexpr unsigned kRenameExchange = 2;
 
 // Lets the owner change a directory that is read-only, until the object is destroyed. Keeps errno.
 class WritableParent {
@@ -57,6 +59,13 @@ int rename_without_replacing(const Place& from, const Place& to) {
     return ::renameat(from.parent.get(), from.name.c_str(), to.parent.get(), to.name.c_str());
   errno = EEXIST;
   return -1;
+}
+
+// SQLite creates an empty file when a tool opens a database that is missing.
+bool is_vacant(const Place& place) {
+  const Result<std::optional<FileInfo>> info = place.info();
+  if (!info.is_ok() || !*info || !S_ISREG((*info)->st_mode)) return false;
+  return (*info)->st_size == 0 || is_placeholder(place, **info);
 }
 
 using TakeChunk = std::function<Status(ByteView)>;
@@ -203,7 +212,14 @@ Status pages_do_not_match(const std::string& path) {
 
 Status adopt_file(const Place& source, const Place& place, const Entry& entry) {
   DQLITE_TRY(set_attributes(source, entry));
-  return rename_without_replacing(source, place) == 0 ? Status::ok() : failed_to("create", place.path);
+  if (rename_without_replacing(source, place) == 0) return Status::ok();
+
+  Status failure = failed_to("create", place.path);
+  const WritableParent writable(place);
+  const bool is_replaced =
+      entry.is_paged() && is_vacant(place) &&
+      ::renameat(source.parent.get(), source.name.c_str(), place.parent.get(), place.name.c_str()) == 0;
+  return is_replaced ? Status::ok() : failure;
 }
 
 bool has_mode(const FileInfo& file, const Entry& entry) {
@@ -243,6 +259,21 @@ Status set_attributes(const Place& place, const Entry& entry) {
   return ::utimensat(parent, name, times.data(), AT_SYMLINK_NOFOLLOW) == 0
              ? Status::ok()
              : failed_to("change the time of", place.path);
+}
+
+Result<Descriptor> create_private_file(const Place& place) {
+  const WritableParent writable(place);
+  Descriptor file(::openat(place.parent.get(), place.name.c_str(), O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC,
+                           S_IRUSR | S_IWUSR));
+  if (!file.is_open()) return failed_to("create", place.path);
+  return file;
+}
+
+Status exchange_places(const Place& first, const Place& second) {
+  const WritableParent writable(first);
+  const long outcome = ::syscall(SYS_renameat2, first.parent.get(), first.name.c_str(), second.parent.get(),
+                                 second.name.c_str(), kRenameExchange);
+  return outcome == 0 ? Status::ok() : failed_to("move", first.path);
 }
 
 Status rename_place(const Place& from, const Place& to) {

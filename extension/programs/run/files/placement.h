@@ -1,5 +1,5 @@
-// All that creates, moves or deletes a user's file, or changes its attributes. Nothing here replaces an existing name, follows a link, or deletes
-// recursively. One thread; calls block on the disk.
+// All that creates, moves or deletes a user's file, or changes its attributes. Nothing here follows a link or deletes recursively. No
+// name is replaced, except that a database replaces an empty file or a placeholder. One thread; calls block on the disk.
 #pragma once
 
 #include <string>
@@ -30,6 +30,9 @@ bool has_foreign_owner(const FileInfo& file, const Entry& entry);
 bool has_attributes(const FileInfo& file, const Entry& entry);
 Status set_attributes(const Place& place, const Entry& entry);
 
+// Creates a file that only its owner may use.
+Result<Descriptor> create_private_file(const Place& place);
+Status exchange_places(const Place& first, const Place& second);
 Status rename_place(const Place& from, const Place& to);
 // Like `rename_place`, but also to another file system, and durably.
 Status move_place(const Place& from, const Place& to, Sync sync = Sync::kNow);

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "extension/programs/run/files/applied_state.h"
+#include "extension/programs/run/files/marks.h"
 #include "extension/programs/run/files/unprotected.h"
 
 namespace dqlite::launcher::files {
@@ -31,6 +32,8 @@ struct Plan {
     bool needs_attributes = false;
     // True for a side file of a database that has a known version with or without it.
     bool is_redundant = false;
+    // True for a side file of an excluded database, which version 0.30.0 has stored.
+    bool is_excluded = false;
     // True if the file is missing because it has the temporary name of a patch.
     bool is_half_patched = false;
     // True for a large database with unknown commits of this machine's crashed run. Only its differing pages are set aside.
@@ -48,10 +51,15 @@ struct Plan {
     [[nodiscard]] bool differs() const { return needs_removal() || needs_creation() || needs_attributes; }
   };
 
+  // True if this machine must not run the program.
+  [[nodiscard]] bool has_stale_copy() const { return !marks.empty() && !is_marked_machine; }
+
   Head head;
   bool is_complete = false;       // true if all files were compared
   bool is_last_holder = false;    // true if no other machine has run the program since this one
   bool has_stale_record = false;  // true if the RunRecord is of an earlier run than the last
+  StoredMarks marks;
+  bool is_marked_machine = false;  // true if there are marks, and this machine has the changes of all of them
 
   std::map<std::string, Item> items;  // by key
   // The keys whose local state replaces the stored one at this machine's next run. They have no items.

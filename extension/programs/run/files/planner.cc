@@ -12,6 +12,7 @@
 #include "extension/programs/run/files/mounts.h"
 #include "extension/programs/run/files/own_changes.h"
 #include "extension/programs/run/files/patch.h"
+#include "extension/programs/run/files/placeholder.h"
 #include "extension/programs/run/files/placement.h"
 
 namespace dqlite::launcher::files {
@@ -36,10 +37,14 @@ uint64_t identity_of(const FileInfo& file) {
 Result<Plan> Planner::make(Comparison comparison) {
   DQLITE_TRY(read_position());
   DQLITE_TRY(read_record());
+  DQLITE_TRY(read_own_marks());
 
-  // The administrator may still be editing.
   is_waiter_ = comparison != Comparison::kTakeover;
-  if (stop_ && is_waiter_) return std::move(plan_);
+  if (plan_.has_stale_copy() && !is_waiter_)
+    return Status(Code::kRefused, stale_copy_text(plan_.marks, settings_.command_options));
+
+  // The administrator may still be editing, or may bring the marked files back.
+  if (is_waiter_ && (stop_ || (plan_.is_last_holder && plan_.has_stale_copy()))) return std::move(plan_);
 
   plan_.is_complete = comparison != Comparison::kChanges || ancestry_ != Store::Ancestry::kRecent ||
                       plan_.is_last_holder || plan_.has_stale_record;
@@ -70,14 +75,17 @@ Status Planner::read_position() {
   if (!head || !(head->selection + kPagedSelection).starts_with(tree_.selection().text() + kPagedSelection))
     return {Code::kRefused, "the stored files have just been replaced"};
   plan_.head = *head;
+  DQLITE_TRY_VALUE(plan_.marks, read_marks(store_));
 
   DQLITE_TRY_VALUE(const Position position, applied_.position());
   DQLITE_TRY_VALUE(ancestry_, store_.ancestry_of(position, *head));
   applied_version_ = position.version;
   if (ancestry_ != Store::Ancestry::kUnrelated) return Status::ok();
 
+  // Marks count only for the run that the store names, also after a restore.
+  if (plan_.marks.empty()) DQLITE_TRY(record_.invalidate());
+
   // Version 0 is in no batch, so the comparison is repeated after a crash.
-  DQLITE_TRY(record_.invalidate());
   return applied_.database().write([&] {
     DQLITE_TRY(applied_.forget_files());
     return applied_.set_position({head->position.store_id});
@@ -100,12 +108,38 @@ Status Planner::read_record() {
   return Status::ok();
 }
 
+// The mark of the named database is void once the cluster has adopted that file, even if its holder has crashed before lifting it.
+Status Planner::read_own_marks() {
+  bool has_all = plan_.is_last_holder;
+  for (const auto& [key, mark] : Marks(plan_.marks.marks)) {
+    if (mark.cause != Cause::kUnreachedDatabase) {
+      has_all = has_all && has_marked_file(tree_, key, held_, stop_);
+      continue;
+    }
+
+    DQLITE_TRY_VALUE(const NamedDatabase named, settings_.named_database());
+    if (named == NamedDatabase::kReplicated) plan_.marks.marks.erase(key);
+    has_all = has_all && named != NamedDatabase::kMissing;
+  }
+  plan_.is_marked_machine = has_all && !plan_.marks.empty();
+  return Status::ok();
+}
+
+void Planner::leave_shared_storage() {
+  for (const std::string& prefix : settings_.shared_prefixes) {
+    const std::string key = prefix.substr(0, prefix.size() - 1);
+    plan_.unprotected.add(tree_, tree_.selection().contains(key) ? key : prefix, Cause::kSharedStorage);
+    drop_tree(plan_, key);
+  }
+}
+
 Status Planner::compare() {
   plan_.items.clear();
   DQLITE_TRY(plan_.is_complete ? collect_all() : collect_changes());
   DQLITE_TRY(tree_.refresh_databases());
   std::erase_if(plan_.items, [this](const auto& each) { return !tree_.is_tracked(each.first); });
 
+  if (is_waiter_) leave_shared_storage();
   for (const Mount& mount : mounts_of(tree_)) {
     if (!is_waiter_ || !mount.is_network()) continue;
 
@@ -117,7 +151,8 @@ Status Planner::compare() {
 
   for (auto each = plan_.items.begin(); each != plan_.items.end();) {
     const std::string key = each->first;
-    DQLITE_TRY(examine(key, each->second));
+    DQLITE_TRY(examine_excluded_side_file(key, each->second));
+    if (!each->second.is_excluded) DQLITE_TRY(examine(key, each->second));
     if (each->second.is_directory() && each->second.unstorable) DQLITE_TRY(skip_unreadable_directory(key));
     each = plan_.items.upper_bound(key);
   }
@@ -156,6 +191,8 @@ Status Planner::collect_changes() {
 Status Planner::collect_all() {
   const auto add = [this](const std::string& key) { plan_.items.try_emplace(key); };
   const auto delete_temporary = [this](const std::string& key) {
+    const auto is_above = [&key](const std::string& prefix) { return key.starts_with(prefix); };
+    if (is_waiter_ && std::ranges::any_of(settings_.shared_prefixes, is_above)) return;
     if (const Result<Place> place = tree_.locate(key); place.is_ok() && !is_half_patched(key))
       (void)delete_file(*place);
   };
@@ -189,7 +226,8 @@ bool Planner::is_half_patched(const std::string& temporary_key) {
         prefix + patch_name_of(key.substr(prefix.size())) != temporary_key)
       continue;
 
-    item.is_half_patched = tree_.is_tracked(key) && !tree_.find(key);
+    const std::optional<Tree::Found> found = tree_.find(key);
+    item.is_half_patched = tree_.is_tracked(key) && (!found || take_vacant_name(*found, item));
     return item.is_half_patched;
   }
   return false;
@@ -206,19 +244,48 @@ void Planner::read_local_digest(const Tree::Found& found, Item& item) const {
   if (!is_paged) item.local.digest = read_digest(found.place, found.info);
   if (is_known(item.local.digest) || (!item.stored && !item.applied)) return;
 
-  if (const std::optional<uint64_t> digest = read_paged_digest(found.place, settings_.max_file_bytes);
+  if (const std::optional<uint64_t> digest = read_paged_digest(found.place, settings_.limits.database_bytes);
       is_known(digest)) {
     item.local.digest = digest;
-    item.local.needs_wal = side_files_of(found.place).has_commits;
+    item.local.needs_wal = side_files_of(found.place).change_main_file();
   } else if (is_paged) {
     item.local.digest = read_digest(found.place, found.info);
   }
 }
 
+// Version 0.30.0 has stored such files, and SQLite would apply them to this machine's own database. The file that a program has written
+// here has no other change, whereas one from the store got its modification time afterwards.
+Status Planner::examine_excluded_side_file(const std::string& key, Item& item) {
+  if (!tree_.selection().is_beside_excluded_database(key) || (item.stored && item.stored->is_directory()))
+    return Status::ok();
+
+  const std::optional<Tree::Found> found = tree_.find(key);
+  if (found && S_ISDIR(found->info.st_mode)) return Status::ok();
+
+  if (std::exchange(item.stored, std::nullopt) && !is_waiter_)
+    plan_.kept.insert(key);  // the run publishes its deletion
+  DQLITE_TRY(examine(key, item));
+  const bool is_from_store =
+      found && item.disposal == Disposal::kDelete && mtime_ns_of(found->info) != ctime_ns_of(found->info);
+  item.disposal = is_from_store ? Disposal::kMoveAside : Disposal::kNone;
+  item.is_excluded = true;
+  return Status::ok();
+}
+
+// Returns true if the file counts as missing: a placeholder, or the empty file that a tool has created in place of a database. A
+// placeholder that no database will replace is deleted.
+bool Planner::take_vacant_name(const Tree::Found& found, const Item& item) {
+  if (!S_ISREG(found.info.st_mode)) return false;
+
+  const bool is_paged = item.stored && item.stored->is_paged();
+  if (is_paged && found.info.st_size == 0 && !stop_) return true;
+  return is_placeholder(found.place, found.info) && (is_paged || delete_file(found.place).is_ok());
+}
+
 Status Planner::examine(const std::string& key, Item& item) {
   DQLITE_TRY_VALUE(item.applied, applied_.find(key));
   DQLITE_TRY_VALUE(const std::optional<Tree::Found> found, tree_.examine(key));
-  if (!found) return Status::ok();
+  if (!found || take_vacant_name(*found, item)) return Status::ok();
 
   const auto& [place, info] = *found;
   item.signature = signature_of(info);
@@ -239,8 +306,7 @@ Status Planner::examine(const std::string& key, Item& item) {
     item.signature = 0;
 
   const bool is_unchanged = item.applied && item.applied->signature == item.signature;
-  if (!is_unchanged || !item.stored)
-    item.unstorable = why_unstorable(tree_, *found, settings_.max_file_bytes);
+  if (!is_unchanged || !item.stored) item.unstorable = why_unstorable(tree_, *found, settings_.limits);
 
   // The content of a file matters only if there is a version to compare it with. Edits are read to sync them.
   const bool needs_digest = item.stored || item.applied || stop_ || !S_ISREG(info.st_mode);
@@ -260,10 +326,10 @@ Status Planner::examine(const std::string& key, Item& item) {
 Status Planner::examine_databases() {
   for (auto& [key, item] : plan_.items) {
     const std::optional<Pages> pages = item.stored ? item.stored->pages : std::nullopt;
-    if (!item.is_file_or_link() || (!pages && !item.local.needs_wal)) continue;
+    if (item.is_directory() || (!pages && !item.local.needs_wal)) continue;
 
     dispose_of_side_files(key, item);
-    if (!pages) continue;
+    if (!pages || !item.is_file_or_link()) continue;
 
     item.has_unstored_commits =
         has_crashed_ && item.applied && !held_.contains(key) && item.stored->size > settings_.large_bytes;
@@ -276,11 +342,9 @@ Status Planner::examine_databases() {
 
 // The side files of such a database are never stored. Those that add nothing to a known version are no edits.
 void Planner::dispose_of_side_files(const std::string& key, const Item& main) {
-  const std::optional<Tree::Found> found = tree_.find(key);
-  if (!found || main.disposal == Disposal::kMoveAside) return;
-
-  const SideFiles sides = side_files_of(found->place);
-  if (sides.has_hot_journal || (sides.has_commits && !main.local.needs_wal)) return;
+  const Result<Place> place = tree_.locate(key);
+  if (!place.is_ok() || main.disposal == Disposal::kMoveAside) return;
+  if (side_files_of(*place).change_main_file() && !main.local.needs_wal) return;
 
   for (const std::string& member : database_files_of(key)) {
     const auto side = plan_.items.find(member);
@@ -334,7 +398,7 @@ Result<bool> Planner::must_stay(const std::string& key) {
 Status Planner::leave_local_files() {
   for (auto& [key, item] : plan_.items) {
     const bool is_candidate = item.disposal == Disposal::kMoveAside || item.unstorable;
-    if (item.stored || !item.is_file_or_link() || !is_candidate) continue;
+    if (item.stored || !item.is_file_or_link() || !is_candidate || item.is_excluded) continue;
 
     DQLITE_TRY_VALUE(const bool stays, must_stay(key));
     if (!stays || (stop_ && stop_->has_changed(tree_, key))) continue;
@@ -349,7 +413,7 @@ Status Planner::leave_local_files() {
 // A main file is of no use without its WAL or journal, nor the reverse. SQLite rebuilds a -shm file.
 void Planner::move_databases_whole() {
   for (const auto& [key, item] : plan_.items) {
-    if (item.disposal != Disposal::kMoveAside || key.ends_with("-shm")) continue;
+    if (item.disposal != Disposal::kMoveAside || key.ends_with("-shm") || item.is_excluded) continue;
 
     for (const std::string& member : database_files_of(key)) {
       const auto other = plan_.items.find(member);

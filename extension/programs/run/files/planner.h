@@ -2,7 +2,9 @@
 // the disk.
 #pragma once
 
+#include <functional>
 #include <optional>
+#include <set>
 #include <string>
 
 #include "extension/programs/run/files/plan.h"
@@ -17,10 +19,17 @@ enum class Comparison : uint8_t {
   kTakeover,  // like kAll, but the program is about to start
 };
 
+// What the file of --database is on this machine.
+enum class NamedDatabase : uint8_t { kMissing, kPlainFile, kReplicated };
+
 struct PlanSettings {
   uint64_t lineage = 0;  // codec::FilesDetails::lineage
-  uint64_t max_file_bytes = Limits().file_bytes;
+  Limits limits{};
   uint64_t large_bytes = kLargeFileBytes;  // a smaller database with unknown commits is moved aside whole
+  // Called only for a mark of that file.
+  std::function<Result<NamedDatabase>()> named_database = [] { return NamedDatabase::kMissing; };
+  std::set<std::string> shared_prefixes{};  // of the directories that a waiter shares with another machine
+  std::string command_options{};            // for `stale_copy_text`
 };
 
 // One object makes one plan, within a read transaction of the store.
@@ -29,7 +38,7 @@ class Planner {
   Planner(Tree& tree, Store& store, AppliedState& applied, const PlanSettings& settings)
       : tree_(tree), store_(store), applied_(applied), record_(applied), settings_(settings) {}
 
-  // Returns kRefused if the store has no content, or another selection.
+  // Returns kRefused if the store has no content, or another selection. Also refuses a takeover with a stale copy.
   Result<Plan> make(Comparison comparison);
 
  private:
@@ -37,7 +46,11 @@ class Planner {
 
   Status read_position();
   Status read_record();
+  Status read_own_marks();
   Status compare();
+  void leave_shared_storage();
+  Status examine_excluded_side_file(const std::string& key, Item& item);
+  bool take_vacant_name(const Tree::Found& found, const Item& item);
   Status collect_changes();
   Status collect_all();
   void take_entry(const std::string& key, std::optional<Entry> entry, bool has_all_parents);

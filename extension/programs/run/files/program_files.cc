@@ -1,7 +1,11 @@
 #include "extension/programs/run/files/program_files.h"
 
 #include <fcntl.h>
+#include <sys/fsuid.h>
+#include <sys/prctl.h>
+#include <unistd.h>
 
+#include <cerrno>
 #include <fstream>
 
 #include "codec/base/posix_io.h"
@@ -27,6 +31,32 @@ bool is_writable_mapping(const std::string& line) {
   const size_t flags = line.find(' ') + 1;
   return line.size() > flags + 4 && line[flags + 1] == 'w' && line[flags + 3] == 's' &&
          !line.ends_with("-shm") && !line.ends_with(" (deleted)");
+}
+
+// LMDB keeps its table of readers in this file, and rebuilds it.
+bool is_lock_table(const Tree& tree, const std::string& key) {
+  constexpr std::string_view kEnding = "-lock";
+  return key.ends_with("/lock.mdb") ||
+         (key.ends_with(kEnding) && tree.find(key.substr(0, key.size() - kEnding.size())));
+}
+
+// In a container, root usually lacks the capability to inspect the processes of other users, but may act as such a user.
+std::ifstream open_mappings(const std::string& process) {
+  std::ifstream maps(process + "/maps");
+  FileInfo owner{};
+  if (maps.is_open() || errno != EACCES || ::geteuid() != 0 || ::stat(process.c_str(), &owner) != 0)
+    return maps;
+
+  // A change of the user clears the signal.
+  int parent_death_signal = 0;
+  ::prctl(PR_GET_PDEATHSIG, &parent_death_signal);
+  ::setfsgid(owner.st_gid);
+  ::setfsuid(owner.st_uid);
+  maps.open(process + "/maps");
+  ::setfsuid(::geteuid());
+  ::setfsgid(::getegid());
+  ::prctl(PR_SET_PDEATHSIG, parent_death_signal);
+  return maps;
 }
 
 // Returns the flags of open(), or O_RDWR if they are unknown.
@@ -64,7 +94,7 @@ bool is_only_appended(const FileInfo& file, pid_t ancestor) {
 std::set<std::string> mapped_files(const Tree& tree, pid_t ancestor) {
   std::set<std::string> mapped;
   for (const std::string& process : descendants_of(ancestor)) {
-    std::ifstream maps(process + "/maps");
+    std::ifstream maps = open_mappings(process);
     for (std::string line; std::getline(maps, line);) {
       if (is_writable_mapping(line) && line.find('/') != std::string::npos)
         mapped.insert(line.substr(line.find('/')));
@@ -74,7 +104,7 @@ std::set<std::string> mapped_files(const Tree& tree, pid_t ancestor) {
   std::set<std::string> tracked;
   for (const std::string& path : mapped) {
     const std::optional<std::string> key = tree.key_of(path);
-    if (key && tree.is_tracked(*key)) tracked.insert(*key);
+    if (key && tree.is_tracked_file(*key) && !is_lock_table(tree, *key)) tracked.insert(*key);
   }
   return tracked;
 }

@@ -10,7 +10,8 @@
 
 namespace dqlite::launcher::files {
 
-// Returns the keys of the tracked files that descendants of `ancestor` have mapped for writing, as far as /proc shows them.
+// Returns the keys of the tracked files that descendants of `ancestor` have mapped for writing, as far as /proc shows them. Leaves out
+// the files that have only locks.
 std::set<std::string> mapped_files(const Tree& tree, pid_t ancestor);
 // True if those processes have the file open for writing, and only with O_APPEND.
 bool is_only_appended(const FileInfo& file, pid_t ancestor);

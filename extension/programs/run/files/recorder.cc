@@ -15,6 +15,11 @@ namespace {
 // The kernel queues an event just after its change is visible. A round without any event is right in spite of that, so the first
 // rounds wait for one. Later rounds accept events of other keys, because a busy program always changes some file.
 constexpr int kSilentRounds = 3;
+// A larger file that is mapped for writing is marked, because comparing it would delay each response.
+constexpr off_t kMaxPolledBytes = 64 << 10;
+
+using Form = FollowedDatabases::Form;
+using Use = FollowedDatabases::Use;
 
 // truncate() and utimensat() cause the event of a write, but none of a close. The kernel refuses a lease if the file has a writer,
 // and also to other users than its owner.
@@ -108,11 +113,39 @@ void Recorder::close_files() {
   notice_changes();
   changes_.keys.merge(watch_.take_written());
   changes_.keys.merge(links_.other_hard_links());
-  review({});
+  set_mapped({});
+  review();
+}
+
+void Recorder::set_mapped(const std::set<std::string>& keys) {
+  for (const std::string& key : std::exchange(mapped_, keys)) {
+    if (!keys.contains(key)) read_again(key);
+  }
+  poll();
+}
+
+void Recorder::set_other_marks(const Marks& marks) {
+  must_publish_ |= std::exchange(other_marks_, marks) != marks;
+}
+
+// Notices the changes that cause no event.
+void Recorder::poll() {
+  std::set<std::string> large;
+  small_mapped_.clear();
+  for (const std::string& key : mapped_) {
+    const std::optional<Tree::Found> found = tree_.find(key);
+    if (found) (found->info.st_size > kMaxPolledBytes ? large : small_mapped_).insert(key);
+  }
+  changes_.keys.insert(small_mapped_.begin(), small_mapped_.end());
+  must_publish_ |= held_.set_mapped(large);
+
+  links_.poll();
+  must_publish_ |= held_.set_links(links_.data_links());
 }
 
 Status Recorder::flush(Deadline deadline) {
   notice_changes();
+  if (needs_polling()) poll();
   if (!has_changes()) return Status::ok();
 
   for (int round = 0;; round++) {
@@ -148,7 +181,7 @@ bool Recorder::is_left_out(const std::string& key) const {
 // Returns true if the batch is a state that the directories had.
 Result<bool> Recorder::read_round(bool wants_silence) {
   for (const std::string& key : databases_.lost_keys(has_program_ended_)) stop_following(key, changes_.keys);
-  DQLITE_TRY(databases_.read_ahead());
+  DQLITE_TRY(databases_.read_ahead(has_published_));
   DQLITE_TRY_VALUE(std::set<std::string> unstable, databases_.fix_moment(batch_));
 
   Changes taken = std::exchange(changes_, {});
@@ -232,15 +265,15 @@ Status Recorder::check_volume(const std::set<std::string>& keys) const {
   Head totals;
   for (const std::string& key : keys) {
     const std::optional<Tree::Found> found = tree_.is_tracked(key) ? tree_.find(key) : std::nullopt;
-    if (!found) continue;
+    if (!found || held_.covers(key)) continue;
 
     const auto size = static_cast<uint64_t>(S_ISREG(found->info.st_mode) ? found->info.st_size : 0);
-    if (size > kLargeFileBytes && why_unstorable(tree_, *found, writer_.limits().file_bytes)) continue;
+    if (size > kLargeFileBytes && why_unstorable(tree_, *found, writer_.limits())) continue;
 
     totals.count++;
     totals.bytes += size;
   }
-  return writer_.limits().check_totals(totals, {});
+  return check_totals(writer_.limits(), totals, {});
 }
 
 // A key that has vanished meanwhile counts as deleted. Its event makes the next round read it again.
@@ -257,6 +290,10 @@ Status Recorder::read_key(const std::string& key) {
 
   const std::optional<Tree::Found>& found = *examined;
   const bool is_directory = found && S_ISDIR(found->info.st_mode);
+  if (!is_directory && tree_.selection().is_beside_excluded_database(key)) {
+    batch_[key] = std::nullopt;
+    return Status::ok();
+  }
   if (found && (is_directory || !databases_.covers(key))) {
     DQLITE_TRY_VALUE(const bool is_held, maybe_hold_back(key, *found));
     if (is_held) return Status::ok();
@@ -357,7 +394,13 @@ Status Recorder::publish() {
   // All that was read would look deleted.
   DQLITE_TRY(tree_.check_in_place());
   must_publish_ = true;
-  DQLITE_TRY(writer_.publish(batch_));
+  DQLITE_TRY(writer_.write_spooled_pages([this] { notice_changes(); }));
+
+  held_.set_links(links_.data_links());
+  DQLITE_TRY_VALUE(Marks marks, held_.prepare_marks());
+  marks.insert(other_marks_.begin(), other_marks_.end());
+  DQLITE_TRY(writer_.publish(batch_, marks));
+  has_marks_ = !marks.empty();
   if (!has_published_) DQLITE_TRY(RunRecord(applied_).remove_clean_stop());
   has_published_ = true;
   must_publish_ = false;
@@ -382,14 +425,14 @@ Status Recorder::publish() {
 
 // --- databases that are stored page by page ---
 
-// Returns true if the key belongs to a followed database now. Its side files leave the store with the first publication of its pages.
-Result<bool> Recorder::maybe_follow(const std::string& key, bool is_large_and_open) {
+// Returns kPaged if the key belongs to a followed database now. Its side files leave the store with the first publication of its pages.
+Result<Form> Recorder::maybe_follow(const std::string& key, Use use) {
   const std::string main = main_file_of(key);
-  if (main != key && !is_large_and_open) return false;
-  if (main_file_of(main) != main) return false;  // such as "a-wal-wal"
+  if (main != key && use == Use::kClosed) return Form::kOrdinary;
+  if (main_file_of(main) != main) return Form::kOrdinary;  // such as "a-wal-wal"
 
-  DQLITE_TRY_VALUE(const bool is_followed, databases_.maybe_follow(main, is_large_and_open));
-  if (!is_followed) return false;
+  DQLITE_TRY_VALUE(const Form form, databases_.maybe_follow(main, use));
+  if (form != Form::kPaged) return form;
 
   has_new_database_ = true;
   unstable_key_ = main;
@@ -399,7 +442,7 @@ Result<bool> Recorder::maybe_follow(const std::string& key, bool is_large_and_op
     held_.release(member);
     read_again(member);
   }
-  return true;
+  return form;
 }
 
 void Recorder::stop_following(const std::string& key, std::set<std::string>& changed_keys) {
@@ -425,20 +468,35 @@ void Recorder::hold_back(const std::string& key, Cause cause, Scope scope) {
 
 // Returns true if the key is held back now.
 Result<bool> Recorder::maybe_hold_back(const std::string& key, const Tree::Found& found) {
-  if (const std::optional<Cause> cause = why_unstorable(tree_, found, writer_.limits().file_bytes)) {
+  if (const std::optional<Cause> cause = why_unstorable(tree_, found, writer_.limits());
+      cause && cause != Cause::kTooLarge) {
     hold_back(key, *cause, S_ISDIR(found.info.st_mode) ? Scope::kTree : Scope::kFile);
     return true;
   }
 
   if (!S_ISREG(found.info.st_mode)) return false;
 
-  const bool is_large = static_cast<uint64_t>(found.info.st_size) > databases_.settings().large_bytes;
-  const bool is_open = is_large && watch_.is_being_written(key) && may_have_writer(found.place);
-  DQLITE_TRY_VALUE(const bool is_followed, maybe_follow(key, is_open));
-  if (is_followed || !is_open) return false;
+  const auto size = static_cast<uint64_t>(found.info.st_size);
+  const bool is_large = size > databases_.settings().large_bytes;
+  const bool exceeds_limit = size > writer_.limits().file_bytes;
+  const auto is_database = [&] { return base::has_sqlite_header(tree_.path_of(main_file_of(key))); };
+  const bool is_open = watch_.is_being_written(key) &&
+                       (is_large || (databases_.are_pages_in_use() && is_database())) &&
+                       may_have_writer(found.place);
+  const Use use = exceeds_limit || (is_open && is_large) ? Use::kLarge
+                  : is_open                              ? Use::kSmallAndOpen
+                                                         : Use::kClosed;
+  DQLITE_TRY_VALUE(const Form form, maybe_follow(key, use));
+  if (form == Form::kPaged) return false;
+
+  if (form == Form::kTooLarge || exceeds_limit) {
+    hold_back(form == Form::kTooLarge ? main_file_of(key) : key, Cause::kTooLarge, Scope::kFile);
+    return true;
+  }
+  if (use != Use::kLarge) return false;
 
   // Comparing a whole database at each commit would take too long.
-  if (!base::has_sqlite_header(tree_.path_of(main_file_of(key)))) {
+  if (!is_database()) {
     const auto last = [&] { return last_content(key, found.info.st_ino); };
     DQLITE_TRY_VALUE(const bool is_read, open_files_.is_read_at_each_change(key, found.place, last));
     if (is_read) return false;
@@ -479,9 +537,10 @@ Status Recorder::review_held_files(std::set<std::string>& keys) {
   return Status::ok();
 }
 
-// Takes the keys of the large files of which a round has had no consistent read.
+// Takes the keys of the databases and large files of which a round has had no consistent read.
 void Recorder::hold_back_unstable_files(std::set<std::string> keys) {
   keys.erase(databases_.settings().program_database);
+  std::erase_if(keys, [this](const std::string& key) { return databases_.is_at_commit(key); });
   if (!has_new_database_)
     std::erase_if(unstable_since_,
                   [&](const auto& each) { return !keys.contains(each.first) && !held_.covers(each.first); });
@@ -489,41 +548,41 @@ void Recorder::hold_back_unstable_files(std::set<std::string> keys) {
   const Deadline now = Clock::now();
   for (const std::string& key : keys) {
     const auto [since, is_first] = unstable_since_.try_emplace(key, now);
-    if (!is_first && now >= since->second + databases_.settings().read_timeout)
+    if (is_first || now < since->second + databases_.settings().read_timeout) continue;
+
+    if (databases_.make_ordinary(key)) {
+      stop_following(key, changes_.keys);
+    } else {
       hold_back(key, Cause::kUnstable, Scope::kFile);
+    }
   }
 }
 
 // --- between the flushes ---
 
-void Recorder::review(const std::set<std::string>& mapped) {
-  for (const std::string& key : held_.mapped()) {
-    if (!mapped.contains(key)) read_again(key);
-  }
-  must_publish_ |= mapped != held_.mapped();
-  held_.set_mapped(mapped);
-
-  databases_.review(Clock::now());
+void Recorder::review(Deadline now) {
+  (void)databases_.compare_some(now);  // the next review retries
   for (const auto& [key, hold] : held_.holds()) {
-    // A large database may have become readable without an event, or the cluster may allow its form now.
+    // A large database may have become readable without an event, the cluster may allow its form now, or the store may have room.
     if (hold.cause == Cause::kUnstable) due_retries_.insert(key);
+    const bool may_take_pages = hold.cause == Cause::kLargeOpenFile || hold.cause == Cause::kTooLarge;
     if (hold.cause == Cause::kUnstable ||
-        (hold.cause == Cause::kLargeOpenFile && base::has_sqlite_header(tree_.path_of(main_file_of(key)))))
+        (may_take_pages && base::has_sqlite_header(tree_.path_of(main_file_of(key)))))
       read_again(key);
     if (hold.cause != Cause::kUnreadable && hold.cause != Cause::kCopyOfKey) continue;
 
     const std::optional<Tree::Found> found = tree_.find(key);
-    if (!found || !why_unstorable(tree_, *found, writer_.limits().file_bytes)) read_again(key);
+    if (!found || !why_unstorable(tree_, *found, writer_.limits())) read_again(key);
   }
   links_.review();
+  poll();
 }
 
 Result<std::set<std::string>> Recorder::secrets_with_stored_copies() {
   std::set<std::string> keys = tree_.secrets();
   const auto add_copy = [&](const std::string& key, const std::optional<Entry>&) {
     const std::optional<Tree::Found> found = tree_.is_tracked(key) ? tree_.find(key) : std::nullopt;
-    if (found && why_unstorable(tree_, *found, writer_.limits().file_bytes) == Cause::kCopyOfKey)
-      keys.insert(key);
+    if (found && why_unstorable(tree_, *found, writer_.limits()) == Cause::kCopyOfKey) keys.insert(key);
   };
   for (const std::string& secret : tree_.secret_contents())
     DQLITE_TRY(store_.list_with_size(secret.size(), add_copy));

@@ -48,8 +48,14 @@ class Recorder {
   void close_files();
   // Makes the next flush read a key.
   void read_again(const std::string& key) { changes_.keys.insert(key); }
-  // Called every few seconds with the keys of the mapped files. Notices the changes of unprotected paths that cause no event.
-  void review(const std::set<std::string>& mapped);
+  // Takes the keys of the files that are mapped for writing.
+  void set_mapped(const std::set<std::string>& keys);
+  // Takes the marks of paths that are not tracked.
+  void set_other_marks(const Marks& marks);
+  // True if some changes cause no event, so that each barrier needs a flush.
+  [[nodiscard]] bool needs_polling() const { return !small_mapped_.empty() || links_.needs_polling(); }
+  // Called every few seconds. Notices the changes of unprotected paths that cause no event.
+  void review(Deadline now = Clock::now());
   // Returns the keys of the node's secrets, and of their copies in the store.
   Result<std::set<std::string>> secrets_with_stored_copies();
   // Removes those keys from the store. No machine deletes its own for that.
@@ -61,12 +67,15 @@ class Recorder {
   // Returns the paths of the large open files, including those that are not listed as unprotected yet.
   [[nodiscard]] std::vector<std::string> delayed_paths() const;
   [[nodiscard]] UnprotectedList unprotected(Deadline now) const;
+  // True if the last publication had marks, including those whose loss is accepted.
+  [[nodiscard]] bool has_marks() const { return has_marks_; }
   [[nodiscard]] const FollowedDatabases& databases() const { return databases_; }
 
  private:
   using Scope = HeldBack::Scope;
 
   void drain();
+  void poll();
   Status resume_databases();
   Status watch(const std::string& prefix, const std::function<void(const std::string&)>& take);
   bool is_as_compared(const std::string& key);
@@ -82,7 +91,7 @@ class Recorder {
   Result<Entry> last_content(const std::string& key, ino_t inode);
   Status publish();
 
-  Result<bool> maybe_follow(const std::string& key, bool is_large_and_open);
+  Result<FollowedDatabases::Form> maybe_follow(const std::string& key, FollowedDatabases::Use use);
   void stop_following(const std::string& key, std::set<std::string>& changed_keys);
 
   void hold_back(const std::string& key, Cause cause, Scope scope);
@@ -101,6 +110,10 @@ class Recorder {
   FollowedDatabases databases_{tree_, store_, writer_, watch_, [this] { drain(); }};
   OpenFiles open_files_;
   Uploads uploads_{tree_, writer_};
+  std::set<std::string> mapped_;
+  std::set<std::string> small_mapped_;  // those that each flush reads
+  Marks other_marks_;
+  bool has_marks_ = false;
   Changes changes_;
   Batch batch_;
   bool must_publish_ = true;

@@ -56,10 +56,11 @@ std::array<std::string, 4> database_files_of(const std::string& key) {
 }
 
 Result<Selection> Selection::of(const std::vector<std::string>& directories,
-                                const std::vector<std::string>& patterns, const std::string& node_directory) {
+                                const std::vector<std::string>& patterns,
+                                const std::string& database_directory) {
   Selection selection;
   for (const std::string& typed : directories)
-    DQLITE_TRY(selection.add_root(typed, node_directory).in("invalid --files '" + typed + "'"));
+    DQLITE_TRY(selection.add_root(typed, database_directory).in("invalid --files '" + typed + "'"));
   for (const std::string& typed : patterns)
     DQLITE_TRY(selection.add_exclusion(typed).in("invalid --files-exclude '" + typed + "'"));
 
@@ -69,7 +70,7 @@ Result<Selection> Selection::of(const std::vector<std::string>& directories,
   return selection;
 }
 
-Status Selection::add_root(const std::string& typed, const std::string& node_directory) {
+Status Selection::add_root(const std::string& typed, const std::string& database_directory) {
   if (typed.empty()) return {Code::kInvalid, "expected a directory"};
 
   const std::string path = without_final_slashes(vfs::normal_path(vfs::with_home(typed)));
@@ -90,8 +91,8 @@ Status Selection::add_root(const std::string& typed, const std::string& node_dir
       return {Code::kInvalid, "it overlaps " + other.path + "; name only the outer directory"};
   }
 
-  const std::string node = with_final_slash(node_directory);
-  roots_.push_back({resolved.starts_with(node) ? "./" + resolved.substr(node.size()) : path + "/", path});
+  const std::string base = with_final_slash(database_directory);
+  roots_.push_back({resolved.starts_with(base) ? "./" + resolved.substr(base.size()) : path + "/", path});
   return Status::ok();
 }
 
@@ -141,6 +142,21 @@ bool Selection::contains(const std::string& key) const {
     if (is_excluded(*root, path)) return false;
   }
   return true;
+}
+
+bool Selection::is_beside_excluded_database(const std::string& key) const {
+  if (exclusions_.empty()) return false;
+
+  const std::string main = main_file_of(key);
+  return main != key && !contains(main);
+}
+
+std::optional<std::string> Selection::key_of_typed_path(const std::string& path) const {
+  for (const Root& root : roots_) {
+    if ((path + "/").starts_with(root.path + "/"))
+      return without_final_slashes(without_final_slashes(root.prefix) + path.substr(root.path.size()));
+  }
+  return std::nullopt;
 }
 
 bool Selection::contains_path(const std::string& path) const {

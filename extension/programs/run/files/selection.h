@@ -1,6 +1,6 @@
 // The directories of `--files`, the patterns of `--files-exclude`, and the keys that name their files on all machines.
 //
-// A key is the prefix of a directory and a path within it. The prefix is relative if the directory is the node's or below it
+// A key is the prefix of a directory and a path within it. The prefix is relative if the directory is that of --database or below it
 // ("./", "./uploads/"), and otherwise absolute ("/srv/uploads/").
 #pragma once
 
@@ -26,9 +26,10 @@ struct Root {
 
 class Selection {
  public:
-  // `node_directory` has no symbolic links. Returns kInvalid if the options make no sense. A directory may be missing.
+  // `database_directory` has no symbolic links. Returns kInvalid if the options make no sense. A directory may be missing.
   static Result<Selection> of(const std::vector<std::string>& directories,
-                              const std::vector<std::string>& patterns, const std::string& node_directory);
+                              const std::vector<std::string>& patterns,
+                              const std::string& database_directory);
 
   [[nodiscard]] const std::vector<Root>& roots() const { return roots_; }
   // Returns null if the key is in no directory.
@@ -37,6 +38,10 @@ class Selection {
   [[nodiscard]] std::string parent_of(const std::string& key) const;
   // False for a key that is malformed, outside the directories, excluded, or part of a node's own directory.
   [[nodiscard]] bool contains(const std::string& key) const;
+  // True if the key has the name of a side file of an excluded database. Unless it is a directory, it is excluded too.
+  [[nodiscard]] bool is_beside_excluded_database(const std::string& key) const;
+  // Returns the key of a path that begins with a Root::path. For a selected directory, that is its prefix without the slash.
+  [[nodiscard]] std::optional<std::string> key_of_typed_path(const std::string& path) const;
   // True if a file with this absolute path would be stored.
   [[nodiscard]] bool contains_path(const std::string& path) const;
   // Returns the options in a form that is the same on all machines if they mean the same.
@@ -48,7 +53,7 @@ class Selection {
     std::string pattern;  // matches a whole path if it begins with a slash, and otherwise any name
   };
 
-  Status add_root(const std::string& typed, const std::string& node_directory);
+  Status add_root(const std::string& typed, const std::string& database_directory);
   Status add_exclusion(std::string pattern);
   [[nodiscard]] bool is_excluded(const Root& root, const std::string& path) const;
 

@@ -108,6 +108,39 @@ FrameHeader frame_header_in(const uint8_t* in) {
   return {get_big_endian(in), get_big_endian(in + 4), get_pair(in + 8), get_pair(in + 16)};
 }
 
+constexpr std::array<uint8_t, 8> kJournalMagic{0xd9, 0xd5, 0x05, 0xf9, 0x20, 0xa1, 0x63, 0xd7};
+
+struct JournalHeader {
+  uint32_t records;  // UINT32_MAX if only the checksums show their end
+  uint32_t nonce;
+  DatabaseSize size;
+  uint32_t sector_bytes;
+
+  bool operator==(const JournalHeader&) const = default;
+};
+
+std::optional<JournalHeader> read_journal_header(const Descriptor& file, uint64_t offset) {
+  std::array<uint8_t, 28> bytes{};
+  if (!read_whole(file, offset, bytes) || !std::ranges::equal(ByteView(bytes).first(8), kJournalMagic))
+    return std::nullopt;
+  return JournalHeader{get_big_endian(&bytes[8]),
+                       get_big_endian(&bytes[12]),
+                       {get_big_endian(&bytes[24]), get_big_endian(&bytes[16])},
+                       get_big_endian(&bytes[20])};
+}
+
+// Returns the page number of a record, or 0 if it is invalid. `record` is a buffer for the number and the page.
+uint32_t read_journal_record(const Descriptor& file, uint64_t offset, uint32_t nonce, Bytes& record) {
+  // SQLite writes the checksum last, and it covers only every 200th byte. So it is read first.
+  std::array<uint8_t, 4> stored{};
+  if (!read_whole(file, offset + record.size(), stored) || !read_whole(file, offset, record)) return 0;
+
+  const ByteView page = ByteView(record).subspan(4);
+  uint32_t checksum = nonce;
+  for (size_t at = page.size(); at > 200; at -= 200) checksum += page[at - 200];
+  return checksum == get_big_endian(stored.data()) ? get_big_endian(record.data()) : 0;
+}
+
 }  // namespace
 
 // --- the main file and its journal ---
@@ -166,6 +199,58 @@ Result<Descriptor> open_side_file(const Place& main, const char* ending) {
   Result<Descriptor> file = side.open_file(info);
   if (file.status().code() == Code::kNotFound) return Descriptor();
   return file;
+}
+
+std::optional<HotJournal> HotJournal::open(const Place& main) {
+  Result<Descriptor> file = open_side_file(main, "-journal");
+  const std::optional<JournalHeader> header = file.is_ok() ? read_journal_header(*file, 0) : std::nullopt;
+  if (!header || !is_page_size(header->size.page_size) || header->size.pages == 0) return std::nullopt;
+  if (header->sector_bytes < 32 || header->sector_bytes > 65536 || !std::has_single_bit(header->sector_bytes))
+    return std::nullopt;
+
+  HotJournal journal;
+  journal.file_ = std::move(*file);
+  journal.size_ = header->size;
+  journal.nonce_ = header->nonce;
+  journal.sector_bytes_ = header->sector_bytes;
+  return journal;
+}
+
+void HotJournal::find_pages(const std::function<void(uint32_t)>& take) {
+  Bytes record(4 + size_.page_size);
+  const uint64_t record_bytes = record.size() + 4;
+  while (const std::optional<JournalHeader> header = read_journal_header(file_, segment_)) {
+    uint64_t offset = segment_ + sector_bytes_ + records_ * record_bytes;
+    for (; records_ < header->records; records_++, offset += record_bytes) {
+      const uint32_t number = read_journal_record(file_, offset, header->nonce, record);
+      if (number == 0) return;
+      if (offset_of_.try_emplace(number, offset + 4).second) take(number);
+    }
+
+    // The count in a header is final only when the next header exists.
+    const uint64_t next = (offset + sector_bytes_ - 1) / sector_bytes_ * sector_bytes_;
+    if (!read_journal_header(file_, next)) return;
+    if (read_journal_header(file_, segment_) != header) continue;
+
+    segment_ = next;
+    records_ = 0;
+  }
+}
+
+bool HotJournal::read_page(uint32_t number, std::span<uint8_t> page) const {
+  return read_whole(file_, offset_of_.at(number), page);
+}
+
+// The name of a super-journal ends the file with the magic. A transaction ends by deleting, truncating or clearing its journal.
+bool HotJournal::is_pending() const {
+  std::array<uint8_t, kJournalMagic.size()> end{};
+  const uint64_t file_bytes = size_of(file_);
+  if (file_bytes < end.size() || !read_whole(file_, file_bytes - end.size(), end) || end == kJournalMagic)
+    return false;
+
+  const std::optional<JournalHeader> header = read_journal_header(file_, 0);
+  FileInfo info{};
+  return header && header->nonce == nonce_ && ::fstat(file_.get(), &info) == 0 && info.st_nlink != 0;
 }
 
 // --- the WAL ---

@@ -2,8 +2,10 @@
 // them. Nothing here writes or takes a lock. The files may have any content, and may change during a call. One thread.
 #pragma once
 
+#include <functional>
 #include <optional>
 #include <span>
+#include <unordered_map>
 
 #include "extension/programs/run/files/directory.h"
 
@@ -38,6 +40,32 @@ MainLock main_lock_of(const Descriptor& main);
 enum class Journal : uint8_t { kMissing, kCold, kHot };
 // Returns kHot for a journal that cannot be read.
 Journal journal_of(const Place& main);
+
+// The journal of one transaction that is open, or awaits its rollback. The last commit is the main file with these pages and this size.
+class HotJournal {
+ public:
+  // Returns nothing if the journal is not hot, or if its transaction creates the database.
+  static std::optional<HotJournal> open(const Place& main);
+
+  [[nodiscard]] const DatabaseSize& size() const { return size_; }
+  // Finds the pages that have been added, and passes their numbers. SQLite adds a page before it overwrites it in the main file.
+  void find_pages(const std::function<void(uint32_t)>& take = [](uint32_t) {});
+  [[nodiscard]] bool has_page(uint32_t number) const { return offset_of_.contains(number); }
+  [[nodiscard]] bool read_page(uint32_t number, std::span<uint8_t> page) const;
+  // False once the transaction has ended. Also false if the journal names a super-journal, on which the outcome then depends.
+  [[nodiscard]] bool is_pending() const;
+
+ private:
+  HotJournal() = default;
+
+  Descriptor file_;
+  DatabaseSize size_;
+  uint32_t nonce_ = 0;
+  uint32_t sector_bytes_ = 0;
+  uint64_t segment_ = 0;                              // the offset of the last header that was found
+  uint32_t records_ = 0;                              // that were found after it
+  std::unordered_map<uint32_t, uint64_t> offset_of_;  // by page
+};
 
 // The last commit in a WAL. The salt changes when SQLite restarts the WAL, which adds one to its upper half.
 struct WalCommit {

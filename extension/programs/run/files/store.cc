@@ -9,6 +9,8 @@ namespace {
 
 constexpr int64_t kFirstFormat = 1;
 constexpr int64_t kPagedFormat = 2;
+// The store has marks, or a database that is larger than an ordinary file may be.
+constexpr int64_t kMarkedFormat = 3;
 
 // `entry.content` is the target of a link, or the list of a file's ChunkRefs as in codec/fields.h. A deleted key keeps its row, with
 // mode 0, as long as its version is in `batch`. The counts of uses are apart from the chunks, so that an update rewrites no chunk.
@@ -37,13 +39,18 @@ constexpr const char* kRunAdditions = R"(
     ALTER TABLE head ADD epoch;
     CREATE TABLE launcher(member INTEGER PRIMARY KEY))";
 
+// marks.h describes the first two, and shared_storage.h the third.
+constexpr const char* kMarkTables = R"(
+    CREATE TABLE IF NOT EXISTS mark(key BLOB PRIMARY KEY, path, cause, detail, machine) WITHOUT ROWID;
+    CREATE TABLE IF NOT EXISTS accepted_loss(key BLOB PRIMARY KEY) WITHOUT ROWID;
+    CREATE TABLE IF NOT EXISTS probe(key BLOB PRIMARY KEY) WITHOUT ROWID)";
+
 // The content of a paged entry is an empty list of chunks, followed by its Pages. Each page has a chunk of its own, which is in
 // `chunk_use` only while it is unused. `page_change.numbers` lists the pages that a version has written.
 constexpr const char* kPageTables = R"(
     CREATE TABLE paged_file(file INTEGER PRIMARY KEY, key);
     CREATE TABLE page(file, number, chunk, checksum, PRIMARY KEY(file, number)) WITHOUT ROWID;
-    CREATE TABLE page_change(version, file, numbers, PRIMARY KEY(version, file)) WITHOUT ROWID;
-    PRAGMA user_version = 2)";
+    CREATE TABLE page_change(version, file, numbers, PRIMARY KEY(version, file)) WITHOUT ROWID)";
 
 constexpr const char* kHasNoTables = "SELECT count(*) = 0 FROM sqlite_schema";
 
@@ -108,21 +115,42 @@ Status Store::create() {
 }
 
 Status Store::extend_for_runs() {
-  DQLITE_TRY_VALUE(const int64_t is_extended,
-                   database_.number("SELECT 1 FROM sqlite_schema WHERE name = 'launcher'"));
-  return is_extended != 0 ? Status::ok() : database_.run_script(kRunAdditions);
+  DQLITE_TRY_VALUE(const bool is_extended, has_table("launcher"));
+  if (!is_extended) DQLITE_TRY(database_.run_script(kRunAdditions));
+  return database_.run_script(kMarkTables);
 }
 
 Status Store::extend_for_pages() {
+  DQLITE_TRY_VALUE(const bool has_pages, has_table("page"));
+  return has_pages ? Status::ok() : database_.run_script(kPageTables);
+}
+
+Status Store::update_format(uint64_t max_ordinary_bytes) {
+  const char* find_large = "SELECT 1 FROM paged_file JOIN entry USING(key) WHERE size > ? LIMIT 1";
+  DQLITE_TRY_VALUE(const bool has_pages, has_table("page"));
+  DQLITE_TRY_VALUE(const int64_t has_large,
+                   has_pages ? database_.number(find_large, {max_ordinary_bytes}) : 0);
+  DQLITE_TRY_VALUE(const int64_t has_marks, database_.number("SELECT 1 FROM mark LIMIT 1"));
+
+  const int64_t wanted = has_marks != 0 || has_large != 0 ? kMarkedFormat
+                         : has_pages                      ? kPagedFormat
+                                                          : kFirstFormat;
   DQLITE_TRY_VALUE(const int64_t format, database_.number("PRAGMA user_version"));
-  return format == kPagedFormat ? Status::ok() : database_.run_script(kPageTables);
+  if (format == wanted) return Status::ok();
+  return database_.run_script(("PRAGMA user_version = " + std::to_string(wanted)).c_str());
+}
+
+Result<bool> Store::has_table(const std::string& name) {
+  DQLITE_TRY_VALUE(const int64_t exists,
+                   database_.number("SELECT 1 FROM sqlite_schema WHERE name = CAST(? AS TEXT)", {name}));
+  return exists != 0;
 }
 
 Result<std::optional<Head>> Store::head() {
   std::optional<Head> head;
   DQLITE_TRY_VALUE(const int64_t format, database_.number("PRAGMA user_version"));
   if (format == 0) return head;
-  if (format != kFirstFormat && format != kPagedFormat)
+  if (format < kFirstFormat || format > kMarkedFormat)
     return Status(Code::kUnsupported, "the stored files have format " + std::to_string(format) +
                                           "; upgrade dqlite on this machine");
 
@@ -187,8 +215,8 @@ Result<Bytes> Store::read_chunk(const ChunkRef& chunk) {
 
 Result<std::set<std::string>> Store::paged_keys() {
   std::set<std::string> keys;
-  DQLITE_TRY_VALUE(const int64_t format, database_.number("PRAGMA user_version"));
-  if (format != kPagedFormat) return keys;
+  DQLITE_TRY_VALUE(const bool has_pages, has_table("page"));
+  if (!has_pages) return keys;
 
   DQLITE_TRY(database_.run("SELECT key FROM paged_file", {},
                            [&keys](const SqlRow& row) { keys.insert(row.text(0)); }));
@@ -245,9 +273,8 @@ Result<Offers> Store::offers() {
     offers[row.bits(0)] = {.filled_roots = row.bits(1) == kEmptyDigest ? 0U : 1U, .digest = row.bits(1)};
   }));
 
-  DQLITE_TRY_VALUE(const int64_t has_details,
-                   database_.number("SELECT 1 FROM sqlite_schema WHERE name = 'offer_detail'"));
-  if (has_details == 0) return offers;
+  DQLITE_TRY_VALUE(const bool has_details, has_table("offer_detail"));
+  if (!has_details) return offers;
 
   DQLITE_TRY(database_.run("SELECT * FROM offer_detail", {}, [&offers](const SqlRow& row) {
     Offer& offer = offers[row.bits(0)];

@@ -61,10 +61,13 @@ class Store {
   Result<bool> exists();
   // Does nothing if the store exists. Must be called outside a transaction.
   Status create();
-  // Adds what a holder from 0.25 on needs. Must be called within a write transaction.
+  // Adds the tables that a holder needs. Must be called within a write transaction.
   Status extend_for_runs();
-  // Raises the format, which older launchers then refuse. Must be called within a write transaction.
+  // These two must be called within a write transaction. The first must be followed by the second.
   Status extend_for_pages();
+  // Sets the lowest format that the content allows, so that exactly those launchers refuse the store that would misread it.
+  Status update_format(uint64_t max_ordinary_bytes);
+  Result<bool> has_table(const std::string& name);
   // Returns nothing until the first content is published. The functions below need a head.
   Result<std::optional<Head>> head();
   Result<Ancestry> ancestry_of(const Position& position, const Head& head);

@@ -8,8 +8,6 @@
 namespace dqlite::launcher::files {
 namespace {
 
-// A larger transaction would delay the COMMITs of the program for longer.
-constexpr size_t kTransactionBytes = 2 << 20;
 constexpr size_t kGarbageChunksAtOnce = 256;
 // Less free space is not worth shrinking the store.
 constexpr uint64_t kSpareBytes = 16 << 20;
@@ -25,19 +23,19 @@ int64_t last_forgotten(int64_t version) {
 
 }  // namespace
 
-Status Limits::check_totals(const Head& next, const Head& before) const {
+Status check_totals(const Limits& limits, const Head& next, const Head& before) {
   const std::string remedy = "; delete some, or leave them out with --files-exclude";
-  if (next.count > count && next.count > before.count)
-    return {Code::kRefused, "too many files for --files: the limit is " + std::to_string(count) + remedy};
-  if (next.bytes > total_bytes && next.bytes > before.bytes)
+  if (next.count > limits.count && next.count > before.count)
+    return {Code::kRefused,
+            "too many files for --files: the limit is " + std::to_string(limits.count) + remedy};
+  if (next.bytes > limits.total_bytes && next.bytes > before.bytes)
     return {Code::kRefused, "the files are too large for --files: the limit is " +
-                                base::megabytes_text(total_bytes) + remedy};
+                                base::megabytes_text(limits.total_bytes) + remedy};
   return Status::ok();
 }
 
-Result<StoreWriter> StoreWriter::open(Store& store, std::string selection, const RunId& run,
-                                      const Limits& limits) {
-  StoreWriter writer(store, std::move(selection), run, limits);
+Result<StoreWriter> StoreWriter::open(Store& store, WriterSettings settings) {
+  StoreWriter writer(store, std::move(settings));
   DQLITE_TRY(store.database().run("PRAGMA secure_delete = OFF"));
   DQLITE_TRY(store.create());
   DQLITE_TRY(store.database().write([&] {
@@ -65,7 +63,7 @@ Status StoreWriter::check_unchanged() {
 
 // The bytes are compared, because the checksum does not resist an attacker who uploads files.
 Result<ChunkRef> StoreWriter::add_chunk(ByteView data, uint64_t checksum) {
-  if (pending_bytes_ >= kTransactionBytes) DQLITE_TRY(write_chunks());
+  if (pending_bytes_ >= limits().transaction_bytes) DQLITE_TRY(write_chunks());
 
   const char* find_equal =
       "SELECT id FROM chunk_use JOIN chunk USING(id) WHERE checksum = ? AND data = ? LIMIT 1";
@@ -152,16 +150,17 @@ Result<bool> StoreWriter::shrink() {
 Result<PageChanges*> StoreWriter::open_pages(const std::string& key) {
   DQLITE_TRY_VALUE(const std::optional<Entry> stored, store_.find(key));
   pages_.erase(key);
-  if (stored && stored->pages && stored->is_valid() && stored->size <= limits_.file_bytes &&
+  if (stored && stored->pages && stored->is_valid() && stored->size <= limits().database_bytes &&
       attempts_.empty())
-    return &pages_.try_emplace(key, store_, *stored->pages, stored->page_count()).first->second;
+    return &pages_.try_emplace(key, store_, *stored->pages, stored->page_count(), settings_.spool_path)
+                .first->second;
 
   // No stored file has this ID, because each has a chunk with a higher ID than its own.
-  return &pages_.try_emplace(key, store_, Pages{++last_chunk_id_}, 0).first->second;
+  return &pages_.try_emplace(key, store_, Pages{++last_chunk_id_}, 0, settings_.spool_path).first->second;
 }
 
 Status StoreWriter::maybe_write_ahead(PageChanges& changes) {
-  if (changes.bytes_in_memory() < kTransactionBytes) return Status::ok();
+  if (changes.bytes_in_memory() < limits().transaction_bytes) return Status::ok();
 
   const int64_t first_id = last_chunk_id_ + 1;
   last_chunk_id_ += static_cast<int64_t>(changes.pages_in_memory());
@@ -174,8 +173,24 @@ Status StoreWriter::maybe_write_ahead(PageChanges& changes) {
   return Status::ok();
 }
 
+Status StoreWriter::maybe_spool(PageChanges& changes) const {
+  return changes.bytes_in_memory() < limits().transaction_bytes ? Status::ok() : changes.spool();
+}
+
+Status StoreWriter::write_spooled_pages(const std::function<void()>& between) {
+  for (auto& [key, changes] : pages_) {
+    for (;; between()) {
+      DQLITE_TRY_VALUE(const bool has_pages, changes.unspool(limits().transaction_bytes));
+      if (!has_pages) break;
+      DQLITE_TRY(maybe_write_ahead(changes));
+    }
+  }
+  return Status::ok();
+}
+
 Status StoreWriter::write_pages(const std::string& key, const Entry& before, const Entry& after,
                                 int64_t version) {
+  may_change_format_ |= (before.size > limits().file_bytes) != (after.size > limits().file_bytes);
   const bool is_same_file = before.pages && after.pages && before.pages->file == after.pages->file;
   if (before.pages && (!is_same_file || after.page_count() < before.page_count()))
     DQLITE_TRY(truncate_pages(store_, before.pages->file, is_same_file ? after.page_count() : 0));
@@ -185,6 +200,7 @@ Status StoreWriter::write_pages(const std::string& key, const Entry& before, con
 
   if (!is_same_file) {
     DQLITE_TRY(store_.extend_for_pages());
+    may_change_format_ = true;
     DQLITE_TRY(store_.database().run("REPLACE INTO paged_file VALUES(?, ?)", {after.pages->file, key}));
   }
   DQLITE_TRY(store_.database().run("DELETE FROM page_change WHERE version <= ?", {last_forgotten(version)}));
@@ -226,19 +242,34 @@ Status StoreWriter::write_entry(const std::string& key, const std::optional<Entr
        ByteView(content)});
 }
 
-Result<Head> StoreWriter::write_batch(const Batch& batch, uint64_t nonce) {
+// Returns nothing if the store has the right marks.
+Result<std::optional<StoredMarks>> StoreWriter::marks_to_write(const Marks& marks) {
+  if (!may_have_marks_) return std::optional<StoredMarks>();
+
+  DQLITE_TRY_VALUE(Marks wanted, without_accepted(store_, marks));
+  DQLITE_TRY_VALUE(const StoredMarks stored, read_marks(store_));
+  if (wanted == stored.marks) return std::optional<StoredMarks>();
+  return std::optional(StoredMarks{std::move(wanted), settings_.machine});
+}
+
+Result<Head> StoreWriter::write_batch(const Batch& batch, const Marks& marks, uint64_t nonce) {
   SqlDatabase& database = store_.database();
   DQLITE_TRY_VALUE(const Head before, stored_head());
   Head head = before;
-  head.selection = selection_;
-  head.run = run_;
-  head.position = {before.selection == selection_ ? before.position.store_id : nonce,
+  head.selection = settings_.selection;
+  head.run = settings_.run;
+  head.position = {before.selection == settings_.selection ? before.position.store_id : nonce,
                    before.position.version + 1, nonce};
+
+  DQLITE_TRY_VALUE(const std::optional<StoredMarks> changed_marks, marks_to_write(marks));
+  if (changed_marks) DQLITE_TRY(write_marks(store_, *changed_marks));
+  may_change_format_ = changed_marks.has_value();
 
   DQLITE_TRY(insert_pending());
   std::map<int64_t, int64_t> uses;
   for (const auto& [key, entry] : batch) DQLITE_TRY(write_entry(key, entry, head, uses));
-  DQLITE_TRY(limits_.check_totals(head, before));
+  DQLITE_TRY(check_totals(limits(), head, before));
+  if (may_change_format_) DQLITE_TRY(store_.update_format(limits().file_bytes));
   for (const auto& [id, change] : uses) {
     if (change != 0)
       DQLITE_TRY(database.run("UPDATE chunk_use SET uses = uses + ? WHERE id = ?", {change, id}));
@@ -251,28 +282,33 @@ Result<Head> StoreWriter::write_batch(const Batch& batch, uint64_t nonce) {
   DQLITE_TRY(database.run("INSERT INTO batch VALUES(?, ?)", {position.version, nonce}));
   DQLITE_TRY(database.run(
       "REPLACE INTO head(rowid, store_id, version, nonce, selection, count, bytes, tenure, epoch) VALUES(1, ?, ?, ?, ?, ?, ?, ?, ?)",
-      {position.store_id, position.version, nonce, head.selection, head.count, head.bytes, run_.tenure,
-       run_.epoch}));
+      {position.store_id, position.version, nonce, head.selection, head.count, head.bytes,
+       settings_.run.tenure, settings_.run.epoch}));
   return head;
 }
 
 // The position stays, because a machine that has it still has all files.
 Status StoreWriter::record_run() {
-  if (head_.run == run_) return Status::ok();
+  if (head_.run == settings_.run) return Status::ok();
 
   DQLITE_TRY(store_.database().write([this] {
     DQLITE_TRY(check_unchanged());
-    return store_.database().run("UPDATE head SET tenure = ?, epoch = ?", {run_.tenure, run_.epoch});
+    return store_.database().run("UPDATE head SET tenure = ?, epoch = ?",
+                                 {settings_.run.tenure, settings_.run.epoch});
   }));
-  head_.run = run_;
+  head_.run = settings_.run;
   return Status::ok();
 }
 
-Status StoreWriter::publish(Batch& batch) {
+Status StoreWriter::publish(Batch& batch, const Marks& marks) {
+  may_have_marks_ |= !marks.empty();
+
   // Only a write shows whether an earlier attempt was committed.
-  if (attempts_.empty() && head_.selection == selection_) {
+  if (attempts_.empty() && head_.selection == settings_.selection) {
     DQLITE_TRY(drop_unchanged(batch));
-    if (batch.empty()) {
+    DQLITE_TRY_VALUE(const std::optional<StoredMarks> changed_marks, marks_to_write(marks));
+    if (batch.empty() && !changed_marks) {
+      may_have_marks_ = !marks.empty();
       for (auto& [key, changes] : pages_) changes.note_published();
       DQLITE_TRY(record_run());
       return write_chunks();
@@ -282,12 +318,13 @@ Status StoreWriter::publish(Batch& batch) {
   DQLITE_TRY_VALUE(const uint64_t nonce, base::random_number());
   Head published;
   DQLITE_TRY(store_.database().write([&] {
-    DQLITE_TRY_VALUE(published, write_batch(batch, nonce));
+    DQLITE_TRY_VALUE(published, write_batch(batch, marks, nonce));
     attempts_.insert(nonce);
     return Status::ok();
   }));
 
   head_ = published;
+  may_have_marks_ = !marks.empty();
   attempts_.clear();
   for (auto& [key, changes] : pages_) changes.note_published();
   pending_.clear();

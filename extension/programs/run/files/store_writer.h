@@ -8,6 +8,7 @@
 #include <string>
 #include <unordered_set>
 
+#include "extension/programs/run/files/marks.h"
 #include "extension/programs/run/files/page_changes.h"
 
 namespace dqlite::launcher::files {
@@ -15,23 +16,24 @@ namespace dqlite::launcher::files {
 // By key. The entry is unset for a deletion.
 using Batch = std::map<std::string, std::optional<Entry>>;
 
-struct Limits {
-  uint64_t file_bytes = uint64_t{4} << 30;
-  uint64_t total_bytes = uint64_t{32} << 30;
-  uint64_t count = 500000;
+// Fails if the store would grow beyond a limit.
+Status check_totals(const Limits& limits, const Head& next, const Head& before);
 
-  // Fails if the store would grow beyond a limit.
-  [[nodiscard]] Status check_totals(const Head& next, const Head& before) const;
+struct WriterSettings {
+  std::string selection;
+  RunId run;
+  std::string spool_path;  // for a PageSpool
+  std::string machine{};   // StoredMarks::machine
+  Limits limits{};
 };
 
 class StoreWriter {
  public:
-  // The first `publish` records `run`. If the store has no content or another `selection`, it also gives the store a new ID.
-  static Result<StoreWriter> open(Store& store, std::string selection, const RunId& run,
-                                  const Limits& limits = {});
+  // The first `publish` records the run. If the store has no content or another selection, it also gives the store a new ID.
+  static Result<StoreWriter> open(Store& store, WriterSettings settings);
 
   [[nodiscard]] const Head& head() const { return head_; }
-  [[nodiscard]] const Limits& limits() const { return limits_; }
+  [[nodiscard]] const Limits& limits() const { return settings_.limits; }
   Status check_unchanged();
 
   // Returns a chunk with that content, which is kept until `release_chunks`.
@@ -43,12 +45,15 @@ class StoreWriter {
   // Begins to collect the pages of a key, until `close_pages`. They are published with its entry.
   Result<PageChanges*> open_pages(const std::string& key);
   void close_pages(const std::string& key) { pages_.erase(key); }
-  // Writes the pages ahead if they take much memory.
+  // If the pages take much memory, the first of these writes them ahead, and the second moves them to their spool.
   Status maybe_write_ahead(PageChanges& changes);
+  Status maybe_spool(PageChanges& changes) const;
+  // Must be called before `publish`. Calls `between` after each transaction.
+  Status write_spooled_pages(const std::function<void()>& between);
 
   // Makes all of `batch` visible at once, and removes from it the entries that the store had already. It must have the entries of
-  // all changed pages.
-  Status publish(Batch& batch);
+  // all changed pages. `marks` replace the stored ones, except where the loss is accepted.
+  Status publish(Batch& batch, const Marks& marks);
   // Removes a key and overwrites its content, but publishes no deletion.
   Status erase(const std::string& key);
   // Deletes some chunks that no file uses. Returns true if more may be left.
@@ -62,8 +67,7 @@ class StoreWriter {
     Bytes data;
   };
 
-  StoreWriter(Store& store, std::string selection, const RunId& run, const Limits& limits)
-      : store_(store), selection_(std::move(selection)), run_(run), limits_(limits) {}
+  StoreWriter(Store& store, WriterSettings settings) : store_(store), settings_(std::move(settings)) {}
 
   Result<Head> stored_head();
   Status insert_pending();
@@ -74,13 +78,14 @@ class StoreWriter {
   Status write_pages(const std::string& key, const Entry& before, const Entry& after, int64_t version);
   Status record_run();
   Status erase_entry(const std::string& key, const Entry& entry);
-  Result<Head> write_batch(const Batch& batch, uint64_t nonce);
+  Result<std::optional<StoredMarks>> marks_to_write(const Marks& marks);
+  Result<Head> write_batch(const Batch& batch, const Marks& marks, uint64_t nonce);
 
   Store& store_;
-  const std::string selection_;
-  const RunId run_;
-  const Limits limits_;
+  const WriterSettings settings_;
   Head head_;
+  bool may_have_marks_ = true;
+  bool may_change_format_ = false;  // true if the open transaction has written something that decides it
   // The nonces of the attempts since the last success. Each may have been committed.
   std::unordered_set<uint64_t> attempts_;
   int64_t last_chunk_id_ = 0;

@@ -159,7 +159,7 @@ Status Tree::walk(const std::string& prefix, const Visitor& visitor) const {
     for (const ListedName& each : *names) {
       const std::string key = current + each.name;
       if (visitor.temporary && each.name.starts_with(kTemporaryPrefix)) visitor.temporary(key);
-      if (!is_tracked(key)) continue;
+      if (each.is_directory ? !is_tracked(key) : !is_tracked_file(key)) continue;
 
       if (visitor.key) visitor.key(key);
       if (each.is_directory) pending.push_back(key + "/");

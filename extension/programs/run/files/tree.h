@@ -54,6 +54,10 @@ class Tree {
   [[nodiscard]] const std::vector<std::string>& secret_contents() const { return secret_contents_; }
   // True if the key is selected, and is not `lost+found`, a secret or database of the node, or a side file of such a database.
   [[nodiscard]] bool is_tracked(const std::string& key) const;
+  // Like `is_tracked`, for a key that is known to be no directory.
+  [[nodiscard]] bool is_tracked_file(const std::string& key) const {
+    return is_tracked(key) && !selection_.is_beside_excluded_database(key);
+  }
   // If the key is below the node's directory, and is a SQLite file or a side file of one, returns the key of that SQLite file.
   [[nodiscard]] std::optional<std::string> plain_database_of(const std::string& key) const;
 

@@ -6,8 +6,10 @@
 #include <filesystem>
 
 #include "codec/base/posix_io.h"
+#include "codec/base/quoting.h"
 #include "codec/unprotected_path_text.h"
-#include "extension/programs/run/files/store_writer.h"
+#include "extension/programs/run/files/marks.h"
+#include "extension/programs/run/files/sqlite_files.h"
 
 namespace dqlite::launcher::files {
 namespace {
@@ -30,6 +32,42 @@ bool is_copy_of_secret(const Tree& tree, const Descriptor& file, const FileInfo&
   });
 }
 
+// `is_exempt` is true for a file that may be a database of the node, which has no limit.
+Result<UnprotectedList> survey(const Tree& tree, const Limits& limits,
+                               const std::function<bool(const std::string& key)>& is_exempt) {
+  UnprotectedList list;
+  const auto examine = [&](const std::string& key) {
+    const std::optional<Tree::Found> found = tree.find(key);
+    if (!found) return;
+
+    // A WAL is not stored if its database takes the form of pages.
+    const std::optional<Cause> cause = why_unstorable(tree, *found, limits);
+    const bool is_large_wal = cause == Cause::kTooLarge && main_file_of(key) != key;
+    if (cause && !is_large_wal && !is_exempt(key)) list.add(tree, key, *cause);
+
+    const LinkTarget target = S_ISLNK(found->info.st_mode) ? target_of_link(tree, key) : LinkTarget();
+    if (!target.outside_directory.empty()) list.add(tree, key, Cause::kOutsideLink, target.outside_directory);
+  };
+  for (const Root& root : tree.selection().roots()) DQLITE_TRY(tree.walk(root.prefix, {.key = examine}));
+  return list;
+}
+
+Status refuse_first_loss(const UnprotectedList& list, const std::vector<std::string>& accepted_paths) {
+  for (const auto& [key, each] : list.by_key()) {
+    const bool is_data_link = each.cause == Cause::kOutsideLink && !is_system_path(each.detail);
+    if (!is_data_link && each.cause != Cause::kTooLarge) continue;
+    if (std::ranges::any_of(accepted_paths, std::bind_front(is_at_or_below, each.path))) continue;
+
+    const std::string path = base::shell_word(each.path);
+    return {Code::kRefused,
+            "a failover would lose the changes of " + each.path + ": " + codec::unprotected_cause_text(each) +
+                (is_data_link ? "; add --files " + base::shell_word(each.detail) + " to replicate it, or "
+                              : "; add ") +
+                "--files-exclude " + path + " if each machine may have its own, or --accept-loss " + path};
+  }
+  return Status::ok();
+}
+
 }  // namespace
 
 void UnprotectedList::add(const Tree& tree, const std::string& key, Cause cause, const std::string& detail) {
@@ -43,16 +81,24 @@ void UnprotectedList::add_network_mounts(const Tree& tree, const std::vector<Mou
   }
 }
 
-std::optional<Cause> why_unstorable(const Tree& tree, const Tree::Found& found, uint64_t max_file_bytes) {
+std::optional<Cause> why_unstorable(const Tree& tree, const Tree::Found& found, const Limits& limits) {
   if (S_ISDIR(found.info.st_mode) && is_unreadable_directory(found.place)) return Cause::kUnreadable;
   if (!S_ISREG(found.info.st_mode)) return std::nullopt;
-  if (static_cast<uint64_t>(found.info.st_size) > max_file_bytes) return Cause::kTooLarge;
 
   FileInfo info{};
   const Result<Descriptor> file = found.place.open_file(info);
   if (is_unreadable(file.status())) return Cause::kUnreadable;
-  if (file.is_ok() && is_copy_of_secret(tree, *file, info)) return Cause::kCopyOfKey;
+  if (!file.is_ok()) return std::nullopt;
+
+  const auto size = static_cast<uint64_t>(info.st_size);
+  if (size > limits.file_bytes && (size > limits.database_bytes || !read_main_header(*file)))
+    return Cause::kTooLarge;
+  if (is_copy_of_secret(tree, *file, info)) return Cause::kCopyOfKey;
   return std::nullopt;
+}
+
+bool is_system_path(const std::string& path) {
+  return is_at_or_below(path, "/usr") || is_at_or_below(path, "/etc");
 }
 
 LinkTarget target_of_link(const Tree& tree, const std::string& key) {
@@ -67,30 +113,30 @@ LinkTarget target_of_link(const Tree& tree, const std::string& key) {
   if (!is_inside && may_be_remote(named)) return {true, named};
 
   const std::string target = std::filesystem::canonical(link, error);
-  if (error) return {};
+  if (error) return {.is_missing_outside = !is_inside && !is_system_path(named)};
   if (tree.key_of(target + "/") || !std::filesystem::is_directory(target, error)) return {true};
   return {true, target};
 }
 
+Status refuse_known_losses(const Tree& tree, const std::vector<std::string>& accepted_paths,
+                           const Limits& limits) {
+  DQLITE_TRY_VALUE(const UnprotectedList list,
+                   survey(tree, limits, [](const std::string&) { return false; }));
+  return refuse_first_loss(list, accepted_paths);
+}
+
 Result<std::vector<std::string>> check_directories(const Selection& selection, const DirectoryCheck& check) {
   DQLITE_TRY_VALUE(const Tree tree, Tree::open_without_node(selection, check.node_directory));
-  UnprotectedList list;
-  const auto examine = [&](const std::string& key) {
-    const std::optional<Tree::Found> found = tree.find(key);
-    if (!found) return;
-
-    // Only a running node knows its databases, which have no limit.
-    const std::optional<Cause> cause = why_unstorable(tree, *found, Limits().file_bytes);
-    if (cause && !tree.plain_database_of(key)) list.add(tree, key, *cause);
-
-    const LinkTarget target = S_ISLNK(found->info.st_mode) ? target_of_link(tree, key) : LinkTarget();
-    if (!target.outside_directory.empty()) list.add(tree, key, Cause::kOutsideLink, target.outside_directory);
-  };
-
   for (const Root& root : selection.roots()) {
     if (::access(root.path.c_str(), W_OK) != 0) return failed_to("write to", root.path);
-    DQLITE_TRY(tree.walk(root.prefix, {.key = examine}));
   }
+
+  // Only a running node knows its databases.
+  const auto may_be_nodes = [&](const std::string& key) {
+    return key != tree.key_of(check.paged_database) && tree.plain_database_of(key);
+  };
+  DQLITE_TRY_VALUE(UnprotectedList list, survey(tree, {}, may_be_nodes));
+  DQLITE_TRY(refuse_first_loss(list, check.accepted_losses));
   list.add_network_mounts(tree, mounts_of(tree));
 
   std::vector<std::string> warnings = mount_notes(tree);

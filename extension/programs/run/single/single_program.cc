@@ -261,6 +261,7 @@ void SingleProgram::advance_files() {
   const Phase before = files_->phase();
   files_->read_reports();
   const Phase phase = files_->phase();
+  if (!files_->refusal().empty()) fail(files_->refusal());
   if (!is_in_run_) return;
 
   if (phase == Phase::kIdle && child_) {

@@ -58,7 +58,7 @@ codec::FilesReadiness FilesKeeper::readiness() const {
 }
 
 void FilesKeeper::keep_current() {
-  if (phase_ != Phase::kIdle || Clock::now() < resume_at_) return;
+  if (phase_ != Phase::kIdle || Clock::now() < resume_at_ || !refusal_.empty()) return;
   if (const Status locked = lock_directory(); !locked.is_ok()) return become_idle(locked.message());
 
   spawn(Phase::kWaiting, [this](int socket) { run_waiter_process(task_, socket); });
@@ -152,6 +152,7 @@ void FilesKeeper::read_reports() {
 
     obstacle_ = report.obstacle;
     is_source_ = report.is_source;
+    if (report.is_fatal) refusal_ = report.obstacle;
     if (report.is_ready && phase_ == Phase::kFinishing) {
       phase_ = Phase::kSyncing;
       obstacle_ = kNotCompared;
@@ -169,7 +170,7 @@ bool FilesKeeper::handle_exit(pid_t child, int status) {
   if (WIFSTOPPED(status)) return true;
 
   read_reports();
-  if (phase_ == Phase::kSyncing) {
+  if (phase_ == Phase::kSyncing || !refusal_.empty()) {
     become_idle(kNotCompared);
     return true;
   }

@@ -29,6 +29,8 @@ class FilesKeeper {
   [[nodiscard]] int descriptor() const { return socket_.get(); }
   // Returns why the launcher must not get the lock, or an empty text.
   [[nodiscard]] const std::string& obstacle() const { return obstacle_; }
+  // Returns why the launcher must exit, or an empty text.
+  [[nodiscard]] const std::string& refusal() const { return refusal_; }
   [[nodiscard]] codec::FilesReadiness readiness() const;
 
   // Called with each answer that a majority has confirmed, while the launcher waits.
@@ -64,6 +66,7 @@ class FilesKeeper {
   pid_t pid_ = 0;
   Descriptor socket_;
   std::string obstacle_ = kNotCompared;
+  std::string refusal_;
   bool is_source_ = false;
   bool lacks_last_changes_ = false;
   Deadline resume_at_{};

@@ -10,11 +10,14 @@
 #include "codec/base/large_blocks.h"
 #include "codec/base/quoting.h"
 #include "codec/fields.h"
+#include "codec/unprotected_path_text.h"
 #include "extension/programs/run/files/barrier_server.h"
 #include "extension/programs/run/files/keeper/status_file.h"
+#include "extension/programs/run/files/keeper/unreached_database.h"
 #include "extension/programs/run/files/mounts.h"
 #include "extension/programs/run/files/program_files.h"
 #include "extension/programs/run/files/recorder.h"
+#include "extension/programs/run/files/shared_storage.h"
 #include "extension/programs/run/messages.h"
 #include "extension/programs/run/supervisor/process_setup.h"
 
@@ -33,6 +36,8 @@ constexpr std::chrono::seconds kBarrierTimeout{10};
 constexpr std::chrono::seconds kProblemDelay{2};
 constexpr std::chrono::seconds kCheckInterval{1};
 constexpr std::chrono::seconds kReviewInterval{10};
+// Looking for mapped files takes at most this part of the time.
+constexpr int kMappingTimeShare = 100;
 // Deleting the files that were kept delays a barrier by at most this time.
 constexpr milliseconds kExpirySlice{10};
 // A program gets this long to create a database that is to be stored page by page.
@@ -60,6 +65,7 @@ class Holder {
         watch_(watch),
         barrier_(barrier),
         recorder_(session.tree(), session.store(), writer, watch, session.applied()),
+        unreached_(task, session),
         status_(task),
         deleted_(task.deleted_files()) {
     recorder_.set_append_test([](const FileInfo& file) { return is_only_appended(file, ::getppid()); });
@@ -72,6 +78,7 @@ class Holder {
   Status prepare(const std::optional<Plan>& plan) {
     DQLITE_TRY(plan ? recorder_.begin(plan->kept) : recorder_.begin_with_own_files());
     DQLITE_TRY(review_secrets());
+    DQLITE_TRY(unreached_.load());
     DQLITE_TRY(flush_with_retries());
     DQLITE_TRY(session_.list_paged_databases());
     session_.forget_choice();
@@ -83,7 +90,7 @@ class Holder {
   // Returns when the program has ended, or must end.
   Status run() {
     for (;;) {
-      barrier_.set_state(recorder_.has_changes() ? base::BarrierState::kBusy : base::BarrierState::kIdle);
+      barrier_.set_state(is_idle() ? base::BarrierState::kIdle : base::BarrierState::kBusy);
       std::array<pollfd, 4> watched{pollfd{supervisor_, POLLIN, 0}, pollfd{watch_.descriptor(), POLLIN, 0},
                                     pollfd{barrier_.descriptor(), POLLIN, 0},
                                     pollfd{mounts_.get(), POLLPRI, 0}};
@@ -101,6 +108,10 @@ class Holder {
   }
 
  private:
+  [[nodiscard]] bool is_idle() const {
+    return !recorder_.has_changes() && !recorder_.needs_polling() && !unreached_.needs_polling();
+  }
+
   [[nodiscard]] milliseconds wait_time() const {
     Deadline next = std::min(check_at_, flush_at_);
     if (flush_at_ == Deadline::max() && has_background_work_) next = Clock::now();
@@ -115,7 +126,7 @@ class Holder {
     if (!has_background_work_) return Status::ok();
 
     // A failure is not reported here, because the flush meets it too if it matters.
-    if (!recorder_.has_changes()) barrier_.set_state(base::BarrierState::kIdle);
+    if (is_idle()) barrier_.set_state(base::BarrierState::kIdle);
     const Result<bool> has_more = recorder_.do_background_work();
     has_background_work_ = has_more.is_ok() && *has_more;
     return has_more.status();
@@ -124,6 +135,7 @@ class Holder {
   Status flush() {
     barrier_.set_state(base::BarrierState::kBusy);
     const Deadline began = Clock::now();
+    poll_program(began);
     Status outcome = recorder_.flush(began + kFlushSlice);
     const Deadline now = Clock::now();
     has_background_work_ = true;
@@ -140,8 +152,28 @@ class Holder {
     return outcome;
   }
 
+  void poll_named_database() {
+    unreached_.poll();
+    recorder_.set_other_marks(unreached_.marks());
+  }
+
+  // A program usually maps a file just after it has given the file its size.
+  void poll_program(Deadline now) {
+    poll_named_database();
+    recorder_.notice_changes();
+    if (now >= may_find_mappings_at_ && watch_.take_new_writer()) find_mappings(now);
+  }
+
+  void find_mappings(Deadline began) {
+    recorder_.set_mapped(mapped_files(session_.tree(), ::getppid()));
+    may_find_mappings_at_ = next_scan_time(began, {});
+    find_mappings_at_ =
+        began + std::min<Clock::duration>(kMappingTimeShare * (Clock::now() - began), kReviewInterval);
+  }
+
   Status flush_with_retries() {
     for (const Deadline deadline = Clock::now() + kBarrierTimeout;; ::poll(nullptr, 0, kFlushDelay.count())) {
+      poll_named_database();
       Status outcome = recorder_.flush(deadline);
       if (!is_temporary(outcome) || Clock::now() >= deadline) return outcome;
     }
@@ -236,8 +268,13 @@ class Holder {
       // The next review retries.
       const bool has_secrets = !session_.details().key_paths.empty();
       if (has_secrets && session_.refresh_details().is_ok()) (void)review_secrets();
-      recorder_.review(mapped_files(session_.tree(), ::getppid()));
+      recorder_.review();
     }
+    if (now >= find_mappings_at_) find_mappings(Clock::now());
+    unreached_.review();
+    poll_named_database();
+    review_marks();
+    (void)answer_probes(session_.tree(), session_.store());  // the next check retries
     warn_of_rollback_journals();
     if (std::exchange(overflows_, watch_.overflows()) != watch_.overflows())
       print_problem(
@@ -247,7 +284,8 @@ class Holder {
     (void)session_.list_paged_databases();  // the next check retries
     status_.set_head(writer_.head());
     status_.set_behind(failing_since_ != Deadline::max());
-    status_.set_problem(problem_, true);
+    status_.set_problem(problem_.empty() ? marks_problem_ : problem_, true);
+    status_.set_marked_machine(!marks_problem_.empty());
     status_.set_unprotected(unprotected());
     status_.set_notice(notice());
     status_.save();
@@ -257,9 +295,27 @@ class Holder {
     return unchanged.code() == Code::kPoisoned ? unchanged : Status::ok();
   }
 
+  // The store has the marks without those whose loss an order has accepted. After a failure, the next check retries.
+  void review_marks() {
+    const Result<StoredMarks> stored = recorder_.has_marks() ? read_marks(session_.store()) : StoredMarks();
+    if (!stored.is_ok()) return;
+
+    const std::string problem =
+        stored->empty() ? ""
+                        : marked_machine_text(*stored) + ", so no other machine may run the program; " +
+                              codec::unprotected_path_text(stored->marks.begin()->second) +
+                              "; or, to allow a failover that loses those changes, run: " +
+                              accept_loss_command(stored->marks, session_.command_options());
+    if (std::exchange(marks_problem_, problem) == problem) return;
+
+    print_problem(problem.empty() ? LOG_INFO : LOG_WARNING,
+                  problem.empty() ? "other machines may run the program again" : "warning: " + problem);
+  }
+
   void warn_of_rollback_journals() {
     for (const std::string& key : recorder_.databases().with_rollback_journal()) {
-      if (slow_databases_.insert(key).second)
+      // The launcher's start has said so of the program's own database.
+      if (slow_databases_.insert(key).second && key != session_.program_database_key())
         print_problem(LOG_WARNING, "warning: " + rollback_journal_text(session_.tree().path_of(key)));
     }
   }
@@ -279,8 +335,7 @@ class Holder {
     for (const std::string& key : stored_secrets_) list.add(session_.tree(), key, Cause::kStoredKey);
     for (const std::string& key : session_.omitted_databases())
       list.add(session_.tree(), key, Cause::kReservedDatabase);
-    if (const std::string key = session_.unreached_database(); !key.empty())
-      list.add(session_.tree(), key, Cause::kUnreachedDatabase);
+    for (const auto& [key, mark] : unreached_.marks()) list.add(key, mark);
     if (const std::string key = session_.program_database_key();
         !key.empty() && Clock::now() >= database_due_at_ && !session_.tree().find(key))
       list.add(session_.tree(), key, Cause::kMissingDatabase);
@@ -293,6 +348,7 @@ class Holder {
   ChangeWatch& watch_;
   BarrierServer& barrier_;
   Recorder recorder_;
+  UnreachedDatabase unreached_;
   StatusFile status_;
   const DeletedFiles deleted_;
   const Descriptor mounts_{::open("/proc/self/mounts", O_RDONLY | O_CLOEXEC)};
@@ -300,9 +356,12 @@ class Holder {
   Deadline flush_at_ = Deadline::max();
   Deadline check_at_{};
   Deadline review_at_{};
+  Deadline find_mappings_at_{};
+  Deadline may_find_mappings_at_{};  // for a new writer
   Deadline failing_since_ = Deadline::max();
   bool has_background_work_ = true;
   std::string problem_;
+  std::string marks_problem_;
   std::vector<Mount> mounts_of_tree_;  // any change ends the run
   std::set<std::string> stored_secrets_;
   std::set<std::string> slow_databases_;  // the keys of those that have had their warning
@@ -311,28 +370,47 @@ class Holder {
   Deadline database_due_at_ = Deadline::max();
 };
 
-Status hold_files(const FilesTask& task, const codec::Fence& fence, int supervisor) {
+// Brings the directories to the stored state. Returns nothing if this machine's files are to replace it instead.
+Result<std::optional<Plan>> take_over(Session& session, const std::optional<Head>& head) {
+  const Status selection = head ? session.check_selection(*head) : Status::ok();
+  if (selection.code() != Code::kRefused) DQLITE_TRY(selection);
+
+  if (head) DQLITE_TRY(session.accept_losses(/*is_holder=*/false));
+  if (head && selection.is_ok() && !session.is_forced(*head)) {
+    DQLITE_TRY_VALUE(Plan plan, session.update_files(Comparison::kTakeover));
+    return std::optional(std::move(plan));
+  }
+
+  if (head) DQLITE_TRY(session.check_replacement(*head));
+  print_problem(LOG_INFO, "storing the files of this machine in the cluster");
+
+  // Until its first publication, the marked machine needs its record to start again.
+  RunRecord record(session.applied());
+  DQLITE_TRY_VALUE(const bool was_holder, head ? session.is_last_holder(*head) : false);
+  DQLITE_TRY(was_holder ? record.remove_clean_stop() : record.clear());
+  return std::optional<Plan>();
+}
+
+// Sets `is_fatal` if only other options can help.
+Status hold_files(const FilesTask& task, const codec::Fence& fence, int supervisor, bool& is_fatal) {
   DQLITE_TRY(load_extension_for_files(task, fence));
   DQLITE_TRY_VALUE(const std::unique_ptr<Session> session, Session::open(task));
   DQLITE_TRY_VALUE(const std::optional<Head> head, session->store().head());
-
-  const Status selection = head ? session->check_selection(*head) : Status::ok();
-  if (selection.code() != Code::kRefused) DQLITE_TRY(selection);
-
-  const bool has_stored_state = head && selection.is_ok();
-  if (head && !has_stored_state) DQLITE_TRY(session->check_replacement(*head));
-
-  std::optional<Plan> plan;
-  RunRecord record(session->applied());
-  if (has_stored_state) {
-    DQLITE_TRY_VALUE(plan, session->update_files(Comparison::kTakeover));
-  } else {
-    print_problem(LOG_INFO, "storing the files of this machine in the cluster");
-    DQLITE_TRY(record.clear());
+  if (!head) {
+    Status checked = refuse_known_losses(session->tree(), task.accepted_losses);
+    is_fatal = checked.code() == Code::kRefused;
+    DQLITE_TRY(checked);
   }
 
-  DQLITE_TRY_VALUE(const RunId run, record.begin_run(fence.epoch));
-  DQLITE_TRY_VALUE(StoreWriter writer, StoreWriter::open(session->store(), session->selection_text(), run));
+  DQLITE_TRY_VALUE(std::optional<Plan> plan, take_over(*session, head));
+  DQLITE_TRY_VALUE(const RunId run, RunRecord(session->applied()).begin_run(fence.epoch));
+  DQLITE_TRY_VALUE(const codec::FilesFacts facts, session->facts());
+  DQLITE_TRY_VALUE(
+      StoreWriter writer,
+      StoreWriter::open(session->store(), {session->selection_text(), run, task.state_path(".spool"),
+                                           facts.home_member == facts.member ? facts.home_address : ""}));
+  DQLITE_TRY(session->accept_losses(/*is_holder=*/true));
+  DQLITE_TRY(list_own_mounts(session->tree(), session->store()));
   DQLITE_TRY(session->prepare_pages());
   DQLITE_TRY_VALUE(ChangeWatch watch, ChangeWatch::open(session->tree()));
   DQLITE_TRY_VALUE(BarrierServer barrier,
@@ -349,8 +427,10 @@ Status hold_files(const FilesTask& task, const codec::Fence& fence, int supervis
 }  // namespace
 
 void run_holder_process(const FilesTask& task, const codec::Fence& fence, int supervisor) {
-  const Status outcome = hold_files(task, fence, supervisor);
-  if (!outcome.is_ok()) send_packet(supervisor, write_fields(FilesReport{false, outcome.message()}));
+  bool is_fatal = false;
+  const Status outcome = hold_files(task, fence, supervisor, is_fatal);
+  if (!outcome.is_ok())
+    send_packet(supervisor, write_fields(FilesReport{.obstacle = outcome.message(), .is_fatal = is_fatal}));
   ::_exit(outcome.is_ok() ? 0 : 1);
 }
 

@@ -1,10 +1,11 @@
 #include "extension/programs/run/files/keeper/page_readers.h"
 
+#include "extension/programs/run/files/store.h"
+
 namespace dqlite::launcher::files {
 
 Result<bool> PageReaders::has_pages() {
-  DQLITE_TRY_VALUE(const int64_t format, store_.number("PRAGMA user_version"));
-  return format > 1;
+  return Store(store_).has_table("page");
 }
 
 Result<bool> PageReaders::contains(uint64_t member) {

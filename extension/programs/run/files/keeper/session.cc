@@ -19,6 +19,7 @@ namespace dqlite::launcher::files {
 namespace {
 
 constexpr size_t kMaxLoggedPaths = 20;
+constexpr std::chrono::minutes kForcedChoiceLifetime{15};
 constexpr const char* kEditRemedy =
     "; edit files on the active machine or, after a clean stop of all launchers, on the machine that ran the program last, and start that one first";
 
@@ -211,13 +212,17 @@ void Session::announce(const Plan& plan) const {
                          codec::file_store_name(task_.lock));
 }
 
-Result<Plan> Session::update_files(Comparison comparison, const std::function<void()>& before_long_work) {
+Result<Plan> Session::update_files(Comparison comparison, const std::set<std::string>& shared_prefixes,
+                                   const std::function<void()>& before_long_work) {
   if (comparison == Comparison::kAll) DQLITE_TRY(classify_reserved_names());
   DQLITE_TRY(list_paged_databases());
 
-  Mirror mirror(
-      *tree_, store_, applied_,
-      {task_.directory + codec::kFilesAsideDirectory, task_.deleted_files().path(), {details_.lineage}});
+  const PlanSettings settings{.lineage = details_.lineage,
+                              .named_database = [this] { return named_database(); },
+                              .shared_prefixes = shared_prefixes,
+                              .command_options = command_options()};
+  Mirror mirror(*tree_, store_, applied_,
+                {task_.directory + codec::kFilesAsideDirectory, task_.deleted_files().path(), settings});
   Result<Plan> done = mirror.update(comparison, [&](const Plan& plan) {
     announce(plan);
     if (before_long_work && is_long_work(plan)) before_long_work();
@@ -235,6 +240,29 @@ Result<Plan> Session::update_files(Comparison comparison, const std::function<vo
   return done;
 }
 
+Result<bool> Session::is_last_holder(const Head& head) {
+  DQLITE_TRY_VALUE(const uint64_t tenure, RunRecord(applied_).tenure());
+  return tenure != 0 && tenure == head.run.tenure;
+}
+
+Status Session::accept_losses(bool is_holder) {
+  for (const std::string& path : task_.accepted_losses) {
+    const std::optional<std::string> key = task_.selection.key_of_typed_path(path);
+    DQLITE_TRY_VALUE(const StoredMarks stored, read_marks(store_));
+    const auto is_covered = [&key](const auto& mark) { return is_at_or_below(mark.first, *key); };
+    if (key && (is_holder || std::ranges::any_of(stored.marks, is_covered)))
+      DQLITE_TRY(accept_loss(store_, *key));
+  }
+  return Status::ok();
+}
+
+bool Session::is_forced(const Head& head) const {
+  const std::string path = task_.state_path(kForcedEnding);
+  FileInfo info{};
+  return ::lstat(path.c_str(), &info) == 0 && base::read_note(path) == forced_choice_text(head) &&
+         std::chrono::nanoseconds(file_clock_ns() - mtime_ns_of(info)) < kForcedChoiceLifetime;
+}
+
 bool Session::is_chosen() const {
   return base::inode_at(task_.state_path(".chosen")) != 0;
 }
@@ -244,9 +272,9 @@ void Session::forget_choice() const {
   if (task_.paging == Paging::kRequired) ::unlink(task_.state_path(".converting").c_str());
 }
 
-std::string Session::choose_command() const {
+std::string Session::command_options() const {
   const std::string lock = task_.lock == codec::kDefaultLockName ? "" : " --single " + task_.lock;
-  return "dqlite-ctl files choose" + lock + " --database " + base::shell_word(task_.directory);
+  return lock + " --database " + base::shell_word(task_.directory);
 }
 
 Status Session::check_selection(const Head& head) {
@@ -257,10 +285,26 @@ Status Session::check_selection(const Head& head) {
                            " or, to store this machine's files instead, run: " + choose_command());
 }
 
-// A launcher with other options does not follow the store, so its files may be much older.
+// A launcher with other options does not follow the store, so its files may be much older. The last holder has the stored files even if
+// it has not learned the outcome of its last publication.
 Status Session::check_replacement(const Head& head) {
   DQLITE_TRY_VALUE(const Position applied, applied_.position());
-  if (applied == head.position) return is_chosen() ? Status::ok() : check_selection(head);
+  DQLITE_TRY_VALUE(const Store::Ancestry ancestry, store_.ancestry_of(applied, head));
+  DQLITE_TRY_VALUE(const bool was_holder, is_last_holder(head));
+  DQLITE_TRY_VALUE(const StoredMarks stored_marks, read_marks(store_));
+  if (!stored_marks.empty() && !was_holder && !is_forced(head)) {
+    forget_choice();
+    return {Code::kRefused, stale_copy_text(stored_marks, command_options())};
+  }
+
+  if (applied == head.position ||
+      (was_holder && (ancestry != Store::Ancestry::kUnrelated || !stored_marks.empty()))) {
+    // --paged stores the database that the marked machine has written as a plain file.
+    const bool lifts_mark = stored_marks.marks.contains(program_database_key()) &&
+                            head.selection == task_.selection.text() &&
+                            base::has_sqlite_header(task_.database);
+    return is_chosen() || is_forced(head) || lifts_mark ? Status::ok() : check_selection(head);
+  }
 
   forget_choice();
   DQLITE_TRY_VALUE(const std::string stored, stored_selection(head));

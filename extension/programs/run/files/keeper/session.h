@@ -48,8 +48,9 @@ struct FilesReport {
       false;  // to get the lock or, on the holder, to start the program and later to release the lock
   std::string obstacle{};
   bool is_source = false;  // true if this machine is to provide the first content
+  bool is_fatal = false;   // true if the launcher must exit, because only other options remove the obstacle
 
-  static void fields(auto& m, auto& each) { each(m.is_ready, m.obstacle, m.is_source); }
+  static void fields(auto& m, auto& each) { each(m.is_ready, m.obstacle, m.is_source, m.is_fatal); }
   bool operator==(const FilesReport&) const = default;
 };
 
@@ -74,16 +75,25 @@ class Session {
   // Returns when this node has all that the cluster has committed.
   [[nodiscard]] Status await_current() const;
   // Runs a Mirror, and prints what it keeps, undoes, moves aside or ignores.
-  Result<Plan> update_files(Comparison comparison, const std::function<void()>& before_long_work = {});
+  Result<Plan> update_files(Comparison comparison, const std::set<std::string>& shared_prefixes = {},
+                            const std::function<void()>& before_long_work = {});
+  // True if no other machine has run the program since this one.
+  Result<bool> is_last_holder(const Head& head);
+  // Carries out --accept-loss. A waiter does so only for paths that are marked.
+  Status accept_losses(bool is_holder);
 
   // True if the operator has run `dqlite-ctl files choose` on this machine.
   [[nodiscard]] bool is_chosen() const;
   void forget_choice() const;
   // Returns why this launcher cannot use the stored files, if their selection differs.
   Status check_selection(const Head& head);
-  // Returns why this machine's files must not replace the stored ones, whose selection differs.
+  // True if the operator has run `dqlite-ctl files choose --force` on this machine, a short time ago and for this very head.
+  [[nodiscard]] bool is_forced(const Head& head) const;
+  // Returns why this machine's files must not replace the stored ones, whose selection differs unless `is_forced`.
   Status check_replacement(const Head& head);
-  [[nodiscard]] std::string choose_command() const;
+  // Returns the options with which dqlite-ctl finds this lock and this node.
+  [[nodiscard]] std::string command_options() const;
+  [[nodiscard]] std::string choose_command() const { return "dqlite-ctl files choose" + command_options(); }
   // Returns the value for Head::selection.
   [[nodiscard]] std::string selection_text() const;
 
@@ -93,8 +103,9 @@ class Session {
   [[nodiscard]] std::string program_database_key() const;
   // True if --database selects a directory, and the node would adopt this file in it.
   [[nodiscard]] bool is_for_node(const std::string& key) const;
-  // Returns the key of --database if that file has been written since `open`, but is neither replicated nor stored.
-  std::string unreached_database();
+  // Returns the key that --database has or would have if that file is not stored in this form, and otherwise an empty text.
+  [[nodiscard]] std::string unpaged_database_key() const;
+  Result<NamedDatabase> named_database();
   // Tells the node their names (vfs/os/paged_databases.h). Needs a head.
   Status list_paged_databases();
   // Called by a waiter. Fails while the program's database has left this form, and another machine has not adopted it yet.
@@ -138,10 +149,8 @@ class Session {
   std::set<std::string> stored_reserved_names_;
   std::set<std::string> omitted_databases_;
 
-  const int64_t opened_ns_ = file_clock_ns();
   uint64_t member_ = 0;  // as of the last `facts`
   bool has_program_database_ = false;
-  bool is_named_replicated_ = false;
   std::set<std::string> paged_names_;  // as the node knows them
   Deadline registration_ends_at_{};
   Deadline enable_at_{};

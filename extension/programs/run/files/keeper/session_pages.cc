@@ -112,6 +112,7 @@ Status Session::refuse_replicated_database() const {
   const Descriptor marker(base::create_node_file(task_.state_path(".converting"), O_WRONLY));
 
   const std::string file = base::shell_word(task_.directory + "/" + named_database_);
+  const std::string target = base::shell_word(task_.database_directory() + "/" + named_database_);
   const std::string copy =
       base::shell_word("/var/tmp/" + vfs::split_path(named_database_).name + ".converted");
   return {
@@ -120,7 +121,7 @@ Status Session::refuse_replicated_database() const {
           ", which this program cannot use; to store it page by page instead, start this command on all machines, and "
           "run on the one that ran the program last: dqlite-ctl backup " +
           copy + " --database " + file + " && dqlite-ctl drop " + base::shell_word(named_database_) +
-          " --database " + file + " && mv " + copy + " " + file + " && " + choose_command()};
+          " --database " + file + " && mv " + copy + " " + target + " && " + choose_command()};
 }
 
 Status Session::check_conversion() const {
@@ -167,15 +168,19 @@ Result<std::string> Session::stored_selection(const Head& head) {
   return keys.contains(named_database_key()) ? paged_selection_text() : head.selection;
 }
 
-// A script may have started a program that the library cannot reach.
-std::string Session::unreached_database() {
-  const std::string key = has_program_database_ || is_named_replicated_ ? "" : named_database_key();
-  const std::optional<Tree::Found> found = key.empty() ? std::nullopt : tree_->find(key);
-  if (!found || found->info.st_size == 0 || mtime_ns_of(found->info) < opened_ns_) return "";
+std::string Session::unpaged_database_key() const {
+  if (has_program_database_ || named_database_.empty()) return "";
+  return tree_->key_of(task_.database_directory() + "/" + named_database_).value_or("./" + named_database_);
+}
 
-  const Result<bool> is_replicated = replicates_named_database();
-  is_named_replicated_ = is_replicated.is_ok() && *is_replicated;
-  return is_replicated.is_ok() && !*is_replicated ? key : "";
+// The node knows a database as soon as any process opens it, but its table lists only those that have content.
+Result<NamedDatabase> Session::named_database() {
+  DQLITE_TRY_VALUE(
+      const int64_t is_replicated,
+      database_.number("SELECT 1 FROM dqlite_databases WHERE name = CAST(? AS TEXT)", {named_database_}));
+  if (is_replicated != 0) return NamedDatabase::kReplicated;
+  return base::inode_at(vfs::without_links(task_.database)) != 0 ? NamedDatabase::kPlainFile
+                                                                 : NamedDatabase::kMissing;
 }
 
 // --- the feature level ---

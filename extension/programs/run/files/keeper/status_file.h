@@ -16,6 +16,7 @@ class StatusFile {
   // `is_blocking` is codec::FilesRisks::is_blocked.
   void set_problem(const std::string& problem, bool is_blocking);
   void set_notice(const std::string& notice);
+  void set_marked_machine(bool is_marked) { is_marked_ = is_marked; }
   // Also prints the paths that are new on the list.
   void set_unprotected(const UnprotectedList& list);
   // Writes the files whose content has changed.
@@ -29,6 +30,8 @@ class StatusFile {
   codec::FilesStatus saved_status_;
   codec::FilesRisks risks_;
   std::optional<codec::FilesRisks> saved_risks_;
+  std::optional<bool> is_marked_;  // unset if it is unknown, so that the file stays as it is
+  std::optional<bool> saved_marked_;
 };
 
 }  // namespace dqlite::launcher::files

@@ -5,10 +5,13 @@
 #include <algorithm>
 
 #include "codec/base/large_blocks.h"
+#include "codec/base/quoting.h"
 #include "codec/fields.h"
 #include "extension/programs/run/files/change_watch.h"
 #include "extension/programs/run/files/first_content.h"
 #include "extension/programs/run/files/keeper/status_file.h"
+#include "extension/programs/run/files/placeholder.h"
+#include "extension/programs/run/files/shared_storage.h"
 #include "extension/programs/run/supervisor/process_setup.h"
 
 namespace dqlite::launcher::files {
@@ -40,6 +43,7 @@ class Waiter {
     for (int pause_ms = 0; !is_readable(supervisor_, pause_ms);) {
       const Status outcome = advance();
       if (!outcome.is_ok()) fail(outcome);
+      release_placeholders();
       task_.deleted_files().expire(::time(nullptr), Clock::now() + kWaiterExpirySlice);
       pause_ms = outcome.is_ok() ? kStorePollMs : kWaiterRetryMs;
     }
@@ -57,6 +61,7 @@ class Waiter {
   // The next attempt begins anew, because a directory or the store may have been replaced.
   void fail(const Status& failure) {
     first_content_.reset();
+    sharing_.reset();
     session_.reset();
     followed_.reset();
 
@@ -74,7 +79,7 @@ class Waiter {
     DQLITE_TRY(session_->tree().check_in_place());
     DQLITE_TRY_VALUE(const std::optional<Head> head, session_->store().head());
     maybe_register(head);
-    if (head && session_->check_selection(*head).is_ok()) return follow(*head);
+    if (head && session_->check_selection(*head).is_ok() && !session_->is_forced(*head)) return follow(*head);
 
     followed_.reset();
     if (!head && !session_->is_chosen()) {
@@ -82,8 +87,16 @@ class Waiter {
       return await_first_content();
     }
 
+    if (head) DQLITE_TRY(note_marks_of_other_options(*head));
     const Status allowed = head ? session_->check_replacement(*head) : Status::ok();
     report({allowed.is_ok(), allowed.message(), allowed.is_ok()}, Severity::kWarning);
+    return Status::ok();
+  }
+
+  Status note_marks_of_other_options(const Head& head) {
+    DQLITE_TRY(session_->accept_losses(/*is_holder=*/false));
+    DQLITE_TRY_VALUE(const bool was_holder, session_->is_last_holder(head));
+    status_.set_marked_machine(was_holder);
     return Status::ok();
   }
 
@@ -103,9 +116,20 @@ class Waiter {
     const bool may_have_record = is_last_holder_ || !followed_;
     if (may_have_record && session_->details().has_older_members) DQLITE_TRY(notice_older_holder(head));
 
+    // An order removes marks without a new head.
+    if (!marks_.empty()) {
+      DQLITE_TRY_VALUE(const StoredMarks marks, read_marks(session_->store()));
+      if (marks != marks_) followed_.reset();
+    }
+
     const Deadline began = Clock::now();
     const bool compares_all = !followed_ || began >= compare_at_;
     if (!compares_all && followed_ == head) return Status::ok();
+    if (compares_all || followed_->run != head.run) {
+      DQLITE_TRY_VALUE(const bool may_update, check_sharing(head));
+      if (!may_update) return Status::ok();
+    }
+    DQLITE_TRY(session_->accept_losses(/*is_holder=*/false));
 
     // A node that replays its log must not look as if the store had been restored.
     if (followed_ && head.position.version < followed_->position.version)
@@ -115,7 +139,8 @@ class Waiter {
     const auto report_lag = [this] { report({false, "this machine is still copying the files"}); };
     DQLITE_TRY_VALUE(
         const Plan plan,
-        session_->update_files(compares_all ? Comparison::kAll : Comparison::kChanges, report_lag));
+        session_->update_files(compares_all ? Comparison::kAll : Comparison::kChanges,
+                               sharing_ ? sharing_->shared() : std::set<std::string>(), report_lag));
     if (compares_all || plan.is_complete) DQLITE_TRY(end_comparison(plan, began));
 
     const bool is_new_run = plan.head.run.tenure != 0 && (compares_all || followed_->run != plan.head.run);
@@ -123,9 +148,44 @@ class Waiter {
     followed_ = plan.head;
     is_last_holder_ = plan.is_last_holder;
     status_.set_head(plan.head);
-    report({true});
+    status_.set_marked_machine(plan.is_marked_machine);
+    marks_ = plan.marks;
+    if (plan.has_stale_copy()) {
+      report({false, stale_copy_text(plan.marks, session_->command_options())}, Severity::kBlocksProgram);
+    } else {
+      report({true});
+    }
     if (is_new_run) (void)register_for_stored_key();  // the next comparison retries
     return Status::ok();
+  }
+
+  // Returns false if no file may be changed yet. Nobody else writes to the storage of the last holder.
+  Result<bool> check_sharing(const Head& head) {
+    DQLITE_TRY_VALUE(const bool was_holder, session_->is_last_holder(head));
+    if (was_holder) return true;
+
+    if (!sharing_) sharing_.emplace(session_->tree(), session_->store());
+    const std::set<std::string> before = sharing_->shared();
+    DQLITE_TRY_VALUE(const bool is_known, sharing_->advance(head.run, Clock::now()));
+    if (sharing_->shared() != before) compare_at_ = {};
+    DQLITE_TRY_VALUE(const Position applied, session_->applied().position());
+    if (!is_known || applied != Position()) return is_known;
+
+    for (const std::string& prefix : sharing_->shared()) {
+      std::string path = session_->tree().path_of(prefix);
+      path.pop_back();
+      if (std::ranges::any_of(task_.accepted_losses, std::bind_front(is_at_or_below, path))) continue;
+
+      const bool is_root = prefix == task_.selection.root_of(prefix)->prefix;
+      report({.obstacle =
+                  "cannot replicate " + path + ": this machine shares that storage with another one; " +
+                  (is_root ? "remove it from --files" : "add --files-exclude " + base::shell_word(path)) +
+                  " on all machines",
+              .is_fatal = true},
+             Severity::kBlocksProgram);
+      return false;
+    }
+    return true;
   }
 
   // The holder removes the node's key from the store when all launchers have registered.
@@ -216,6 +276,8 @@ class Waiter {
 
   std::unique_ptr<Session> session_;
   std::optional<FirstContent> first_content_;
+  std::optional<SharingProbe> sharing_;
+  StoredMarks marks_;             // as of the last update
   std::optional<Head> followed_;  // set once all files have been compared
   std::optional<RunId> registered_run_;
   bool is_last_holder_ = false;

@@ -1,0 +1,23 @@
+// The orders for the files of `dqlite-run --files`, and the refusal to copy stored files that are known to be stale.
+#pragma once
+
+#include <functional>
+#include <string>
+
+#include "extension/programs/ctl/subcommand.h"
+#include "extension/programs/run/files/store.h"
+
+namespace dqlite::ctl {
+
+// These two need a local target.
+Status choose_files(const Invocation& invocation, const std::string& lock);
+Status accept_losses(const Invocation& invocation, const std::string& lock);
+
+// Fails if a key for which `is_copied` holds has a mark. The message ends with `remedy`.
+Status check_not_stale(launcher::files::Store& store,
+                       const std::function<bool(const std::string& key)>& is_copied,
+                       const std::string& remedy);
+// Does the same for all stores in a directory that `backup --all` has written.
+Status check_backup_not_stale(const std::string& directory);
+
+}  // namespace dqlite::ctl
