@@ -845,7 +845,8 @@ mutation("files: an unprotected path is not named", FILES + "recorder.cc", "held
 mutation("files: holding a file back publishes its deletion", FILES + "recorder.cc", "if (!held_.covers(key)) DQLITE_TRY(read_key(key));",
          "if (!held_.covers(key)) DQLITE_TRY(read_key(key)); if (held_.covers(key)) batch_[key].reset();")
 mutation("files: a WAL is stored without its main file", FILES + "held_back.cc", "if (!has_held_member) return false;", "return false;")
-mutation("files: a held file is rolled back on its own machine", FILES + "recorder.cc", "(void)held_.save(published);", "")
+mutation("files: a held file is rolled back on its own machine", FILES + "recorder.cc", "(void)held_.save(published);", "",
+         "DQLITE_TRY_VALUE(Marks marks, held_.prepare_marks());", "Marks marks;")
 mutation("files: a held file is published after a run elsewhere", FILES + "planner.cc", "if (plan_.is_last_holder) DQLITE_TRY(keep_held",
          "DQLITE_TRY(keep_held")
 mutation("files: a database is moved aside without its WAL", FILES + "planner.cc", "  move_databases_whole();", "")
@@ -863,7 +864,7 @@ mutation("pages: overwritten frames are taken for the old ones", READER, "index)
 mutation("pages: what was read during a restart counts", READER, "for (const auto& [page, frame] : run_.frame_of) mark_unread(page);", "")
 mutation("pages: a restart after the last look goes unnoticed", READER,
          "return !has_lost_frames && has_last_frame() && wal_.salt() == run_.commit.salt;", "return true;")
-mutation("pages: the main file is read after the last look", READER, "if (!run_.frame_of.contains(next_unread())) return false;", "")
+mutation("pages: the main file is read after the last look", READER, "if (!is_in_side_file(next_unread())) return false;", "")
 mutation("pages: a write without a WAL changes nothing", READER, "if (!std::exchange(is_write_explained_, true)) forget_image();", "")
 mutation("pages: a replaced database is followed further", READER, "if (is_replaced) state_ = State::kLost;", "")
 mutation("pages: the checksums decide while the index is held", READER, "if (!is_held) return commit_without", "return commit_without")
@@ -891,12 +892,41 @@ mutation("pages: a tool's WAL stays beside a patched database", FILES + "planner
          "if (tree_.selection().contains(member)) plan_.items.try_emplace(member);", "")
 mutation("pages: unstored pages are overwritten", FILES + "mirror.cc", "!save_differing_pages(file, place.path, *item.stored, store_, target).is_ok()",
          "false")
-mutation("pages: a WAL with unstored commits is deleted", FILES + "planner.cc", " || (sides.has_commits && !main.local.needs_wal)", "")
+mutation("pages: a WAL with unstored commits is deleted", FILES + "planner.cc", 
+         "if (side_files_of(*place).change_main_file() && !main.local.needs_wal) return;", "")
 mutation("pages: a file with several links is patched", FILES + "patch.cc", " && info.st_nlink == 1", "")
 mutation("pages: a file that is open elsewhere is patched", FILES + "patch.cc", " && is_sole_user(file)", "")
 mutation("pages: a forged page is written", FILES + "store.cc", " && page_checksum(number, data) == chunk.checksum", "")
 mutation("pages: the list of changed pages is trusted", FILES + "patch.cc", "return sum == pages_.sum;", "return true;")
 mutation("pages: an edit in a WAL is undone", FILES + "own_changes.cc", " || has_changed_side_file(plan, is_changed, key)", "")
+mutation("pages: a moment is sent while it is read", FILES + "recorder.cc", "read_ahead(has_published_)", "read_ahead(false)")
+mutation("pages: spooled pages are not sent", FILES + "store_writer.cc", "if (!has_pages) break;", "break;")
+mutation("pages: a database at a commit is given up", FILES + "recorder.cc", "return databases_.is_at_commit(key);", "return key.empty();")
+mutation("pages: a hot journal makes its database busy", READER, "header && !is_at_commit && (journal_", "false && (journal_")
+mutation("pages: new pages of a hot journal are missed", READER, "[this](uint32_t number) { mark_unread(number); }", "")
+mutation("pages: the end of a hot journal is missed", READER, "if (!journal_->is_pending()) {", "if (false) {")
+mutation("pages: a super-journal is ignored", FILES + "sqlite_files.cc", " || end == kJournalMagic", "")
+mutation("pages: a copy that is closed under a WAL is missed", READER, "is_closed ? !has_rollback_journal_ || journal_ :", "is_closed ? false :")
+mutation("pages: a copy that outlasts its WAL is missed", READER, 'ending == "-wal" && is_wal_old', "!is_wal_old && is_wal_old")
+mutation("pages: a last close hides the first commit of a WAL", READER, 'if (ending == "-wal") is_main_examined_ = false;', "")
+mutation("pages: a tool creates a database during a patch", FILES + "placeholder.cc", "exchange_places(place, temporary).is_ok()", "false")
+mutation("files: the WAL of an excluded database is stored", FILES + "selection.cc", "return main != key && !contains(main);", "return false;")
+mutation("files: a stored WAL stays beside an excluded database", FILES + "planner.cc", "is_from_store ? Disposal::kMoveAside", "is_from_store ? Disposal::kNone")
+
+# --- marks and shared storage ---
+mutation("marks: a stale copy starts", FILES + "planner.cc", "if (plan_.has_stale_copy() && !is_waiter_)", "if (false)")
+mutation("marks: a mark without other changes is not written", FILES + "store_writer.cc", "batch.empty() && !changed_marks", "batch.empty()")
+mutation("marks: a mark precedes its record", FILES + "held_back.cc", "DQLITE_TRY(save_records({main_file_of(member)}, /*may_remove=*/false));",
+         "recorded_[key].has_changes = true;")
+mutation("marks: an emptied volume counts as the marked machine", FILES + "planner.cc", "has_all && has_marked_file(tree_, key, held_, stop_)", "has_all")
+mutation("marks: the marked machine forgets its run", FILES + "planner.cc", "if (plan_.marks.empty()) DQLITE_TRY(", "DQLITE_TRY(")
+mutation("marks: an accepted loss is forgotten", FILES + "store_writer.cc", "without_accepted(store_, marks)", "Result(marks)")
+mutation("marks: older launchers may use a marked store", FILES + "store.cc", "has_marks != 0 || has_large != 0", "has_large != 0 && has_marks >= 0")
+mutation("marks: a small mapped file is not compared", FILES + "recorder.cc", "changes_.keys.insert(small_mapped_.begin(), small_mapped_.end());", "")
+mutation("marks: a database that the library misses is not marked", FILES + "keeper/unreached_database.cc", "if (!is_unreached_) return {};", "return {};",
+         process_test="test_a_database_that_is_written_without_the_library_is_marked_until_it_is_paged")
+mutation("marks: a waiter changes shared storage", FILES + "planner.cc", "if (is_waiter_) leave_shared_storage();", "")
+mutation("marks: the holder proves no sharing", FILES + "shared_storage.cc", "DQLITE_TRY(delete_file(found->place));", "continue;")
 
 # --- a node outside the database's directory ---
 mutation("node directory: the keys are relative to the node's directory", "extension/programs/run/run_options.cc",
