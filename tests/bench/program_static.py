@@ -57,35 +57,39 @@ def loop_microseconds(client: Client) -> float:
 
 
 class Machines:
-    """Three machines that run a server with the command of the manual. `client` is connected to the forwarder of the active one."""
+    """Machines that run a server with the command of the manual. `client` is connected to the forwarder of the active one."""
 
-    def __init__(self, root: pathlib.Path, server: str, takeover_s: int) -> None:
-        self._root, self._server, self._takeover_s = root, server, takeover_s
-        self._hosts = [f"127.0.0.{11 + machine}" for machine in MACHINES]
+    def __init__(self, root: pathlib.Path, server: str, takeover_s: int, count: int = len(MACHINES), build: pathlib.Path = BUILD) -> None:
+        self._root, self._server, self._takeover_s, self._build = root, server, takeover_s, build
+        self._hosts = [f"127.0.0.{11 + machine}" for machine in range(count)]
         self._addresses = [f"{host}:{free_port()}" for host in self._hosts]
         self._port = free_port()
-        for machine in MACHINES:
-            self._file(machine).parent.mkdir(parents=True)
-        subprocess.run([server, self._file(0), f"{WAL}; {SCHEMA}"], check=True, stdout=subprocess.DEVNULL)
+        for machine in range(count):
+            self.file(machine).parent.mkdir(parents=True)
+        subprocess.run([server, self.file(0), f"{WAL}; {SCHEMA}"], check=True, stdout=subprocess.DEVNULL)
 
-        self._launchers = [self._launch(machine) for machine in MACHINES]
+        self._launchers = [self._launch(machine) for machine in range(count)]
         self._active = 0
         self.client = connect(self._hosts[0], self._port)
         self.settle()
 
-    def _file(self, machine: int) -> pathlib.Path:
+    def file(self, machine: int) -> pathlib.Path:
         return self._root / f"n{machine}" / "app.db"
 
     def _launch(self, machine: int) -> Process:
-        file, program_port = self._file(machine), free_port()
+        file, program_port = self.file(machine), free_port()
         with open(self._root / f"n{machine}.err", "a") as log:
-            return Process(BUILD / "dqlite-run", "--single", "--takeover", f"{self._takeover_s}s", "--database", file, "--files", file.parent,
-                           "--node-directory", file.parent,
+            # Version 0.30.0 has no --node-directory, and ignores the variable.
+            return Process("env", f"DQLITE_NODE_DIRECTORY={file.parent}", self._build / "dqlite-run", "--single", "--takeover", f"{self._takeover_s}s",
+                           "--database", file, "--files", file.parent,
                            "--forward", f"{self._port}:{program_port}", "--listen", self._addresses[machine], "--join", ",".join(self._addresses),
                            "--", self._server, file, WAL, program_port, log=log)
 
+    def new_client(self) -> Client:
+        return Client(self._hosts[self._active], self._port, LONGEST_WAIT_S)
+
     def _control(self, machine: int, *words: str) -> str:
-        return subprocess.run([str(BUILD / "dqlite-ctl"), *words, "--database", str(self._file(machine))], capture_output=True, text=True).stdout
+        return subprocess.run([str(self._build / "dqlite-ctl"), *words, "--database", str(self.file(machine))], capture_output=True, text=True).stdout
 
     def _status(self, machine: int) -> Any:
         return json.loads(self._control(machine, "status", "--json") or '{"members": []}')
@@ -94,7 +98,7 @@ class Machines:
         time.sleep(0.2)
         status = self._status(self._active)
         current = [each for each in status["members"] if each["role"] == "voter" and (each["files"] or "").endswith(", current")]
-        return len(current) == len(MACHINES) and [lock["waiting"] for lock in status["single"]] == [len(MACHINES) - 1]
+        return len(current) == len(self._hosts) and [lock["waiting"] for lock in status["single"]] == [len(self._hosts) - 1]
 
     def wait_until_idle(self) -> None:
         def is_idle() -> bool:
@@ -106,7 +110,7 @@ class Machines:
 
     def settle(self) -> None:
         """Waits until both waiters can take over, and the active machine leads, as it would after 15 seconds of writes."""
-        wait_until(self._is_current, "three current machines", LONGEST_WAIT_S)
+        wait_until(self._is_current, "current machines", LONGEST_WAIT_S)
         self._control(self._active, "transfer", self._addresses[self._active])
         self.wait_until_idle()
 
@@ -176,8 +180,9 @@ class Machines:
 
 
 @contextlib.contextmanager
-def filled(root: pathlib.Path, server: str, megabytes: int, takeover_s: int) -> Iterator[Machines]:
-    machines = Machines(root, server, takeover_s)
+def filled(root: pathlib.Path, server: str, megabytes: int, takeover_s: int, count: int = len(MACHINES),
+           build: pathlib.Path = BUILD) -> Iterator[Machines]:
+    machines = Machines(root, server, takeover_s, count, build)
     fill(machines.client, megabytes)
     machines.client.ask("PRAGMA wal_checkpoint(TRUNCATE)")
     machines.settle()
