@@ -215,6 +215,17 @@ TEST(FilesBusyDatabases, a_small_database_that_shows_no_commit_is_an_ordinary_fi
   CHECK(holder->unprotected().empty());
 }
 
+TEST(FilesBusyDatabases, a_database_whose_creation_is_rolled_back_is_an_empty_file) {
+  holder.emplace(first).hold();
+  program.emplace(first.files / "db");
+  CHECK_FALSE(program->start(transaction(1), {SqliteProcess::kSync, 2}));
+  CHECK(holder->recorder->flush(Clock::now()).code() == Code::kTimeout);
+
+  program.emplace(first.files / "db").run("SELECT count(*) FROM sqlite_schema");
+  must_work(holder->recorder->flush(Clock::now()));
+  CHECK(first.stored_files() == Files({{"db", ""}}));
+}
+
 TEST(FilesBusyDatabases, closed_databases_keep_no_descriptors) {
   holder.emplace(first).hold();
   const size_t before = open_descriptors();

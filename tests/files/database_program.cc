@@ -120,6 +120,8 @@ void DatabaseProgram::finish(Database& database, Connection& connection, const O
     std::erase_if(database.undecided, [&](int number) { return number != database.pending.transaction; });
   }
 
+  // After that error, SQLite fails the next checkpoint of the connection with an I/O error.
+  if (answer.code == SQLITE_PROTOCOL) connection = {};
   if (operation.script == SqliteProcess::kClose) connection = {std::move(connection.process)};
   if (database.paused == nullptr && !fs::exists(path_of(database) += "-wal"))
     database.has_frames_without_checksums = false;

@@ -209,6 +209,35 @@ TEST(FilesMarks, a_link_is_marked_by_the_first_flush_after_its_outside_directory
   CHECK(first.marks().empty());
 }
 
+TEST(FilesMarks, a_link_stays_marked_without_its_disk_and_may_be_created_anew) {
+  fs::create_directory(scratch.path() / "disk");
+  fs::create_symlink("../disk", first.files / "uploads");
+  start();
+  fs::rename(scratch.path() / "disk", scratch.path() / "unmounted");
+  holder.emplace(first).hold();
+  CHECK(first.marks().contains("uploads"));
+
+  holder.reset();
+  fs::rename(scratch.path() / "unmounted", scratch.path() / "disk");
+  fs::remove(first.files / "uploads");
+  fs::create_symlink("../disk", first.files / "uploads");
+  holder.emplace(first).hold();
+  CHECK(first.marks().contains("uploads"));
+}
+
+TEST(FilesMarks, a_mark_of_an_earlier_run_follows_the_rename_of_its_directory) {
+  start();
+  fs::create_directory(first.files / "old");
+  write_file(first.files / "old/big", too_large);
+  must_work(holder->flush());
+  wait_for_file_clock();
+  holder.emplace(first).hold();
+
+  fs::rename(first.files / "old", first.files / "new");
+  must_work(holder->flush());
+  CHECK(first.marks() == MarkCauses({{"new/big", Cause::kTooLarge}}));
+}
+
 TEST(FilesMarks, a_first_start_refuses_what_would_be_marked_and_names_the_options) {
   fs::create_directory(scratch.path() / "disk");
   fs::create_symlink("../disk", first.files / "uploads");

@@ -845,8 +845,8 @@ mutation("files: an unprotected path is not named", FILES + "recorder.cc", "held
 mutation("files: holding a file back publishes its deletion", FILES + "recorder.cc", "if (!held_.covers(key)) DQLITE_TRY(read_key(key));",
          "if (!held_.covers(key)) DQLITE_TRY(read_key(key)); if (held_.covers(key)) batch_[key].reset();")
 mutation("files: a WAL is stored without its main file", FILES + "held_back.cc", "if (!has_held_member) return false;", "return false;")
-mutation("files: a held file is rolled back on its own machine", FILES + "recorder.cc", "(void)held_.save(published);", "",
-         "DQLITE_TRY_VALUE(Marks marks, held_.prepare_marks());", "Marks marks;")
+mutation("files: a held file is rolled back on its own machine", FILES + "recorder.cc", "(void)held_.save();", "",
+         "DQLITE_TRY_VALUE(Marks marks, held_.prepare_marks(batch_));", "Marks marks;")
 mutation("files: a held file is published after a run elsewhere", FILES + "planner.cc", "if (plan_.is_last_holder) DQLITE_TRY(keep_held",
          "DQLITE_TRY(keep_held")
 mutation("files: a database is moved aside without its WAL", FILES + "planner.cc", "  move_databases_whole();", "")
@@ -918,7 +918,7 @@ mutation("marks: a stale copy starts", FILES + "planner.cc", "if (plan_.has_stal
 mutation("marks: a mark without other changes is not written", FILES + "store_writer.cc", "batch.empty() && !changed_marks", "batch.empty()")
 mutation("marks: a mark precedes its record", FILES + "held_back.cc", "DQLITE_TRY(save_records({main_file_of(member)}, /*may_remove=*/false));",
          "recorded_[key].has_changes = true;")
-mutation("marks: an emptied volume counts as the marked machine", FILES + "planner.cc", "has_all && has_marked_file(tree_, key, held_, stop_)", "has_all")
+mutation("marks: an emptied volume counts as the marked machine", FILES + "planner.cc", "has_all && has_marked_file(tree_, key, mark, held_, stop_)", "has_all")
 mutation("marks: the marked machine forgets its run", FILES + "planner.cc", "if (plan_.marks.empty()) DQLITE_TRY(", "DQLITE_TRY(")
 mutation("marks: an accepted loss is forgotten", FILES + "store_writer.cc", "without_accepted(store_, marks)", "Result(marks)")
 mutation("marks: older launchers may use a marked store", FILES + "store.cc", "has_marks != 0 || has_large != 0", "has_large != 0 && has_marks >= 0")

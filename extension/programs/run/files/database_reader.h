@@ -50,7 +50,7 @@ class DatabaseReader {
   [[nodiscard]] State state() const { return state_; }
   [[nodiscard]] const DatabaseSize& size() const { return size_; }
   [[nodiscard]] bool is_too_large() const { return is_too_large_; }
-  // These two return nothing, or kNone, if the database is lost.
+  // Returns nothing if the main file cannot be opened.
   std::optional<FileInfo> main_file_info();
   MainLock main_lock();
   [[nodiscard]] bool has_rollback_journal() const { return has_rollback_journal_; }
@@ -99,7 +99,7 @@ class DatabaseReader {
 
   const Settings settings_;
   const ino_t inode_;
-  // Between the calls, these three are open only while there is a WAL or a hot journal. A program may have thousands of closed databases.
+  // Between the calls, the directory, the main file and the index are open only while there is a WAL or a hot journal. A program may have thousands of closed databases.
   Place place_;
   Descriptor main_;
   WalIndex index_;
@@ -127,8 +127,8 @@ class DatabaseReader {
   bool is_journal_used_ = false;   // true if it has changed since the main file was last at a commit
   bool has_rollback_journal_ = false;
   bool is_too_large_ = false;
-  bool may_be_restored_ =
-      false;  // true if the main file was written after the last deletion of a WAL or journal
+  // True if the main file was written after the last deletion of a WAL or journal.
+  bool may_be_restored_ = false;
   std::optional<Deadline> wal_created_at_;  // unset if that was before this object
 };
 

@@ -147,7 +147,9 @@ std::vector<std::string> FollowedDatabases::lost_keys(bool has_program_ended) co
   std::vector<std::string> keys;
   for (const auto& [key, followed] : followed_) {
     const State state = followed.reader->state();
-    const bool is_other_file = state == State::kNoDatabase && !watch_.is_being_written(key);
+    // A copy over a database makes it empty for a moment. A rollback of its creation does so for good.
+    const bool is_other_file =
+        state == State::kNoDatabase && (!watch_.is_being_written(key) || followed.reader->size().pages == 0);
     if (state == State::kLost || is_other_file || (has_program_ended && state != State::kAtCommit))
       keys.push_back(key);
   }

@@ -34,7 +34,9 @@ struct PageSettings {
 
 class FollowedDatabases {
  public:
+  // How the program uses a database. A closed one is kLarge only if it exceeds the limit of ordinary files.
   enum class Use : uint8_t { kClosed, kSmallAndOpen, kLarge };
+  // How a database is stored. With kTooLarge, it is not.
   enum class Form : uint8_t { kOrdinary, kPaged, kTooLarge };
 
   // `drain` must pass all queued events to `note_event`.

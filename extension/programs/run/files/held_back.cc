@@ -120,6 +120,13 @@ bool HeldBack::has_changed_in_run(const std::string& key) const {
   });
 }
 
+// Renaming a directory gives its files new keys, and leaves their times unchanged.
+bool HeldBack::had_changes(const std::string& key, const Birth& birth) const {
+  return std::ranges::any_of(recorded_, [&](const auto& each) {
+    return each.second.has_changes && (each.first == key || each.second.birth == birth);
+  });
+}
+
 Result<HeldFiles> HeldBack::records_for(const std::string& main_file) {
   HeldFiles records;
   for (const std::string& member : database_files_of(main_file)) {
@@ -134,14 +141,18 @@ Result<HeldFiles> HeldBack::records_for(const std::string& main_file) {
     if (!found) continue;
 
     DQLITE_TRY_VALUE(HeldFile held, HeldFile::of(store_, key, *found));
-    const bool had_changes = recorded_.contains(key) && recorded_[key].has_changes;
-    held.has_changes = had_changes || is_unwatched || held.stored_digest != 0 || has_changed_in_run(key);
+    held.has_changes =
+        is_unwatched || held.stored_digest != 0 || has_changed_in_run(key) || had_changes(key, held.birth);
     records[key] = held;
   }
   return records;
 }
 
-Result<Marks> HeldBack::prepare_marks() {
+Result<Marks> HeldBack::prepare_marks(const Batch& batch) {
+  for (const auto& [key, entry] : batch) {
+    if (recorded_.contains(key) || recorded_.contains(main_file_of(key))) unsaved_.insert(main_file_of(key));
+  }
+
   std::set<std::string> keys = mapped_;
   for (const auto& [key, hold] : holds_) keys.insert(key);
   for (const auto& [key, target] : links_) keys.insert(key);
@@ -152,7 +163,8 @@ Result<Marks> HeldBack::prepare_marks() {
     if (!cause) continue;
 
     const std::string key = database_or_file(member);
-    DQLITE_TRY(save_records({main_file_of(member)}, /*may_remove=*/false));
+    if (unsaved_.contains(main_file_of(member)) || !recorded_.contains(key))
+      DQLITE_TRY(save_records({main_file_of(member)}, /*may_remove=*/false));
     if (!recorded_.contains(key) || !recorded_[key].has_changes) continue;
 
     marks.try_emplace(
@@ -161,10 +173,7 @@ Result<Marks> HeldBack::prepare_marks() {
   return marks;
 }
 
-Status HeldBack::save(const Batch& published) {
-  for (const auto& [key, entry] : published) {
-    if (recorded_.contains(key) || recorded_.contains(main_file_of(key))) unsaved_.insert(main_file_of(key));
-  }
+Status HeldBack::save() {
   DQLITE_TRY(save_records(unsaved_, /*may_remove=*/true));
   unsaved_.clear();
   return Status::ok();

@@ -41,14 +41,15 @@ class HeldBack {
   bool set_links(const std::map<std::string, std::string>& targets);
 
   // Called before each publication. The RunRecord has the marked files on return, because they identify the marked machine.
-  Result<Marks> prepare_marks();
+  Result<Marks> prepare_marks(const Batch& batch);
   // Updates the RunRecord. Called after each publication.
-  Status save(const Batch& published);
+  Status save();
   void add_to(UnprotectedList& list, Deadline now) const;
 
  private:
   [[nodiscard]] std::string database_or_file(const std::string& key) const;
   [[nodiscard]] bool has_changed_in_run(const std::string& key) const;
+  [[nodiscard]] bool had_changes(const std::string& key, const Birth& birth) const;
   [[nodiscard]] bool is_open_database(const std::string& key) const;
   [[nodiscard]] std::optional<Cause> why_stale(const std::string& key) const;
   Result<HeldFiles> records_for(const std::string& main_file);

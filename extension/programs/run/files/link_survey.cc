@@ -39,6 +39,9 @@ void LinkSurvey::poll() {
 
 std::map<std::string, std::string> LinkSurvey::data_links() const {
   std::map<std::string, std::string> links = outside_;
+  for (const auto& [key, target] : marked_) {
+    if (dangling_outside_.contains(key)) links[key] = target;
+  }
   std::erase_if(links, [](const auto& each) { return is_system_path(each.second); });
   return links;
 }

@@ -13,6 +13,8 @@ class LinkSurvey {
  public:
   explicit LinkSurvey(const Tree& tree) : tree_(tree) {}
 
+  // Takes a link that an earlier run has marked. It stays a data link while its target is missing, as on a disk that is not mounted.
+  void note_marked_link(const std::string& key, const std::string& target) { marked_[key] = target; }
   void note_symbolic_link(const std::string& key);
   void forget_symbolic_link(const std::string& key);
   // Called for a file that was changed in place. inotify reports that for only one of its hard links.
@@ -35,6 +37,7 @@ class LinkSurvey {
   std::set<std::string> dangling_;
   std::set<std::string> dangling_outside_;
   std::map<std::string, std::string> outside_;  // by key: the target
+  std::map<std::string, std::string> marked_;   // likewise
   std::set<std::string> hard_linked_;
 };
 

@@ -65,8 +65,8 @@ class Mirror {
   std::multimap<uint64_t, std::string>
       reusable_;                   // by digest: the keys of temporary files, which were to be deleted
   std::set<std::string> patched_;  // the keys of the files that this update has renamed for a patch
-  std::set<std::string>
-      displaced_;  // those keys, and the ones whose files it has deleted before their side files
+  // The keys of those files, and of the databases that it has deleted before their side files.
+  std::set<std::string> displaced_;
   std::set<std::string> changed_directories_;
   std::optional<Directory> aside_;
 };

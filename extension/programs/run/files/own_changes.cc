@@ -119,9 +119,9 @@ void keep_parents(Plan& plan, const Tree& tree, const std::string& key) {
 
 void keep_local_state(Plan& plan, const Tree& tree, const std::string& key) {
   const std::optional<Tree::Found> found = tree.find(key);
+  const bool is_directory = found && S_ISDIR(found->info.st_mode);
   plan.items.try_emplace(key);
-  for (const std::string& member :
-       found&& S_ISDIR(found->info.st_mode) ? std::vector{key} : with_side_files(plan, tree, key)) {
+  for (const std::string& member : is_directory ? std::vector{key} : with_side_files(plan, tree, key)) {
     for (std::string& each : drop_tree(plan, member)) plan.kept.insert(std::move(each));
   }
   if (found) keep_parents(plan, tree, key);
@@ -151,11 +151,15 @@ std::vector<std::string> drop_tree(Plan& plan, const std::string& key) {
   return keys;
 }
 
-bool has_marked_file(const Tree& tree, const std::string& key, const HeldFiles& held,
-                     const std::optional<CleanStop>& stop) {
+bool has_marked_file(const Tree& tree, const std::string& key, const codec::UnprotectedPath& mark,
+                     const HeldFiles& held, const std::optional<CleanStop>& stop) {
   const auto recorded = held.find(key);
   if (recorded == held.end() || !tree.selection().contains(key)) return false;
   if (is_recorded_file(tree.find(key), recorded->second)) return true;
+
+  // A start script may create the link anew.
+  if (mark.cause == Cause::kOutsideLink && target_of_link(tree, key).outside_directory == mark.detail)
+    return true;
   return stop && stop->has_changed(tree, key) && !is_empty(tree, *tree.selection().root_of(key));
 }
 

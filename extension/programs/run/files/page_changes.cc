@@ -8,6 +8,7 @@ namespace dqlite::launcher::files {
 namespace {
 
 constexpr uint64_t kChecksumsAtOnce = 128;
+// The checksum of a page whose content has been dropped, and must be set again.
 constexpr uint64_t kNoContent = 1;
 // A chunk without a checksum is never shared with another file.
 constexpr const char* kMarkAsGarbage = "INSERT OR IGNORE INTO chunk_use VALUES(?, NULL, 0)";
@@ -48,7 +49,7 @@ void PageChanges::drop(uint32_t number) {
 }
 
 Status PageChanges::set(uint32_t number, ByteView page) {
-  // All pages are set again after a change of their size. Those that wait get a checksum that no content has.
+  // All pages are set again after a change of their size. Those that wait have the former size.
   while (page.size() != pages_.page_size && (spool_.first() != 0 || !in_memory_.empty())) {
     const uint32_t waiting = spool_.first() != 0 ? spool_.first() : in_memory_.begin()->first;
     pages_.sum += kNoContent - std::exchange(checksums_[waiting - 1], kNoContent);

@@ -63,7 +63,7 @@ class PageChanges {
   uint64_t stored_count_;  // the rows of later pages do not count
   // With the changes; 0 if it has not been loaded, or there is no such page.
   std::vector<uint64_t> checksums_;
-  // A changed page is in one of these three.
+  // A changed page is in memory, in the spool, or written ahead.
   std::map<uint32_t, Bytes> in_memory_;
   PageSpool spool_;
   std::vector<int64_t> ahead_;  // by number: the ID of its chunk, or 0

@@ -17,6 +17,9 @@ namespace {
 // SQLite would delete the WAL beside an empty file.
 constexpr std::string_view kPlaceholderText = "dqlite-run is updating this database.\n";
 
+// Each placeholder takes a descriptor, so further databases of one update get none.
+constexpr size_t kMaxPlaceholders = 256;
+
 // A tool that waits for the lock must never get it, because it would then find that the file is no database.
 std::vector<Descriptor>& locked_placeholders() {
   static std::vector<Descriptor> files;
@@ -38,7 +41,8 @@ Status create_placeholder(const Place& place, const Entry& entry) {
 
 Status displace_database(const Place& place, const Place& temporary, const Entry& entry) {
   DQLITE_TRY(delete_file(temporary));
-  if (create_placeholder(temporary, entry).is_ok() && exchange_places(place, temporary).is_ok())
+  if (locked_placeholders().size() < kMaxPlaceholders && create_placeholder(temporary, entry).is_ok() &&
+      exchange_places(place, temporary).is_ok())
     return Status::ok();
 
   DQLITE_TRY(delete_file(temporary));

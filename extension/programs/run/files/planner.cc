@@ -113,7 +113,7 @@ Status Planner::read_own_marks() {
   bool has_all = plan_.is_last_holder;
   for (const auto& [key, mark] : Marks(plan_.marks.marks)) {
     if (mark.cause != Cause::kUnreachedDatabase) {
-      has_all = has_all && has_marked_file(tree_, key, held_, stop_);
+      has_all = has_all && has_marked_file(tree_, key, mark, held_, stop_);
       continue;
     }
 
@@ -350,6 +350,8 @@ void Planner::dispose_of_side_files(const std::string& key, const Item& main) {
     const auto side = plan_.items.find(member);
     if (member == key || side == plan_.items.end() || side->second.stored || !side->second.is_file_or_link())
       continue;
+
+    if (!main.exists() && side->second.local_size != 0 && !member.ends_with("-shm")) continue;
 
     // A tool may still be reading the database.
     side->second.is_redundant = true;

@@ -47,9 +47,17 @@ Status Recorder::watch(const std::string& prefix, const std::function<void(const
   return watch_.watch(prefix, {.key = take, .unreadable = hold});
 }
 
+Status Recorder::load_last_run() {
+  DQLITE_TRY_VALUE(const StoredMarks stored, read_marks(store_));
+  for (const auto& [key, mark] : stored.marks) {
+    if (mark.cause == Cause::kOutsideLink) links_.note_marked_link(key, mark.detail);
+  }
+  return held_.load();
+}
+
 // Something may have changed since the comparison, which also keeps unknown directories with excluded content.
 Status Recorder::begin(const std::set<std::string>& kept) {
-  DQLITE_TRY(held_.load());
+  DQLITE_TRY(load_last_run());
   changes_.keys = kept;
 
   const auto check = [this](const std::string& key) {
@@ -100,7 +108,7 @@ bool Recorder::is_as_compared(const std::string& key) {
 }
 
 Status Recorder::begin_with_own_files() {
-  DQLITE_TRY(held_.load());
+  DQLITE_TRY(load_last_run());
   for (const Root& root : tree_.selection().roots()) changes_.trees.insert(root.prefix);
   DQLITE_TRY(applied_.check_mounts(tree_));
   DQLITE_TRY(applied_.forget_files());
@@ -397,10 +405,12 @@ Status Recorder::publish() {
   DQLITE_TRY(writer_.write_spooled_pages([this] { notice_changes(); }));
 
   held_.set_links(links_.data_links());
-  DQLITE_TRY_VALUE(Marks marks, held_.prepare_marks());
+  DQLITE_TRY_VALUE(Marks marks, held_.prepare_marks(batch_));
   marks.insert(other_marks_.begin(), other_marks_.end());
+  const Position before = writer_.head().position;
   DQLITE_TRY(writer_.publish(batch_, marks));
   has_marks_ = !marks.empty();
+  const bool is_new = !has_published_ || writer_.head().position != before;
   if (!has_published_) DQLITE_TRY(RunRecord(applied_).remove_clean_stop());
   has_published_ = true;
   must_publish_ = false;
@@ -411,16 +421,20 @@ Status Recorder::publish() {
   const Batch published = std::exchange(batch_, {});
   may_have_garbage_ |= !published.empty() || uploads_.keys().empty();
 
-  // Without this record, the files would later be moved aside instead of being deleted. The program has not synced them, so
-  // they get no signature.
-  (void)applied_.database().write([&] {
+  // Without this record, the files would later be moved aside instead of being deleted.
+  if (is_new) (void)record_applied(published);
+  // The next publication retries. Without this record, a restart would move the held files aside.
+  (void)held_.save();
+  return Status::ok();
+}
+
+// The program has not synced the files, so they get no signature.
+Status Recorder::record_applied(const Batch& published) {
+  return applied_.database().write([&] {
     for (const auto& [key, entry] : published)
       DQLITE_TRY(applied_.set(key, entry ? std::optional(AppliedVersion{entry->digest()}) : std::nullopt));
     return applied_.set_position(writer_.head().position);
   });
-  // The next publication retries. Without this record, a restart would move the held files aside.
-  (void)held_.save(published);
-  return Status::ok();
 }
 
 // --- databases that are stored page by page ---

@@ -76,6 +76,7 @@ class Recorder {
 
   void drain();
   void poll();
+  Status load_last_run();
   Status resume_databases();
   Status watch(const std::string& prefix, const std::function<void(const std::string&)>& take);
   bool is_as_compared(const std::string& key);
@@ -90,6 +91,7 @@ class Recorder {
   Status read_file(const std::string& key, const Place& place);
   Result<Entry> last_content(const std::string& key, ino_t inode);
   Status publish();
+  Status record_applied(const Batch& published);
 
   Result<FollowedDatabases::Form> maybe_follow(const std::string& key, FollowedDatabases::Use use);
   void stop_following(const std::string& key, std::set<std::string>& changed_keys);

@@ -39,7 +39,7 @@ constexpr const char* kRunAdditions = R"(
     ALTER TABLE head ADD epoch;
     CREATE TABLE launcher(member INTEGER PRIMARY KEY))";
 
-// marks.h describes the first two, and shared_storage.h the third.
+// marks.h describes `mark` and `accepted_loss`, and shared_storage.h describes `probe`.
 constexpr const char* kMarkTables = R"(
     CREATE TABLE IF NOT EXISTS mark(key BLOB PRIMARY KEY, path, cause, detail, machine) WITHOUT ROWID;
     CREATE TABLE IF NOT EXISTS accepted_loss(key BLOB PRIMARY KEY) WITHOUT ROWID;

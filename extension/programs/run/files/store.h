@@ -63,9 +63,10 @@ class Store {
   Status create();
   // Adds the tables that a holder needs. Must be called within a write transaction.
   Status extend_for_runs();
-  // These two must be called within a write transaction. The first must be followed by the second.
+  // Adds the tables for pages. Must be called within a write transaction, and be followed by `update_format`.
   Status extend_for_pages();
-  // Sets the lowest format that the content allows, so that exactly those launchers refuse the store that would misread it.
+  // Sets the lowest format that the content allows, so that exactly those launchers refuse the store that would misread it. Must be called
+  // within a write transaction.
   Status update_format(uint64_t max_ordinary_bytes);
   Result<bool> has_table(const std::string& name);
   // Returns nothing until the first content is published. The functions below need a head.

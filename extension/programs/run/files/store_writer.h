@@ -45,8 +45,9 @@ class StoreWriter {
   // Begins to collect the pages of a key, until `close_pages`. They are published with its entry.
   Result<PageChanges*> open_pages(const std::string& key);
   void close_pages(const std::string& key) { pages_.erase(key); }
-  // If the pages take much memory, the first of these writes them ahead, and the second moves them to their spool.
+  // Writes the pages ahead if they take much memory.
   Status maybe_write_ahead(PageChanges& changes);
+  // Moves the pages to their spool if they take much memory.
   Status maybe_spool(PageChanges& changes) const;
   // Must be called before `publish`. Calls `between` after each transaction.
   Status write_spooled_pages(const std::function<void()>& between);
