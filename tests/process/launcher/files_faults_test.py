@@ -105,7 +105,7 @@ class FaultTest(FilesTest):
         write(self.directory / "n1/settings", "configured")
         write(self.directory / "n2/photo", "uploaded")
         self.start_alone("mkdir n1/uploads; mount --bind n2 n1/uploads")
-        self.assertIn("n1/uploads is a mount point: if this is shared storage", self.errors())
+        self.assertIn("n1/uploads is a mount point: if the machines share this storage", self.errors())
 
         self.stop_machines("n1")
         self.start_alone("touch n1/uploads")

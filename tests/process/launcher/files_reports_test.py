@@ -68,7 +68,12 @@ class ReportTest(FilesTest):
         warning = f'{active}/<b>"\\n\ufffd\ufffd is not protected'
         self.expect_status(other, warning)
         self.expect_status(other, ", current except for 1 unprotected path")
-        self.assertTrue(json.loads(self.ctl(other, "status", "--json").stdout)["healthy"])
+        self.assertFalse(json.loads(self.ctl(other, "status", "--json").stdout)["healthy"])
+
+        self.assertEqual(0, self.ctl(other, "files", "accept-loss", self.directory / active, "--yes").returncode)
+        until(lambda: json.loads(self.ctl(other, "status", "--json").stdout)["healthy"], "the mark to be lifted")
+        self.wait_for_waiters(active, 2)
+        self.expect_status(other, warning)
         page = fetch(self.addresses[active], "/")[1]
         self.assertIn(warning, html.unescape(page))
         self.assertNotIn("/<b>", page)
@@ -91,7 +96,8 @@ class ReportTest(FilesTest):
 
         self.expect_status("n1", "91 more paths are not protected")
         status = self.ctl("n1", "status").stdout
-        self.assertEqual(10, status.count(" is not protected"))
+        self.assertRegex(status, "link-0 and 100 more paths, so no other machine may run the program; .*link-0 is not protected")
+        self.assertEqual(1 + 10, status.count(" is not protected"))
         self.assertIn("n1/video is not protected", status)
         command = status.partition("to list all, run")[2].splitlines()[0].partition(": ")[2]
         self.assertEqual(101, len(self.output(*shlex.split(command)).splitlines()))

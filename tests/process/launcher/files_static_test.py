@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import subprocess
 
 from nodes import NODES
 from replicated_files import write
@@ -61,7 +62,7 @@ class FailoverTest(StaticMachinesTest):
         self.assertNotIn("app.db", self.names_aside("n1"))
         self.assert_intact(self.switch_over("n1"), LARGE_ROWS)
 
-    def test_a_rollback_journal_is_protected_and_causes_a_warning_when_it_is_large(self):
+    def test_a_rollback_journal_is_protected_and_named_at_the_start_and_by_status_when_it_is_large(self):
         client = self.start_servers(setup=ROLLBACK_JOURNAL, takeover="4s")
         client.ask(INSERT)
         self.assertNotRegex(self.errors("n1"), "warning: .*journal")
@@ -69,7 +70,7 @@ class FailoverTest(StaticMachinesTest):
         client.ask(MAKE_LARGE)
         client.ask(INSERT)
         self.expect_status("n1", "n1/app.db has a rollback journal")
-        self.assertRegex(self.errors("n1"), r"warning: .*n1/app\.db.*journal_mode = WAL")
+        self.assertRegex(self.errors("n1"), r"n1/app\.db has a rollback journal, so responses stall.*journal_mode = WAL")
         self.assertEqual([], self.warnings("n1"))
 
         successor, client = self.fail_over("n1")
@@ -94,6 +95,27 @@ class ToolTest(StaticMachinesTest):
         client.ask(INSERT)
         self.assert_intact(self.switch_over("n2"), LARGE_ROWS + 2)
         self.expect_status("n2", "were moved to")
+
+    def test_a_reader_of_a_waiters_copy_gets_data_or_a_lock_and_disturbs_nothing(self):
+        client = self.start_servers()
+        client.ask(MAKE_LARGE)
+        until(lambda: self.stock("n2/app.db", COUNT) == [str(LARGE_ROWS)], "the waiter's copy")
+
+        loop = f"until [ -e done ]; do sqlite3 n2/app.db '{COUNT}'; done >>answers 2>&1"
+        readers = [subprocess.Popen(["sh", "-c", loop], cwd=self.directory) for _ in range(2)]
+        row_count = LARGE_ROWS
+        for _ in range(12):
+            client.ask(f"{INSERT}; UPDATE t SET x = randomblob(4000) WHERE rowid % 10 = 0")
+            row_count += 1
+            until(lambda: str(row_count) in (self.content("answers") or "").split(), "a reader to see the row")
+        write(self.directory / "done", "")
+        for reader in readers:
+            reader.wait()
+
+        answers = set(self.content("answers").splitlines()) - set(map(str, range(LARGE_ROWS, row_count + 1)))
+        self.assertEqual([], [each for each in answers if "database is locked" not in each])
+        self.assert_intact(self.switch_over("n2"), row_count)
+        self.assertEqual([], self.names_aside("n2"))
 
     def test_a_tool_may_write_on_the_last_holder_after_a_clean_stop(self):
         self.start_servers().ask(MAKE_LARGE)

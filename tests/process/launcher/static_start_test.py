@@ -126,8 +126,6 @@ class OptionsTest(StartTest):
         self.assertEqual("first", self.values_in("n1/app.db"))
 
         self.launch_server("n1", "--paged", wrapper=SCRIPT, alone=True)
-        self.expect_error_output("n1", "dqlite-ctl files choose")
-        self.succeed("n1", "files", "choose", "--yes")
         self.connect("n1").ask("INSERT INTO t VALUES('second')")
         self.succeed("n1", "backup", "copy.db")
         self.assertEqual("first,second", self.values_in("copy.db"))
@@ -297,6 +295,21 @@ class ConversionTest(StartTest):
         self.assertEqual(["paged,replicated"], self.switch_over("n2").ask(VALUES))
         self.assertIn("paged,replicated", self.succeed("n3", "sql", VALUES))
 
+    def test_a_database_that_is_closed_at_the_last_stop_becomes_replicated(self):
+        """The holder stops without a majority, so it does not learn the outcome of its last publication, and its lock must expire."""
+        client = self.start_servers(takeover="4s")
+        client.ask(f"{MAKE_LARGE}; DELETE FROM t; INSERT INTO t VALUES('paged')")
+        self.stop_machines("n3", "n2")
+        self.stop_machines("n1")
+        for name in NODES:
+            self.launch_server(name, server=dynamic_server())
+
+        self.expect_error_output("n1", "run: dqlite-ctl files choose")
+        self.run_advice(re.search("run: (dqlite-ctl files choose.*)", self.errors())[1])
+        self.connect("n2").ask("INSERT INTO t VALUES('replicated')")
+        self.wait_until_ready("n1")
+        self.assertEqual(["paged,replicated"], self.switch_over("n2").ask(VALUES))
+
     def test_no_other_machine_adopts_its_copy_if_the_converted_program_fails_before_its_open(self):
         client = self.start_servers()
         self.stop_machines("n2")
@@ -346,7 +359,7 @@ class OperatorTest(StartTest):
         self.assertEqual(1, self.ctl("n1", "backup", "copy.db").returncode)
         self.assertEqual("first", self.values_in("copy.db"))
 
-    def test_a_database_with_a_hot_journal_is_no_backup(self):
+    def test_the_backup_of_a_database_with_a_hot_journal_has_its_last_commit(self):
         client = self.start_alone(setup="PRAGMA cache_size = 10")
         client.ask("CREATE TABLE t(x); INSERT INTO t VALUES('first')")
         client.send(f"BEGIN; {MAKE_LARGE}")
@@ -356,9 +369,9 @@ class OperatorTest(StartTest):
         self.sidecar("n1", database="dqlite-files", alone=True)
         self.succeed("n1", "wait")
 
-        self.assertRegex(self.ctl("n1", "backup", "copy.db").stderr, "stored with a -journal file.*files extract")
-        self.succeed("n1", "files", "extract", "stored")
-        self.assertEqual("first", self.values_in("stored/app.db"))
+        self.succeed("n1", "backup", "copy.db")
+        self.assertEqual("first", self.values_in("copy.db"))
+        self.assertEqual("first", self.extracted("stored", "--database", "n1/app.db"))
 
     def test_one_container_continues_from_its_archive_on_an_empty_disk(self):
         self.stock("n1/app.db", f"{WAL}; CREATE TABLE t(x); INSERT INTO t VALUES('old')")
