@@ -10,9 +10,16 @@ namespace {
 
 // A command must fit into a launcher's status.
 constexpr size_t kMaxCommandBytes = 700;
+constexpr size_t kMaxOptionBytes = 400;
 
 void erase_below(Marks& marks, const std::string& top) {
   std::erase_if(marks, [&top](const auto& each) { return is_at_or_below(each.first, top); });
+}
+
+std::string accept_loss_options(const Marks& marks) {
+  std::string options;
+  for (const auto& [key, mark] : marks) options += " --accept-loss " + base::shell_word(mark.path);
+  return options.size() > kMaxOptionBytes ? " --accept-loss PATH for each path" : options;
 }
 
 }  // namespace
@@ -86,7 +93,8 @@ std::string accept_loss_command(const Marks& marks, const std::string& options) 
 
 std::string stale_copy_text(const StoredMarks& marks, const std::string& options) {
   return "the program cannot start on this machine: " + marked_machine_text(marks) +
-         "; run it there or, to lose those changes, run: " + accept_loss_command(marks.marks, options);
+         "; start it there with its disk or, to lose those changes, start dqlite-run with" +
+         accept_loss_options(marks.marks) + " or run: " + accept_loss_command(marks.marks, options);
 }
 
 }  // namespace dqlite::launcher::files
