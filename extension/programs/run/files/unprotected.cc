@@ -52,18 +52,19 @@ Result<UnprotectedList> survey(const Tree& tree, const Limits& limits,
   return list;
 }
 
-Status refuse_first_loss(const UnprotectedList& list, const std::vector<std::string>& accepted_paths) {
+Status refuse_first_loss(const Tree& tree, const UnprotectedList& list,
+                         const std::vector<std::string>& accepted_paths) {
   for (const auto& [key, each] : list.by_key()) {
     const bool is_data_link = each.cause == Cause::kOutsideLink && !is_system_path(each.detail);
     if (!is_data_link && each.cause != Cause::kTooLarge) continue;
     if (std::ranges::any_of(accepted_paths, std::bind_front(is_at_or_below, each.path))) continue;
 
-    const std::string path = base::shell_word(each.path);
     return {Code::kRefused,
             "a failover would lose the changes of " + each.path + ": " + codec::unprotected_cause_text(each) +
                 (is_data_link ? "; add --files " + base::shell_word(each.detail) + " to replicate it, or "
                               : "; add ") +
-                "--files-exclude " + path + " if each machine may have its own, or --accept-loss " + path};
+                exclusion_option(tree, key) + " if each machine may have its own, or --accept-loss " +
+                base::shell_word(each.path)};
   }
   return Status::ok();
 }
@@ -118,11 +119,22 @@ LinkTarget target_of_link(const Tree& tree, const std::string& key) {
   return {true, target};
 }
 
+// The part below the selected directory is a pattern.
+std::string exclusion_option(const Tree& tree, const std::string& key) {
+  const Root& root = *tree.selection().root_of(key);
+  std::string pattern = root.path + "/";
+  for (const char each : key.substr(root.prefix.size())) {
+    if (std::string_view("*?[\\").find(each) != std::string_view::npos) pattern += '\\';
+    pattern += each;
+  }
+  return "--files-exclude " + base::shell_word(pattern);
+}
+
 Status refuse_known_losses(const Tree& tree, const std::vector<std::string>& accepted_paths,
                            const Limits& limits) {
   DQLITE_TRY_VALUE(const UnprotectedList list,
                    survey(tree, limits, [](const std::string&) { return false; }));
-  return refuse_first_loss(list, accepted_paths);
+  return refuse_first_loss(tree, list, accepted_paths);
 }
 
 Result<std::vector<std::string>> check_directories(const Selection& selection, const DirectoryCheck& check) {
@@ -136,7 +148,7 @@ Result<std::vector<std::string>> check_directories(const Selection& selection, c
     return key != tree.key_of(check.paged_database) && tree.plain_database_of(key);
   };
   DQLITE_TRY_VALUE(UnprotectedList list, survey(tree, {}, may_be_nodes));
-  DQLITE_TRY(refuse_first_loss(list, check.accepted_losses));
+  DQLITE_TRY(refuse_first_loss(tree, list, check.accepted_losses));
   list.add_network_mounts(tree, mounts_of(tree));
 
   std::vector<std::string> warnings = mount_notes(tree);

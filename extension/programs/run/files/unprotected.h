@@ -39,6 +39,9 @@ LinkTarget target_of_link(const Tree& tree, const std::string& key);
 // True for /usr, /etc and what is below them. Packages and administrators write there, and programs only read.
 bool is_system_path(const std::string& path);
 
+// Returns the option that excludes the path of this key, and no other.
+std::string exclusion_option(const Tree& tree, const std::string& key);
+
 // Fails if the directories have a path that would be marked as soon as the program changes it, and names the options that avoid that.
 Status refuse_known_losses(const Tree& tree, const std::vector<std::string>& accepted_paths,
                            const Limits& limits = {});

@@ -5,7 +5,6 @@
 #include <algorithm>
 
 #include "codec/base/large_blocks.h"
-#include "codec/base/quoting.h"
 #include "codec/fields.h"
 #include "extension/programs/run/files/change_watch.h"
 #include "extension/programs/run/files/first_content.h"
@@ -101,9 +100,9 @@ class Waiter {
   }
 
   // A holder removes all registrations at its start. With a paged database of the program, it needs them before it publishes its run.
-  // The next poll retries after a failure.
+  // A marked machine may begin to use pages at its next start. The next poll retries after a failure.
   void maybe_register(const std::optional<Head>& head) {
-    if (task_.paging == Paging::kOff && head && registered_run_ == head->run) return;
+    if (task_.paging == Paging::kOff && marks_.empty() && head && registered_run_ == head->run) return;
 
     const Status registered = session_->register_page_reader();
     registered_run_ = head && registered.is_ok() ? std::optional(head->run) : std::nullopt;
@@ -177,12 +176,14 @@ class Waiter {
       if (std::ranges::any_of(task_.accepted_losses, std::bind_front(is_at_or_below, path))) continue;
 
       const bool is_root = prefix == task_.selection.root_of(prefix)->prefix;
-      report({.obstacle =
-                  "cannot replicate " + path + ": this machine shares that storage with another one; " +
-                  (is_root ? "remove it from --files" : "add --files-exclude " + base::shell_word(path)) +
-                  " on all machines",
-              .is_fatal = true},
-             Severity::kBlocksProgram);
+      report(
+          {.obstacle =
+               "cannot replicate " + path + ": this machine shares that storage with another one; " +
+               (is_root ? "remove it from --files"
+                        : "add " + exclusion_option(session_->tree(), prefix.substr(0, prefix.size() - 1))) +
+               " on all machines, start them, and run 'dqlite-ctl files choose' on the one that ran the program",
+           .is_fatal = true},
+          Severity::kBlocksProgram);
       return false;
     }
     return true;
