@@ -139,6 +139,7 @@ class Holder {
     Status outcome = recorder_.flush(began + kFlushSlice);
     const Deadline now = Clock::now();
     has_background_work_ = true;
+    if (std::exchange(had_marks_, recorder_.has_marks()) != recorder_.has_marks()) check_at_ = now;
 
     const bool may_pass = is_temporary(outcome);
     if (!outcome.is_ok()) failing_since_ = std::min(failing_since_, began);
@@ -362,6 +363,7 @@ class Holder {
   bool has_background_work_ = true;
   std::string problem_;
   std::string marks_problem_;
+  bool had_marks_ = false;             // after the last flush; the status shows a change at once
   std::vector<Mount> mounts_of_tree_;  // any change ends the run
   std::set<std::string> stored_secrets_;
   std::set<std::string> slow_databases_;  // the keys of those that have had their warning
