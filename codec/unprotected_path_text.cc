@@ -84,8 +84,9 @@ std::string unprotected_path_text(const UnprotectedPath& path) {
            " is stored with the files: launchers before 0.25 would otherwise remove their own; upgrade all nodes and launchers, or move the key elsewhere, and then rotate it";
 
   const Explanation explanation = explain(path);
+  const bool can_be_excluded = path.cause != Cause::kUnreachedDatabase;
   return path.path + " is not protected: " + explanation.cause + "; " + explanation.remedy +
-         ", or leave it out with --files-exclude";
+         (can_be_excluded ? ", or leave it out with --files-exclude" : "");
 }
 
 }  // namespace dqlite::codec
