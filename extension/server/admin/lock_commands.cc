@@ -6,6 +6,7 @@
 #include "codec/fields.h"
 #include "codec/file_store.h"
 #include "extension/archive/settings/utc_time.h"
+#include "extension/node/advice/files_status.h"
 #include "extension/node/health/failover.h"
 #include "extension/node/json_text.h"
 #include "extension/node/start/backoff.h"
@@ -280,6 +281,18 @@ Result<LockView> await_successor(LocalNode& node, const LockRequest& order, cons
   }
 }
 
+// The holder's report may be a moment older than this machine's own. A mere warning about its files is not the cause of a refusal.
+Status with_files_problem(const Status& refusal, LocalNode& node, const LockView& lock) {
+  for (const Advice& each : files_warnings(node.directory())) {
+    if (each.is_failure && each.lost_with_lock == lock.name)
+      return {Code::kRefused, "switchover refused: " + each.text};
+  }
+
+  if (lock.report.files_problem.empty()) return refusal;
+  return {Code::kRefused, refusal.message() + "; if it runs there, see 'dqlite-ctl status' about this: " +
+                              lock.report.files_problem};
+}
+
 Result<SqlRows> switch_over(LocalNode& node, const CommandCall& call) {
   raft::Node& consensus = node.consensus();
   const raft::NodeStatus status = consensus.status();
@@ -297,9 +310,7 @@ Result<SqlRows> switch_over(LocalNode& node, const CommandCall& call) {
   LockRequest order{LockRequest::Action::kSwitchover, before.name, before.fence, successor};
   order.is_forced = is_forced;
   const Result<LockView> moved = await_successor(node, order, call);
-  if (moved.status().code() == Code::kRefused && !before.report.files_problem.empty())
-    return Status(Code::kRefused, "switchover refused: " + before.report.files_problem +
-                                      "; no other machine is ready, and 'dqlite-ctl status' has the remedy");
+  if (moved.status().code() == Code::kRefused) return with_files_problem(moved.status(), node, before);
   DQLITE_TRY(moved);
 
   const LockView& after = *moved;
