@@ -3,8 +3,11 @@
 import contextlib
 import pathlib
 
+from processes import EXTENSION
 from single import SingleTest, open_plainly
 from supervising import until
+
+TOO_LARGE_BYTES = 5 << 30  # for an ordinary file
 
 
 def write(path, content):
@@ -61,3 +64,8 @@ class FilesTest(SingleTest):
 
     def expect_status(self, name, text):
         until(lambda: text in self.ctl(name, "status").stdout, f"the status to say '{text}'")
+
+    def store_format(self, name):
+        """Returns the format that the cluster has committed. It is 3 while a path is marked."""
+        return int(self.output("sqlite3", ":memory:", f".load {EXTENSION}",
+                               f".open 'file:{name}/dqlite-files?vfs=dqlite&may_host=0&read=linearizable'", ".timeout 60000", "PRAGMA user_version"))
