@@ -1,7 +1,9 @@
 """What released commits stored opens with the present build: every row, every checksum, the same members; and it accepts writes."""
 
 import json
+import os
 import socket
+import subprocess
 import tempfile
 
 from processes import EXTENSION, ScratchTest
@@ -57,7 +59,20 @@ class ReleasedTest(ScratchTest):
             self.assertEqual([str(STATIC_ROWS)], run_static_program(cluster, node, COUNT_ROWS))
             self.assertEqual(["ok"], self.stock(f"{cluster.root}/{node}/static.db", "PRAGMA integrity_check"))
             self.assertFalse((cluster.root / node / "dqlite-node" / "files-aside").exists())
+        if name.endswith("with_mark"):
+            self.check_mark(cluster, leader)
         self.check_it_accepts_writes(cluster, nodes, leader, rows + 1)
+
+    def check_mark(self, cluster, node):
+        """An unpacked directory is a copy, so it cannot be the marked machine."""
+        def ctl(*words):
+            return subprocess.run([EXTENSION.with_name("dqlite-ctl"), "files", *words, "--database", f"{node}/app.db"], cwd=cluster.root,
+                                  env=os.environ | cluster.environment, capture_output=True, text=True, timeout=100)
+
+        self.assertRegex(ctl("extract", "stored").stderr, "has the latest changes of .*/n1/uploads/outside: it is a link to /var")
+        accepted = ctl("accept-loss", "uploads/outside", "--yes")
+        self.assertEqual(0, accepted.returncode, accepted.stderr)
+        self.assertEqual("2026\nlink\noutside\n", run_with_files(cluster, "n2", "seq 30000 | cmp - link; ls"))
 
     def check_it_accepts_writes(self, cluster, nodes, leader, row):
         values = ROW.format(id=row)

@@ -261,6 +261,17 @@ def three_with_pages(cluster, addresses):
     return [40]
 
 
+def three_with_mark(cluster, addresses):
+    """With a store of format 3. The program on n1 has left a link to an outside directory, so no other machine may run it."""
+    begin_three(cluster, addresses)
+    choose_files(cluster, "n1")
+    run_with_files(cluster, "n1", "mkdir 2026; seq 30000 >2026/numbers; ln -s 2026/numbers link")
+    run_with_files(cluster, "n1", "ln -s /var outside")
+    write_rows(cluster, "n1", 21, 40)
+    kill_all(cluster)
+    return [40]
+
+
 def archive_and_lose(cluster):
     """Returns the archive of another cluster, which has 20 rows."""
     store = cluster.root / "store"
@@ -292,7 +303,7 @@ def alone_provisional(cluster, _):
 
 STATES = (alone_ended, alone_killed, alone_adopted, alone_in_large, alone_in_checkpoint, three_ended, three_killed,
           three_in_large, three_dropped, three_with_subdirectories, three_with_replica, alone_restored, alone_provisional, three_with_locks,
-          three_with_files, three_stale_with_files, three_with_pages)
+          three_with_files, three_stale_with_files, three_with_pages, three_with_mark)
 
 
 def describe(archive, addresses, extension, scratch):
