@@ -7,6 +7,7 @@
 
 #include "codec/cluster_lock.h"
 #include "extension/programs/common/rollback_journal.h"
+#include "extension/programs/run/files/keeper/unreached_database.h"
 #include "extension/programs/run/first_import.h"
 #include "vfs/options/path_values.h"
 #include "vfs/os/database_path.h"
@@ -55,6 +56,8 @@ std::string export_node_database(const Options& options, Paging paging) {
     store = vfs::paged_databases(directory)[path.name];
     if (store.empty() && has_separate_node(options)) store = codec::file_store_name(codec::kDefaultLockName);
   }
+  if (store.empty() && !wants_import())
+    store = files::store_of_unreached_database(directory, options.database);
   if (store.empty()) return options.database;
 
   std::string database = directory + "/" + store;

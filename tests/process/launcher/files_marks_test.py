@@ -246,6 +246,10 @@ class UnreachedDatabaseTest(MarksTest):
 
         self.stop_machines("n1")
         self.expect_no_run("n2")
+        self.launch_server("n1", wrapper=SCRIPT)
+        self.assert_intact(self.connect("n2"), 1)
+        self.assertEqual(3, self.store_format("n1"))
+        self.assertIn(self.only_on("n1", "app.db"), self.refusal("n2", "switchover"))
 
         for name in NODES:
             self.stop_machines(name)
@@ -259,6 +263,9 @@ class UnreachedDatabaseTest(MarksTest):
         entry_point = ["sh", "-c", 'cp seed.db n1/app.db; until [ -e go ]; do sleep 0.05; done; exec "$@"', "sh"]
         self.launch_server("n1", alone=True, server=dynamic_server(), wrapper=entry_point)
         self.expect_error_output("n1", "so no other machine may run the program")
+        self.stop_machines("n1")
+        self.launch_server("n1", alone=True, server=dynamic_server(), wrapper=entry_point)
+        until(lambda: self.errors().count("so no other machine may run the program") == 2, "the next run to be marked")
 
         write(self.directory / "go", "")
         self.assert_intact(self.connect("n1"), 1)

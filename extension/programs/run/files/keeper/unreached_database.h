@@ -9,7 +9,7 @@ namespace dqlite::launcher::files {
 class UnreachedDatabase {
  public:
   UnreachedDatabase(const FilesTask& task, Session& session)
-      : session_(session), path_(task.database), key_(session.unpaged_database_key()) {}
+      : task_(task), session_(session), path_(task.database), key_(session.unpaged_database_key()) {}
 
   // Must be called first. Takes over the mark of an earlier run.
   Status load();
@@ -21,11 +21,19 @@ class UnreachedDatabase {
   [[nodiscard]] Marks marks() const;
 
  private:
+  void save_note() const;
+  void forget_note() const;
+
+  const FilesTask& task_;
   Session& session_;
   const std::string path_;
   std::string key_;  // empty if there is nothing to notice
   const int64_t began_ns_ = file_clock_ns();
   bool is_unreached_ = false;
 };
+
+// Returns the name of the store if a holder on this machine has found that database written without the library, and otherwise an empty
+// text. A node that opened the database at its start would adopt it, and so lock the program out.
+std::string store_of_unreached_database(const std::string& node_directory, const std::string& database);
 
 }  // namespace dqlite::launcher::files
