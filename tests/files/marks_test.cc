@@ -293,22 +293,40 @@ TEST(FilesMarks, a_large_mapped_file_is_marked_until_its_mapping_has_ended) {
 
 TEST(FilesMarks, a_file_that_the_holder_finds_proves_that_a_waiter_shares_its_storage) {
   start();
-  must_work(holder->database.run("INSERT INTO probe VALUES(?)", {std::string("./")}));
+  must_work(list_own_mounts(holder->tree, holder->store, holder->writer->head().run));
+  must_work(holder->database.run("REPLACE INTO probe VALUES(?)", {std::string("./")}));
   Machine sharer = second;
   sharer.files = first.files;
 
   for (Machine* machine : {&second, &sharer}) {
     Process waiter(*machine);
     SharingProbe probe(waiter.tree, waiter.store);
-    const Deadline now = Clock::now();
+    const auto is_over = [] { return false; };
     for (int poll = 0; poll < 2; poll++)
-      CHECK_FALSE(value_of(probe.advance(holder->writer->head().run, now)));
+      CHECK_FALSE(value_of(probe.advance(holder->writer->head().run, is_over)));
     must_work(answer_probes(holder->tree, holder->store));
-    for (int poll = 0; poll < 2; poll++) CHECK(value_of(probe.advance(holder->writer->head().run, now)));
+    for (int poll = 0; poll < 2; poll++) CHECK(value_of(probe.advance(holder->writer->head().run, is_over)));
     LONGS_EQUAL(machine == &sharer ? 1 : 0, probe.shared().size());
   }
   CHECK(second.snapshot().empty());
   LONGS_EQUAL(2, first.snapshot().size());
+}
+
+TEST(FilesMarks, a_waiter_awaits_the_answer_to_its_probe_only_while_a_holder_that_gives_one_runs) {
+  start();
+  const RunId run = holder->writer->head().run;
+  Process waiter(second);
+  SharingProbe probe(waiter.tree, waiter.store);
+  bool has_ended = false;
+  const auto advance = [&] { return value_of(probe.advance(run, [&] { return has_ended; })); };
+  CHECK(advance());
+
+  must_work(list_own_mounts(holder->tree, holder->store, run));
+  must_work(holder->database.run("REPLACE INTO probe VALUES(?)", {std::string("./")}));
+  CHECK_FALSE(advance() || advance());
+  has_ended = true;
+  CHECK(advance() || advance());
+  CHECK(second.snapshot().empty());
 }
 
 TEST(FilesMarks, a_forged_probe_deletes_no_file_of_the_holder) {

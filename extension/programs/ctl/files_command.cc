@@ -61,12 +61,17 @@ Result<files::SqlDatabase> open_store(const Invocation& invocation, const std::s
   return files::SqlDatabase::open(spool.path(), "vfs=unix&mode=ro&immutable=1");
 }
 
-// `path` is as in the list, or empty.
-bool is_below_path(std::string path, const std::string& key) {
+// Returns an empty text for the path of all files. `path` is as in the list.
+std::string key_of_listed(std::string path) {
   if (path.starts_with("./")) path.erase(0, 2);
   path.erase(path.find_last_not_of('/') + 1);
-  return path.empty() || path == "." ||
-         files::is_at_or_below(key, path.starts_with('/') ? path : "./" + path);
+  if (path.empty() || path == ".") return "";
+  return path.starts_with('/') ? path : "./" + path;
+}
+
+bool is_below_path(const std::string& path, const std::string& key) {
+  const std::string top = key_of_listed(path);
+  return top.empty() || files::is_at_or_below(key, top);
 }
 
 Result<StoredEntries> entries_below(files::Store& store, const std::string& path) {
@@ -249,8 +254,7 @@ Status run_files(const Invocation& invocation) {
     const std::string path = arguments.size() > path_index ? arguments[path_index] : "";
     if (action == "extract" && !invocation.line.flags.contains("force")) {
       const auto is_copied = [&path](const std::string& key) {
-        return is_below_path(path, key) ||
-               files::is_at_or_below(path.starts_with('/') ? path : "./" + path, key);
+        return is_below_path(path, key) || files::is_at_or_below(key_of_listed(path), key);
       };
       DQLITE_TRY(
           check_not_stale(store, is_copied, "copy that from there or, to extract what is stored, add --force")

@@ -47,9 +47,8 @@ Status choose_despite_marks(const Invocation& invocation, const std::string& loc
     return {Code::kRefused, "cannot choose the files of this machine: " + files::marked_machine_text(marks) +
                                 "; choose them there or, to lose those changes, add --force"};
 
-  DQLITE_TRY(invocation.confirm(
-      "Now " + files::marked_machine_text(marks) +
-      ". The files of this machine will replace all stored ones, and those changes will be lost. Continue?"));
+  DQLITE_TRY(invocation.confirm("The files of this machine will replace all stored ones, although " +
+                                files::marked_machine_text(marks) + ". Continue?"));
   DQLITE_TRY_VALUE(const std::optional<files::Head> head, store.head());
   DQLITE_TRY(
       write_order(codec::files_state_path(invocation.target.location().directory, lock, files::kForcedEnding),
@@ -61,24 +60,19 @@ Status choose_despite_marks(const Invocation& invocation, const std::string& loc
   return Status::ok();
 }
 
-// Returns the keys to accept for a path, which is that of a mark or of a directory above it. It may also be given as in `files list`.
+// Returns the keys of the marks at or below a path. Paths that are marked later need their own order. The path may also be given as in `files list`.
 std::set<std::string> keys_for(const std::string& typed, const files::Marks& marks) {
   std::string path = vfs::normal_path(vfs::with_home(typed));
   path.erase(path.find_last_not_of('/') + 1);
 
   std::set<std::string> keys;
   for (const auto& [key, mark] : marks) {
-    if (key == "./" + typed) keys.insert(key);
-    if (!files::is_at_or_below(mark.path, path)) continue;
-
-    const std::string rest = mark.path.substr(path.size());
-    keys.insert(key.size() > rest.size() && key.ends_with(rest) ? key.substr(0, key.size() - rest.size())
-                                                                : key);
+    if (key == "./" + typed || files::is_at_or_below(mark.path, path)) keys.insert(key);
   }
   return keys;
 }
 
-Status has_no_mark(const std::string& typed, const files::StoredMarks& stored) {
+Status no_mark_failure(const std::string& typed, const files::StoredMarks& stored) {
   const std::string others = stored.empty() ? "no path is marked" : files::marked_machine_text(stored);
   return {Code::kNotFound,
           "cannot accept the loss of " + typed + ": it keeps no machine from starting; " + others};
@@ -95,7 +89,8 @@ Status choose_files(const Invocation& invocation, const std::string& lock) {
   // The launcher refuses a stale copy in any case, so the node need not run.
   Result<std::optional<files::SqlDatabase>> database = open_local_store(invocation.target, lock);
   if (database.is_ok() && *database &&
-      base::read_note(codec::files_state_path(directory, lock, files::kMarkedEnding)) != "1") {
+      !base::read_note(codec::files_state_path(directory, lock, files::kMarkedEnding))
+           .starts_with(files::kMarkedByte)) {
     files::Store store(**database);
     DQLITE_TRY_VALUE(const files::StoredMarks marks, files::read_marks(store));
     if (!marks.empty()) return choose_despite_marks(invocation, lock, store, marks);
@@ -114,7 +109,7 @@ Status choose_files(const Invocation& invocation, const std::string& lock) {
 Status accept_losses(const Invocation& invocation, const std::string& lock) {
   const std::vector<std::string> paths(invocation.arguments.begin() + 1, invocation.arguments.end());
   DQLITE_TRY_VALUE(std::optional<files::SqlDatabase> database, open_local_store(invocation.target, lock));
-  if (!database) return has_no_mark(paths.front(), {});
+  if (!database) return no_mark_failure(paths.front(), {});
 
   files::Store store(*database);
   DQLITE_TRY_VALUE(const files::StoredMarks stored, files::read_marks(store));
@@ -122,7 +117,7 @@ Status accept_losses(const Invocation& invocation, const std::string& lock) {
   std::string names;
   for (const std::string& typed : paths) {
     std::set<std::string> own = typed.empty() ? std::set<std::string>() : keys_for(typed, stored.marks);
-    if (own.empty()) return has_no_mark(typed, stored);
+    if (own.empty()) return no_mark_failure(typed, stored);
 
     keys.merge(own);
     names += (names.empty() ? "" : ", ") + typed;

@@ -9,15 +9,16 @@
 
 namespace dqlite::ctl {
 
-// These two need a local target.
+// Carries out `files choose`. The target must be local.
 Status choose_files(const Invocation& invocation, const std::string& lock);
+// Carries out `files accept-loss`. The target must be local.
 Status accept_losses(const Invocation& invocation, const std::string& lock);
 
 // Fails if a key for which `is_copied` holds has a mark. The message ends with `remedy`.
 Status check_not_stale(launcher::files::Store& store,
                        const std::function<bool(const std::string& key)>& is_copied,
                        const std::string& remedy);
-// Does the same for all stores in a directory that `backup --all` has written.
+// Fails if a store in a directory that `backup --all` has written has a mark.
 Status check_backup_not_stale(const std::string& directory);
 
 }  // namespace dqlite::ctl

@@ -34,8 +34,9 @@ Status accept_loss(Store& store, const std::string& key, const Limits& limits = 
 // publishes anything, or starts again.
 inline constexpr const char* kForcedEnding = ".forced";
 std::string forced_choice_text(const Head& head);
-// The launcher's file with this ending has "1" on the marked machine.
+// The launcher's file with this ending begins with kMarkedByte on the marked machine.
 inline constexpr const char* kMarkedEnding = ".marked";
+inline constexpr char kMarkedByte = '1';
 
 // True if `key` is `top` or below it.
 bool is_at_or_below(const std::string& key, const std::string& top);

@@ -2,9 +2,7 @@
 
 #include <fcntl.h>
 
-#include <algorithm>
 #include <cerrno>
-#include <string_view>
 #include <vector>
 
 #include "codec/base/posix_io.h"
@@ -13,9 +11,6 @@
 
 namespace dqlite::launcher::files {
 namespace {
-
-// SQLite would delete the WAL beside an empty file.
-constexpr std::string_view kPlaceholderText = "dqlite-run is updating this database.\n";
 
 // Each placeholder takes a descriptor, so further databases of one update get none.
 constexpr size_t kMaxPlaceholders = 256;
@@ -47,16 +42,6 @@ Status displace_database(const Place& place, const Place& temporary, const Entry
 
   DQLITE_TRY(delete_file(temporary));
   return rename_place(place, temporary);
-}
-
-bool is_placeholder(const Place& place, const FileInfo& info) {
-  if (static_cast<size_t>(info.st_size) != kPlaceholderText.size()) return false;
-
-  FileInfo opened{};
-  const Result<Descriptor> file = place.open_file(opened);
-  Bytes content(kPlaceholderText.size());
-  return file.is_ok() && base::read_at(file->get(), 0, content).error == 0 &&
-         std::ranges::equal(content, kPlaceholderText);
 }
 
 void release_placeholders() {

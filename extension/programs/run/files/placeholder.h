@@ -10,8 +10,6 @@ namespace dqlite::launcher::files {
 // exchange names, `place` is left without a file.
 Status displace_database(const Place& place, const Place& temporary, const Entry& entry);
 
-// A placeholder stays after a crash.
-bool is_placeholder(const Place& place, const FileInfo& info);
 // Unlocks the placeholders that no other process has open. Called from time to time.
 void release_placeholders();
 

@@ -4,6 +4,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <chrono>
@@ -12,7 +13,6 @@
 #include "codec/base/posix_io.h"
 #include "codec/base/random.h"
 #include "extension/programs/run/files/owners.h"
-#include "extension/programs/run/files/placeholder.h"
 #include "extension/programs/run/files/selection.h"
 
 namespace dqlite::launcher::files {
@@ -178,6 +178,16 @@ bool needs_other_owner(const FileInfo& file, const Entry& entry) {
 }
 
 }  // namespace
+
+bool is_placeholder(const Place& place, const FileInfo& info) {
+  if (static_cast<size_t>(info.st_size) != kPlaceholderText.size()) return false;
+
+  FileInfo opened{};
+  const Result<Descriptor> file = place.open_file(opened);
+  Bytes content(kPlaceholderText.size());
+  return file.is_ok() && base::read_at(file->get(), 0, content).error == 0 &&
+         std::ranges::equal(content, kPlaceholderText);
+}
 
 Result<Place> temporary_beside(const Place& place) {
   DQLITE_TRY_VALUE(const uint64_t number, base::random_number());

@@ -3,11 +3,17 @@
 #pragma once
 
 #include <string>
+#include <string_view>
 
 #include "extension/programs/run/files/directory.h"
 #include "extension/programs/run/files/store.h"
 
 namespace dqlite::launcher::files {
+
+// The content of a placeholder (placeholder.h). SQLite would delete the WAL beside an empty file.
+inline constexpr std::string_view kPlaceholderText = "dqlite-run is updating this database.\n";
+// A placeholder stays after a crash.
+bool is_placeholder(const Place& place, const FileInfo& info);
 
 // With kLater, the caller syncs the file system, or accepts that a power failure damages the file.
 enum class Sync : uint8_t { kNow, kLater };

@@ -12,7 +12,6 @@
 #include "extension/programs/run/files/mounts.h"
 #include "extension/programs/run/files/own_changes.h"
 #include "extension/programs/run/files/patch.h"
-#include "extension/programs/run/files/placeholder.h"
 #include "extension/programs/run/files/placement.h"
 
 namespace dqlite::launcher::files {

@@ -10,9 +10,9 @@
 namespace dqlite::launcher::files {
 namespace {
 
-// No machine may be running the program. Nothing writes to the storage then, and a later run is asked again.
-constexpr std::chrono::seconds kAnswerTimeout{5};
-constexpr std::chrono::minutes kRepeatInterval{1};
+std::string row_of(const RunId& run) {
+  return std::to_string(run.epoch) + "/";
+}
 
 std::set<std::string> own_candidates(const Tree& tree) {
   std::set<std::string> prefixes;
@@ -51,9 +51,11 @@ Status change_probe_rows(Store& store, const std::set<std::string>& removed,
 
 }  // namespace
 
-Status list_own_mounts(const Tree& tree, Store& store) {
+Status list_own_mounts(const Tree& tree, Store& store, const RunId& run) {
   DQLITE_TRY_VALUE(const std::set<std::string> listed, probe_rows(store, true));
-  return change_probe_rows(store, listed, own_candidates(tree));
+  std::set<std::string> rows = own_candidates(tree);
+  rows.insert(row_of(run));
+  return change_probe_rows(store, listed, rows);
 }
 
 Status answer_probes(const Tree& tree, Store& store) {
@@ -77,12 +79,14 @@ bool SharingProbe::withdraw(const std::string& key) {
   return !place.is_ok() || ::unlinkat(place->parent.get(), place->name.c_str(), 0) == 0 || errno != ENOENT;
 }
 
-// A holder of version 0.30.0 does not answer.
-Result<std::set<std::string>> SharingProbe::candidates() {
+// A holder of version 0.30.0 does not list its run, and would not answer.
+Result<std::set<std::string>> SharingProbe::candidates(const RunId& run) {
   DQLITE_TRY_VALUE(const bool has_table, store_.has_table("probe"));
   if (!has_table) return std::set<std::string>();
 
   DQLITE_TRY_VALUE(std::set<std::string> prefixes, probe_rows(store_, true));
+  if (!prefixes.contains(row_of(run))) return std::set<std::string>();
+
   std::erase_if(prefixes,
                 [this](const std::string& prefix) { return !is_selected_directory(tree_, prefix); });
   prefixes.merge(own_candidates(tree_));
@@ -99,15 +103,16 @@ Status SharingProbe::ask(const std::set<std::string>& prefixes) {
   return change_probe_rows(store_, {}, pending_);
 }
 
-Result<bool> SharingProbe::advance(const RunId& run, Deadline now) {
+Result<bool> SharingProbe::advance(const RunId& run, const std::function<Result<bool>()>& has_run_ended) {
   if (pending_.empty()) {
-    DQLITE_TRY_VALUE(const std::set<std::string> prefixes, candidates());
-    if (run == run_ && prefixes == asked_ && now < repeat_at_) return true;
+    DQLITE_TRY_VALUE(const std::set<std::string> prefixes, candidates(run));
+    if (prefixes.empty() || (run == run_ && prefixes == asked_)) return true;
+
+    DQLITE_TRY_VALUE(const bool has_ended, has_run_ended());
+    if (has_ended) return true;
 
     run_ = run;
     asked_ = prefixes;
-    times_out_at_ = now + kAnswerTimeout;
-    repeat_at_ = Deadline::max();
     std::erase_if(shared_, [this](const std::string& prefix) { return !asked_.contains(prefix); });
     DQLITE_TRY(ask(prefixes));
     return pending_.empty();
@@ -115,21 +120,22 @@ Result<bool> SharingProbe::advance(const RunId& run, Deadline now) {
 
   DQLITE_TRY_VALUE(const std::set<std::string> unanswered, probe_rows(store_, false));
   const bool is_answered = !unanswered.contains(*pending_.begin());
-  if (!is_answered && now < times_out_at_) return false;
+  DQLITE_TRY_VALUE(const bool is_void, is_answered || run != run_ ? Result(run != run_) : has_run_ended());
+  if (!is_answered && !is_void) return false;
 
-  for (const std::string& key : pending_) {
+  const std::set<std::string> keys = std::exchange(pending_, {});
+  for (const std::string& key : keys) {
     if (!withdraw(key)) {
       shared_.insert(parent_prefix(key));
-    } else if (is_answered) {
+    } else if (!is_void) {
       shared_.erase(parent_prefix(key));
     }
   }
-  const std::set<std::string> keys = std::exchange(pending_, {});
-  if (is_answered) return true;
+  if (!is_void) return true;
 
-  repeat_at_ = now + kRepeatInterval;
+  asked_.clear();
   DQLITE_TRY(change_probe_rows(store_, keys, {}));
-  return true;
+  return false;
 }
 
 }  // namespace dqlite::launcher::files

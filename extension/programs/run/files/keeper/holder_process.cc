@@ -197,10 +197,11 @@ class Holder {
     send_packet(supervisor_, write_fields(FilesReport{true}));
     const Result<CleanStop> stop =
         history.is_ok() ? CleanStop::create(session_.tree(), *history, stopped_ns) : history.status();
-    const Status marked = stop.is_ok() ? RunRecord(session_.applied()).set_clean_stop(*stop) : stop.status();
-    if (!marked.is_ok())
+    const Status recorded =
+        stop.is_ok() ? RunRecord(session_.applied()).set_clean_stop(*stop) : stop.status();
+    if (!recorded.is_ok())
       print_problem(LOG_WARNING, "warning: edits of the files before the next run will be moved aside: " +
-                                     marked.message() + "; edit them while the program runs");
+                                     recorded.message() + "; edit them while the program runs");
     return Status::ok();
   }
 
@@ -269,6 +270,7 @@ class Holder {
       // The next review retries.
       const bool has_secrets = !session_.details().key_paths.empty();
       if (has_secrets && session_.refresh_details().is_ok()) (void)review_secrets();
+      barrier_.set_state(base::BarrierState::kBusy);  // because the review may read events
       recorder_.review();
     }
     if (now >= find_mappings_at_) find_mappings(Clock::now());
@@ -412,7 +414,7 @@ Status hold_files(const FilesTask& task, const codec::Fence& fence, int supervis
       StoreWriter::open(session->store(), {session->selection_text(), run, task.state_path(".spool"),
                                            facts.home_member == facts.member ? facts.home_address : ""}));
   DQLITE_TRY(session->accept_losses(/*is_holder=*/true));
-  DQLITE_TRY(list_own_mounts(session->tree(), session->store()));
+  DQLITE_TRY(list_own_mounts(session->tree(), session->store(), run));
   DQLITE_TRY(session->prepare_pages());
   DQLITE_TRY_VALUE(ChangeWatch watch, ChangeWatch::open(session->tree()));
   DQLITE_TRY_VALUE(BarrierServer barrier,

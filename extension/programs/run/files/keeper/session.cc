@@ -245,6 +245,22 @@ Result<bool> Session::is_last_holder(const Head& head) {
   return tenure != 0 && tenure == head.run.tenure;
 }
 
+Result<bool> Session::has_marked_paths(const Head& head) {
+  DQLITE_TRY_VALUE(const bool was_holder, is_last_holder(head));
+  DQLITE_TRY_VALUE(const StoredMarks stored, read_marks(store_));
+  return was_holder && std::ranges::all_of(stored.marks, [](const auto& each) {
+           FileInfo info{};
+           return ::lstat(each.second.path.c_str(), &info) == 0;
+         });
+}
+
+Result<bool> Session::has_ended(const RunId& run) {
+  DQLITE_TRY_VALUE(
+      const int64_t has_lock,
+      database_.number("SELECT 1 FROM dqlite_single WHERE holder IS NOT NULL AND epoch = ?", {run.epoch}));
+  return has_lock == 0;
+}
+
 Status Session::accept_losses(bool is_holder) {
   for (const std::string& path : task_.accepted_losses) {
     const std::optional<std::string> key = task_.selection.key_of_typed_path(path);
@@ -292,7 +308,8 @@ Status Session::check_replacement(const Head& head) {
   DQLITE_TRY_VALUE(const Store::Ancestry ancestry, store_.ancestry_of(applied, head));
   DQLITE_TRY_VALUE(const bool was_holder, is_last_holder(head));
   DQLITE_TRY_VALUE(const StoredMarks stored_marks, read_marks(store_));
-  if (!stored_marks.empty() && !was_holder && !is_forced(head)) {
+  DQLITE_TRY_VALUE(const bool is_marked, has_marked_paths(head));
+  if (!stored_marks.empty() && !is_marked && !is_forced(head)) {
     forget_choice();
     return {Code::kRefused, stale_copy_text(stored_marks, command_options())};
   }

@@ -79,6 +79,10 @@ class Session {
                             const std::function<void()>& before_long_work = {});
   // True if no other machine has run the program since this one.
   Result<bool> is_last_holder(const Head& head);
+  // Like `is_last_holder`, but all marked paths must exist too. The selected directories need not contain them.
+  Result<bool> has_marked_paths(const Head& head);
+  // True if the run no longer has the lock, as far as the node knows.
+  Result<bool> has_ended(const RunId& run);
   // Carries out --accept-loss. A waiter does so only for paths that are marked.
   Status accept_losses(bool is_holder);
 

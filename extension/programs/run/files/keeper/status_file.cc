@@ -65,7 +65,7 @@ bool StatusFile::write(const char* ending, const Bytes& content) const {
 }
 
 void StatusFile::save() {
-  if (is_marked_ != saved_marked_ && write(kMarkedEnding, Bytes(1, is_marked_ == true ? '1' : '0')))
+  if (is_marked_ != saved_marked_ && write(kMarkedEnding, Bytes(1, is_marked_ == true ? kMarkedByte : '0')))
     saved_marked_ = is_marked_;
   if (risks_ != saved_risks_ && write(".risks", write_fields(risks_))) saved_risks_ = risks_;
   if (status_ != saved_status_ && write(".status", write_fields(status_))) saved_status_ = status_;

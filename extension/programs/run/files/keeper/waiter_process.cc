@@ -94,8 +94,8 @@ class Waiter {
 
   Status note_marks_of_other_options(const Head& head) {
     DQLITE_TRY(session_->accept_losses(/*is_holder=*/false));
-    DQLITE_TRY_VALUE(const bool was_holder, session_->is_last_holder(head));
-    status_.set_marked_machine(was_holder);
+    DQLITE_TRY_VALUE(const bool is_marked, session_->has_marked_paths(head));
+    status_.set_marked_machine(is_marked);
     return Status::ok();
   }
 
@@ -124,9 +124,10 @@ class Waiter {
     const Deadline began = Clock::now();
     const bool compares_all = !followed_ || began >= compare_at_;
     if (!compares_all && followed_ == head) return Status::ok();
-    if (compares_all || followed_->run != head.run) {
+    if (compares_all || probed_run_ != head.run) {
       DQLITE_TRY_VALUE(const bool may_update, check_sharing(head));
       if (!may_update) return Status::ok();
+      probed_run_ = head.run;
     }
     DQLITE_TRY(session_->accept_losses(/*is_holder=*/false));
 
@@ -165,7 +166,8 @@ class Waiter {
 
     if (!sharing_) sharing_.emplace(session_->tree(), session_->store());
     const std::set<std::string> before = sharing_->shared();
-    DQLITE_TRY_VALUE(const bool is_known, sharing_->advance(head.run, Clock::now()));
+    DQLITE_TRY_VALUE(const bool is_known,
+                     sharing_->advance(head.run, [&] { return session_->has_ended(head.run); }));
     if (sharing_->shared() != before) compare_at_ = {};
     DQLITE_TRY_VALUE(const Position applied, session_->applied().position());
     if (!is_known || applied != Position()) return is_known;
@@ -278,6 +280,7 @@ class Waiter {
   std::unique_ptr<Session> session_;
   std::optional<FirstContent> first_content_;
   std::optional<SharingProbe> sharing_;
+  RunId probed_run_;
   StoredMarks marks_;             // as of the last update
   std::optional<Head> followed_;  // set once all files have been compared
   std::optional<RunId> registered_run_;
