@@ -22,7 +22,7 @@ class PagesTest(FilesTest):
     def check(self, machine):
         self.check_writes(machine)
         with tempfile.TemporaryDirectory(dir=self.directory) as target:
-            machine.run(f"dqlite-ctl files extract {target}/files --database /var/lib/app/{self.DATABASE}")
+            machine.run(f"dqlite-ctl files extract {target}/files --database /var/lib/app/{self.DATABASE} --node-directory /var/lib/dqlite/app")
             stored, = pathlib.Path(target).rglob(self.DATABASE)
             self.check_integrity(stored)
 
