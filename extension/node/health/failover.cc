@@ -55,6 +55,8 @@ std::string program_obstacle(const raft::LockStatus& lock, bool may_have_files) 
   };
   const auto successor = std::ranges::find_if(view.waiters, is_elsewhere);  // the ready ones come first
   if (successor == view.waiters.end()) return "no launcher on another machine waits for " + name;
+  // A marked path is the reason why no waiter is ready.
+  if (!view.report.files_problem.empty()) return view.report.files_problem;
   if (!successor->is_ready)
     return "the launcher on " + successor->address + " waits for " + name +
            ", but its node or its files are not ready";
@@ -62,7 +64,6 @@ std::string program_obstacle(const raft::LockStatus& lock, bool may_have_files) 
   if (may_have_files && view.is_running && !view.report.is_known)
     return "the state of the files of " + name +
            " is unknown, because its holder or the leader is older than 0.28";
-  if (!view.report.files_problem.empty()) return view.report.files_problem;
   return view.forward_problem.empty() ? "" : "a launcher of " + name + " " + view.forward_problem;
 }
 

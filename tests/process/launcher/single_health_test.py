@@ -145,7 +145,7 @@ class FailoverAnswerTest(SiteTest):
 
         write(self.directory / "outside/photo", "not replicated")
         (self.directory / active / "photos").symlink_to(self.directory / "outside")
-        self.expect_answer("no: .*/photos is not protected: it is a link to .*, which is not replicated", *NODES)
+        self.expect_answer("no: .* has the latest changes of .*/photos, so no other machine may run the program", *NODES)
         (self.directory / active / "photos").unlink()
         self.expect_answer("yes", waiter)
 
