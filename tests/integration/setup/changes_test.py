@@ -30,7 +30,7 @@ class ChangesTest(AppTest):
         for machine in self.machines:
             machine.run("dqlite-ctl setup app --unset single --yes")
         for machine in self.machines:
-            self.assertNotRegex(machine.run("pgrep -x app; systemctl cat app dqlite-app; dqlite-ctl status"), "single|files|forward")
+            self.assertNotRegex(machine.run("pgrep -x app; systemctl cat app dqlite-app; dqlite-ctl status | grep -v ^feature"), "single|files|forward")
 
     def test_a_cluster_that_was_set_up_by_hand_is_taken_over(self):
         first, second, third = self.boot(3)

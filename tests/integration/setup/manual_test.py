@@ -107,6 +107,10 @@ class OperateTest(NotesTest):
         self.follow("setup.md", "After the service's unit has changed")
         first.run("pgrep -f 'threads 4'")
 
+        third.run("ip address delete 10.0.0.3/24 dev eth0; ip address add 10.0.0.7/24 dev eth0")
+        self.follow("operate.md", "Change an address")
+
+        # This comes last, because the lock adds the feature level to the output of status.
         scheduler, = blocks("single.md", "Schedulers and migrations", "ini")
         for machine in self.machines:
             machine.write("/etc/systemd/system/scheduler.service", scheduler.replace("celery -A app beat", "sleep 999"))
@@ -115,9 +119,6 @@ class OperateTest(NotesTest):
         self.assertEqual(1, sum(machine.attempt("pgrep -fx 'sleep 999'").returncode == 0 for machine in self.machines))
         for machine in self.machines:
             machine.run("systemctl stop scheduler")
-
-        third.run("ip address delete 10.0.0.3/24 dev eth0; ip address add 10.0.0.7/24 dev eth0")
-        self.follow("operate.md", "Change an address")
         self.check_notes("buy milk", "cron")
 
     def test_backups_and_an_accident(self):
