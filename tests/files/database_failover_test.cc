@@ -33,8 +33,9 @@ class DatabaseFailoverRun {
       if (seed % 3 == 1 && !has_ballast()) machine.limits.transaction_bytes = 32 << 10;
       if (!has_low_limit()) continue;
 
-      machine.limits.file_bytes = kLoweredLargeBytes + (8 << 10);
-      machine.limits.database_bytes = kLoweredLargeBytes + (24 << 10);
+      machine.pages->large_bytes = 40 << 10;
+      machine.limits.file_bytes = 48 << 10;
+      machine.limits.database_bytes = 64 << 10;
     }
   }
 
