@@ -892,7 +892,7 @@ mutation("pages: a tool's WAL stays beside a patched database", FILES + "planner
          "if (tree_.selection().contains(member)) plan_.items.try_emplace(member);", "")
 mutation("pages: unstored pages are overwritten", FILES + "mirror.cc", "!save_differing_pages(file, place.path, *item.stored, store_, target).is_ok()",
          "false")
-mutation("pages: a WAL with unstored commits is deleted", FILES + "planner.cc", 
+mutation("pages: a WAL with unstored commits is deleted", FILES + "planner.cc",
          "if (side_files_of(*place).change_main_file() && !main.local.needs_wal) return;", "")
 mutation("pages: a file with several links is patched", FILES + "patch.cc", " && info.st_nlink == 1", "")
 mutation("pages: a file that is open elsewhere is patched", FILES + "patch.cc", " && is_sole_user(file)", "")
@@ -911,14 +911,16 @@ mutation("pages: a copy that outlasts its WAL is missed", READER, 'ending == "-w
 mutation("pages: a last close hides the first commit of a WAL", READER, 'if (ending == "-wal") is_main_examined_ = false;', "")
 mutation("pages: a tool creates a database during a patch", FILES + "placeholder.cc", "exchange_places(place, temporary).is_ok()", "false")
 mutation("files: the WAL of an excluded database is stored", FILES + "selection.cc", "return main != key && !contains(main);", "return false;")
-mutation("files: a stored WAL stays beside an excluded database", FILES + "planner.cc", "is_from_store ? Disposal::kMoveAside", "is_from_store ? Disposal::kNone")
+mutation("files: a stored WAL stays beside an excluded database", FILES + "planner.cc", "is_from_store ? Disposal::kMoveAside",
+         "is_from_store ? Disposal::kNone")
 
 # --- marks and shared storage ---
 mutation("marks: a stale copy starts", FILES + "planner.cc", "if (plan_.has_stale_copy() && !is_waiter_)", "if (false)")
 mutation("marks: a mark without other changes is not written", FILES + "store_writer.cc", "batch.empty() && !changed_marks", "batch.empty()")
 mutation("marks: a mark precedes its record", FILES + "held_back.cc", "DQLITE_TRY(save_records({main_file_of(member)}, /*may_remove=*/false));",
          "recorded_[key].has_changes = true;")
-mutation("marks: an emptied volume counts as the marked machine", FILES + "planner.cc", "has_all && has_marked_file(tree_, key, mark, held_, stop_)", "has_all")
+mutation("marks: an emptied volume counts as the marked machine", FILES + "planner.cc",
+         "has_all && has_marked_file(tree_, key, mark, held_, stop_)", "has_all")
 mutation("marks: the marked machine forgets its run", FILES + "planner.cc", "if (plan_.marks.empty()) DQLITE_TRY(", "DQLITE_TRY(")
 mutation("marks: an accepted loss is forgotten", FILES + "store_writer.cc", "without_accepted(store_, marks)", "Result(marks)")
 mutation("marks: older launchers may use a marked store", FILES + "store.cc", "has_marks != 0 || has_large != 0", "has_large != 0 && has_marks >= 0")

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include <cerrno>
+#include <filesystem>
 #include <set>
 
 #include "codec/base/node_files.h"
@@ -147,8 +148,9 @@ Status check_backup_not_stale(const std::string& directory) {
   for (const std::string& name : base::names_in(directory, ignored)) {
     if (!codec::is_file_store(name)) continue;
 
-    DQLITE_TRY_VALUE(files::SqlDatabase database,
-                     files::SqlDatabase::open(directory + "/" + name, "vfs=unix&mode=ro&immutable=1"));
+    DQLITE_TRY_VALUE(
+        files::SqlDatabase database,
+        files::SqlDatabase::open(std::filesystem::path(directory) / name, "vfs=unix&mode=ro&immutable=1"));
     files::Store store(database);
     DQLITE_TRY(check_not_stale(
                    store, [](const std::string&) { return true; }, "back that up on its machine")
