@@ -107,24 +107,15 @@ int CommitGroup::commit() {
   for (PendingWrite* write : all_) {
     if (is_member(write)) (write->is_sealed() ? changed : unchanged).push_back(write);
   }
-  // Otherwise the next writer of that database would wait for this commit.
-  if (own_.is_idle()) own_.drop_lease();
   std::vector<CommitPart> parts;
   Status status = prepare(changed);
   if (status) {
     parts.reserve(changed.size() + unchanged.size());
-    // Any database may have the name. If `own_` is unchanged it is in neither list, because it has released WRITE.
-    TransactionName named = own_.name();
-    for (PendingWrite* write : changed) {
-      if (write->name().name != 0) named = write->name();
-      parts.push_back(write->take_part());
-    }
-    // BEGIN IMMEDIATE takes WRITE on all attached databases. The next writer of an unchanged one need not wait
-    // for this commit.
-    for (PendingWrite* write : unchanged) {
-      if (write->name().name != 0) named = write->name();
-      parts.push_back(write->part_with({}));
-    }
+    const TransactionName named = name();
+    for (PendingWrite* write : changed) parts.push_back(write->take_part());
+    // BEGIN IMMEDIATE takes WRITE on all attached databases. The leader checks that the unchanged ones are still as
+    // the transaction has read them, because it may have lost their locks. Their next writers need not wait for this commit.
+    for (PendingWrite* write : unchanged) parts.push_back(write->part_with({}));
     const AppThreads::Waiting waiting(node().app_threads());
     status = propose(parts, named);
   } else {

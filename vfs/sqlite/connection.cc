@@ -529,8 +529,9 @@ int Connection::commit_phase_one() {
   if (upgrade_.has_write_conflict()) return upgrade_.refuse_commit();
   // Databases that the transaction has locked and not changed get no commit frame of their own.
   for (Connection* sibling : ConnectionRegistry::of(handle())) {
-    if (sibling->is_writing(handle()) && sibling->upgrade_.has_read_conflict())
-      return sibling->upgrade_.refuse_commit();
+    if (!sibling->is_writing(handle())) continue;
+    if (sibling->upgrade_.has_read_conflict()) return sibling->upgrade_.refuse_commit();
+    sibling->write_.begin_commit();
   }
   join_super_journal(handle());
   const PlainDatabases plain = plain_databases_written(handle(), write_of);

@@ -216,12 +216,15 @@ int PendingWrite::read(const WalPosition& at, std::span<uint8_t> out) {
 
 void PendingWrite::unlock_write() {
   if (!holds_write()) return;
-  if (is_open() && !is_sealed()) return abandon();
+  if (is_open() && !is_sealed() && !transaction_.is_committing) return abandon();
   if (is_open() && is_committed_early()) committed(*transaction_.early_mark);
   change_phase(is_open() && !is_committed_early() ? Phase::kSealed : Phase::kNone);
 }
 
 int PendingWrite::end_phase_two() {
+  // Only a database without changes is still sealed. A running statement could delay `unlock_read`.
+  if (phase_ == Phase::kSealed) abandon();
+
   transaction_.was_locked = false;
   transaction_.early_mark.reset();
   return std::exchange(transaction_.outcome, std::nullopt).value_or(kNotCommitted);
@@ -244,6 +247,7 @@ void PendingWrite::touch_lease() const {
 }
 
 void PendingWrite::unseal() {
+  transaction_.is_committing = false;
   if (is_open() && is_sealed()) view_.unseal();
 }
 

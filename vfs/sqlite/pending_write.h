@@ -4,10 +4,11 @@
 //   from       to         when
 //   ---------  ---------  ----------------------------------------------------------------------------------
 //   none       open       SQLite gets WRITE
-//   open       sealed     SQLite has committed and releases WRITE; the write lock stays until COMMIT_PHASETWO
+//   open       sealed     SQLite has committed this or another database of the transaction, and releases WRITE; the
+//                         write lock stays until COMMIT_PHASETWO
 //   open       committed  another database's call, or the deletion of the super-journal, has decided the outcome
 //   sealed     open       SQLite has rolled back, and writes again while a statement keeps its read lock
-//   open       none       SQLite releases WRITE after a rollback, without changes, or after a commit in phase one
+//   open       none       SQLite releases WRITE after a rollback, if no database has changes, or after a commit in phase one
 //   sealed     none       the outcome is known, or SQLite has rolled back without COMMIT_PHASETWO
 //   committed  none       SQLite releases WRITE
 //
@@ -105,7 +106,10 @@ class PendingWrite {
   // Tells a lease that its transaction is alive.
   void touch_lease() const;
   void drop_lease() { transaction_.grant.lease.reset(); }
-  // Undoes SQLite's change of the header, for a commit that fails while SQLite still holds WRITE.
+  // Called at the commit frame of any database of the transaction. This one then keeps its lock until the outcome is
+  // decided even without changes, because the COMMIT must fail if what the transaction has read here has changed.
+  void begin_commit() { transaction_.is_committing = true; }
+  // Undoes `begin_commit` and SQLite's change of the header, for a commit that fails while SQLite still holds WRITE.
   void unseal();
   // Makes the rollback that follows queue the connection's next transaction.
   void note_conflict() { transaction_.has_conflict = true; }
@@ -121,7 +125,10 @@ class PendingWrite {
   void finish(int outcome, const CommitMark& mark);
   // The same for a commit in phase one [V-A3], which SQLite has not sealed yet.
   void finish_early(bool is_committed, const CommitMark& mark);
-  void set_outcome(int outcome) { transaction_.outcome = outcome; }
+  void set_outcome(int outcome) {
+    transaction_.outcome = outcome;
+    transaction_.is_committing = false;
+  }
   [[nodiscard]] std::optional<int> outcome() const { return transaction_.outcome; }
 
   // --- in a forked child: neither uses the parent's node ---
@@ -146,6 +153,7 @@ class PendingWrite {
     std::optional<DatabaseView> tip{};
     bool was_locked = false;
     bool has_conflict = false;
+    bool is_committing = false;
     bool is_confirmed = false;
     bool is_page_first = false;  // true if SQLite writes the page of a new frame before its header
     std::optional<FrameHeader> held_header{};  // the last write, if its page may follow

@@ -88,6 +88,37 @@ TEST(IdleTimeout, a_connection_can_have_a_shorter_timeout_than_its_host) {
   }
 }
 
+TEST(IdleTimeout, B14_a_transaction_fails_if_a_database_that_it_only_locked_has_changed) {
+  Session other(host, "", "second.db");
+  other.fill("s", 1, 0);
+  follower.replicator().wait_idle();
+  const std::string raise_second = "UPDATE s SET v = v + 1";
+
+  for (Process* process : std::array<Process*, 2>{&follower, &far_guest}) {
+    Session sql(*process);
+    sql.attach("second");
+    for (const bool reads_main : {true, false}) {
+      sql.run("BEGIN IMMEDIATE;" + (reads_main ? raise_second : kRaise));
+      reads_main ? own.run(kRaise) : other.run(raise_second);  // when the transaction has become idle
+      LONGS_EQUAL(kNotCommitted, sql.attempt("COMMIT"));
+    }
+  }
+  LONGS_EQUAL(3, own.number(kCounter));
+  LONGS_EQUAL(3, other.number("SELECT v FROM s"));
+}
+
+TEST(IdleTimeout, B14_a_transaction_that_lost_its_locks_commits_if_no_database_has_changed) {
+  Session(host, "", "second.db").fill("s", 1, 0);
+  follower.replicator().wait_idle();
+  Session sql(follower);
+  sql.attach("second");
+
+  sql.run("BEGIN IMMEDIATE; UPDATE s SET v = 2");
+  own.run("BEGIN IMMEDIATE; ROLLBACK");
+  sql.run("COMMIT");
+  LONGS_EQUAL(2, sql.number("SELECT v FROM s"));
+}
+
 TEST(IdleTimeout, a_guest_of_the_leader_has_no_timeout) {
   Guest guest(host);
   Session sql(guest, "&idle=1");

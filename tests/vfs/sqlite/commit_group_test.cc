@@ -74,6 +74,20 @@ TEST(CommitGroup, a_database_that_was_only_locked_is_released_with_the_entry) {
   STRCMP_EQUAL("new old", values().c_str());
 }
 
+TEST(CommitGroup, B14_the_first_database_keeps_its_lock_for_the_entry_of_the_second) {
+  a->begin_write();
+  a->write.begin_commit();
+  change(*b);
+  a->write.unlock_write();
+  CHECK(a->lock_state() == LockState::kHolding);
+
+  CHECK_EQUAL(SQLITE_OK, group().commit());
+  CHECK_EQUAL(SQLITE_OK, a->write.end_phase_two());
+  CHECK_TRUE(a->write.is_idle());
+  CHECK(a->lock_state() == LockState::kIdle);
+  STRCMP_EQUAL("old new", values().c_str());
+}
+
 TEST(CommitGroup, V_A3_only_a_single_database_commits_in_phase_one) {
   a->begin_write();
   a->update(2, "new");
