@@ -489,7 +489,10 @@ mutation("isolation: the first write is not validated", UPGRADE, "  if (changes.
          process_test="test_overtaken_writers_are_serializable")
 mutation("isolation: COMMIT does not validate the reads", CONNECTION, "sibling->upgrade_.has_read_conflict()", "false",
          process_test="test_overtaken_writers_are_serializable")
-mutation("COMMIT validates only the database that has changes", CONNECTION, "if (sibling->is_writing(handle()) &&", "if (sibling == this &&")
+mutation("COMMIT validates only the database that has changes", CONNECTION, "if (!sibling->is_writing(handle())) continue;",
+         "if (sibling != this) continue;")
+mutation("isolation: an unchanged first database is not validated", CONNECTION, "    sibling->write_.begin_commit();\n", "",
+         process_test="test_B14_transactions_that_each_read_what_the_other_changes_are_serializable")
 mutation("a COMMIT without changes is not validated", CONNECTION, "if (upgrade_.has_read_conflict() && !follows", "if (false && !follows")
 mutation("an open statement keeps an older snapshot beyond its COMMIT", UPGRADE, "return keeps_snapshot ||", "return (keeps_snapshot && false) ||")
 mutation("a transaction stays on its snapshot behind a plain database", CONNECTION,

@@ -16,8 +16,11 @@ class IsolationTest(IsolationCampaign):
     def test_isolation_under_kills_pauses_and_partitions(self):
         troubles = [self.kill, self.kill_guest, self.kill_machine, self.pause, self.pause_guest, self.isolate_leader, self.isolate_follower]
         if IS_LONG:
-            troubles = 3 * [*self.kinds(), self.isolate_leader, self.isolate_follower, self.separate_follower]
+            troubles = 3 * [*self.kinds(), self.isolate_leader, self.isolate_follower, self.separate_follower, self.pause_between_databases]
         self.run_and_check(self.dice.sample(troubles, len(troubles)), WANTED)
+
+    def test_B14_transactions_that_each_read_what_the_other_changes_are_serializable(self):
+        self.run_and_check([self.pause_between_databases], Conflicts(0, 0, 0))
 
     @unittest.skipUnless(IS_LONG, "only with DQLITE_LONG=1")
     def test_isolation_while_members_change(self):

@@ -2,8 +2,9 @@
 
     application.py EXTENSION URI HISTORY GENERATION SEED START_NS
 
-Its first arguments and its commands are those of pipeline_node (tests/process/support/pipeline/main.cc). It has two more commands:
-`lists` is answered with all lists as JSON, and `expect-removal` allows the error NOT_LEADER.
+Its first arguments and its commands are those of pipeline_node (tests/process/support/pipeline/main.cc). It has more commands:
+`lists` is answered with all lists as JSON, and `expect-removal` allows the error NOT_LEADER. `cross DATABASE [stop]` runs a transaction
+that reads only this database and changes only the other, and is answered with its result code.
 
 After an error that the manual does not allow, the process prints it and exits with 1.
 """
@@ -13,6 +14,7 @@ import json
 import os
 import pathlib
 import random
+import signal
 import sqlite3
 import string
 import sys
@@ -26,7 +28,7 @@ from typing import NamedTuple, TypeVar
 import child
 from history import BUSY, BUSY_SNAPSHOT, LEADERSHIP_LOST, NO_QUORUM, NOT_COMMITTED, NOT_LEADER, READ_UNCONFIRMED, SNAPSHOT_LOST
 from isolation.transactions import NO_RESULT, ROLLED_BACK, Operation, Transaction
-from isolation.workload import Plan, Workload, read_final_lists
+from isolation.workload import Plan, Workload, plan_crossing, read_final_lists
 from retries import check_retry
 
 PERIOD_NS = 10 * 10**9  # with longer periods, the lists and the history get long
@@ -77,6 +79,7 @@ class Client:
         self.in_transaction = threading.Lock()
         self._settings = settings
         self._name = f"{settings.generation}.{number}"
+        self._count = 0
         self._is_writer = is_writer
         self._is_linearizable = is_linearizable
         self._dice = random.Random(f"{settings.seed}.{self._name}")
@@ -88,20 +91,21 @@ class Client:
                 insist(lambda: self._connection.execute(f"PRAGMA {database}.cache_size = 4"), self._connection)
 
     def work(self, running: threading.Event) -> None:
-        count = 0
         while running.wait():
-            count += 1
             period = self._now() // PERIOD_NS
             plan = self._workload.plan_write(period) if self._is_writer else self._workload.plan_read(period)
             with self.in_transaction:
                 if running.is_set():
-                    self._transact(f"{self._name}.{count}", plan)
+                    self.transact(plan)
             time.sleep(self._dice.uniform(0, WRITER_PAUSE_S if self._is_writer else READER_PAUSE_S))
 
     def _now(self) -> int:
         return time.monotonic_ns() - self._settings.start_ns
 
-    def _transact(self, name: str, plan: Plan) -> None:
+    def transact(self, plan: Plan) -> int:
+        """Runs the plan, adds it to the history, and returns its result code."""
+        self._count += 1
+        name = f"{self._name}.{self._count}"
         process = self._settings.history.name
         self._current = Transaction(name, process.partition("-")[0], process, plan.mode, self._is_linearizable,
                                     self._settings.timeout_ms * 10**6, self._now(), 0, 0, NO_RESULT, ())
@@ -116,6 +120,7 @@ class Client:
         if self._connection.in_transaction:
             self._connection.execute("ROLLBACK")
         self._file.write(self._current._replace(end_ns=self._now(), code=code).encode())
+        return code
 
     def _run(self, plan: Plan) -> int:
         if plan.mode != "autocommit":
@@ -129,6 +134,8 @@ class Client:
 
             if self._current.operations and not self._current.appends and plan.think_s:
                 time.sleep(plan.think_s)
+            if plan.stops:
+                signal.raise_signal(signal.SIGSTOP)
             self._append(Operation(True, key, (self._current.id + letter,)))
 
         if plan.mode == "autocommit":
@@ -192,6 +199,7 @@ def main() -> None:
         clients.append(client)
         client.work(running)
 
+    crossing_client = functools.cache(lambda: Client(settings, 4, is_writer=True, is_linearizable=False))
     for number in range(4):
         threading.Thread(target=start_client, args=(number,), daemon=True).start()
     print("up", flush=True)
@@ -208,6 +216,9 @@ def main() -> None:
                     pass
         elif command == "expect-removal":
             settings.may_be_removed.set()
+        elif command == "cross":
+            database, _, stop = argument.partition(" ")
+            answer = str(crossing_client().transact(plan_crossing(database, stops=bool(stop))))
         elif command == "ask":
             answer = ask(connection, argument)
         elif command == "lists":

@@ -2,13 +2,16 @@
 
 import contextlib
 import functools
+import pathlib
 import re
 import shutil
+import signal
 import subprocess
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 
 from campaign import NAMES
+from isolation.workload import DATABASES
 from processes import wait_until
 from troubles import GuestTroubles
 
@@ -34,6 +37,10 @@ def holder(pool: ThreadPoolExecutor, pids: list[int], proxy_port: int) -> Callab
         return pool.submit(has_connection, pids, proxy_port, client_port)
 
     return lambda client_port: not look_up(client_port).done() or look_up(client_port).result()
+
+
+def is_stopped(pid: int) -> bool:
+    return "\nState:\tT" in pathlib.Path(f"/proc/{pid}/status").read_text()
 
 
 class Faults(GuestTroubles):
@@ -74,6 +81,25 @@ class Faults(GuestTroubles):
         follower, connected = self.dice.sample(others, 2)
         with self.partition(follower, [leader]):
             self.wait_for_progress([connected])
+
+    def pause_between_databases(self, leader: str, others: list[str]) -> None:
+        """A transaction reads one database, and loses its locks before it changes the other. Meanwhile, one transaction does the
+        opposite. The other writers rest, because any change of theirs would make the first transaction fail."""
+        for process in self.processes():
+            process.tell("rest")
+
+        for read_database, changed_database in (DATABASES, reversed(DATABASES)):
+            paused = self.dice.choice(self.processes(others))
+            answer = self._pool.submit(paused.tell, f"cross {read_database} stop")
+            wait_until(lambda: is_stopped(paused.pid) or answer.done(), "the transaction to pause")
+            try:
+                wait_until(lambda: self.nodes[leader].tell(f"cross {changed_database}") == "0", "the opposite transaction")
+            finally:
+                paused.signal(signal.SIGCONT)
+            answer.result()
+
+        for process in self.processes():
+            process.tell("go")
 
     def demote(self, *_: object) -> None:
         name = self.dice.choice(NAMES)

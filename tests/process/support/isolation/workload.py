@@ -61,6 +61,13 @@ class Plan(NamedTuple):
     label: str = "a"  # is part of the text of each SELECT
     think_s: float = 0.0
     commits: bool = True
+    stops: bool = False  # True if the process suspends itself before the first append
+
+
+def plan_crossing(read_database: str, stops: bool) -> Plan:
+    """Reads a list of one database, and appends to a list of the other. Two such plans with opposite directions must not overlap."""
+    changed_database, = set(DATABASES) - {read_database}
+    return Plan("immediate", [Step(False, f"{read_database}.plain.0"), Step(True, f"{changed_database}.plain.0")], stops=stops)
 
 
 def letters(number: int) -> str:
