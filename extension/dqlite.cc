@@ -141,12 +141,11 @@ const char* wrong_c_library() {
 #endif
 }
 
-// Returns the entry point of the copy of this library that another SQLite has loaded (vfs/os/launcher.h), or null.
-sqlite3_loadext_entry entry_point_in(const sqlite3_api_routines& api) {
-  const sqlite3_vfs* registered = api.vfs_find("dqlite");
+// Returns the entry point of the copy of this library that has registered the VFS, or null if that copy is linked into
+// the program.
+sqlite3_loadext_entry entry_point_of(const sqlite3_vfs& registered) {
   Dl_info file{};
-  if (registered == nullptr || ::dladdr(reinterpret_cast<void*>(registered->xOpen), &file) == 0)
-    return nullptr;
+  if (::dladdr(reinterpret_cast<void*>(registered.xOpen), &file) == 0) return nullptr;
 
   void* library = ::dlopen(file.dli_fname, RTLD_NOW | RTLD_NOLOAD);
   if (library == nullptr) return nullptr;
@@ -196,7 +195,6 @@ int load(sqlite3* handle, char** error_message, const sqlite3_api_routines* api)
   };
   if (const std::string obstacle = obstacle_in(*api); !obstacle.empty()) return refuse(obstacle);
   if (sqlite3_api != nullptr && sqlite3_api->vfs_find != api->vfs_find) {
-    if (const auto entry_point = entry_point_in(*api)) return entry_point(handle, error_message, api);
     return refuse(
         "this process has two copies of SQLite, and dqlite is already loaded into the other copy; use the "
         "same driver for all replicated databases");
@@ -217,12 +215,19 @@ int load(sqlite3* handle, char** error_message, const sqlite3_api_routines* api)
   return rc;
 }
 
-// True if this copy is linked into the program, and dqlite-run or the program has already loaded dqlite.so. That copy
-// stays the only one, because two would not know of each other's nodes.
-bool is_served_by_loaded_copy(const sqlite3_api_routines& api) {
-  if (dqlite_linked_routines == nullptr) return false;
-  const bool has_vfs = api.vfs_find("dqlite") != nullptr;
-  return has_vfs && sqlite3_api == nullptr;
+// Returns the VFS that another copy of this library has registered with this SQLite, or null. That copy stays the only
+// one, because two would not know of each other's nodes and connections.
+const sqlite3_vfs* vfs_of_other_copy(const sqlite3_api_routines& api) {
+  const bool is_loaded_here = sqlite3_api != nullptr && sqlite3_api->vfs_find == api.vfs_find;
+  return is_loaded_here ? nullptr : api.vfs_find("dqlite");
+}
+
+int load_other_copy(const sqlite3_vfs& registered, sqlite3* handle, char** error_message,
+                    const sqlite3_api_routines* api) {
+  // A linked copy is an automatic extension. It is called for each connection, which the other copy sets up anyway.
+  const sqlite3_loadext_entry entry_point =
+      dqlite_linked_routines != nullptr ? nullptr : entry_point_of(registered);
+  return entry_point == nullptr ? SQLITE_OK : entry_point(handle, error_message, api);
 }
 
 }  // namespace
@@ -235,7 +240,8 @@ int sqlite3_dqlite_init(sqlite3* handle, char** error_message, const sqlite3_api
     if (error_message != nullptr) *error_message = api->mprintf("%s", message);
     return SQLITE_ERROR;
   }
-  if (dqlite::extension::is_served_by_loaded_copy(*api)) return SQLITE_OK;
+  if (const sqlite3_vfs* registered = dqlite::extension::vfs_of_other_copy(*api))
+    return dqlite::extension::load_other_copy(*registered, handle, error_message, api);
 
   try {
     return dqlite::extension::load(handle, error_message, api);

@@ -1,7 +1,8 @@
-"""dqlite.so as an automatic extension of SQLite, and after the connection that loaded it was closed."""
+"""dqlite.so as an automatic extension of SQLite, after the connection that loaded it was closed, and beside a copy of itself."""
 
 import ctypes
 import os
+import shutil
 import sqlite3
 
 from cluster import EXTENSION
@@ -32,3 +33,23 @@ class AutomaticExtensionTest(ScratchTest):
             print(sqlite3.connect("file:app.db?vfs=dqlite&timeout=60s", uri=True).execute("SELECT count(*) FROM sqlite_master").fetchone())
 
         self.assertEqual("(0,)\n", self.program(program, str(EXTENSION)))
+
+    def test_the_loaded_library_serves_when_a_copy_of_it_is_loaded(self):
+        def program(path, copy):
+            early = sqlite3.connect(":memory:")
+            loader = sqlite3.connect(":memory:")
+            loader.enable_load_extension(True)
+            loader.load_extension(path)
+            before = sqlite3.connect("file:app.db?vfs=dqlite&timeout=60s", uri=True, isolation_level=None)
+            before.execute("CREATE TABLE t AS SELECT 1 AS x")
+
+            early.enable_load_extension(True)
+            early.load_extension(copy)
+            after = sqlite3.connect("file:app.db?vfs=dqlite&timeout=60s", uri=True, isolation_level=None)
+            after.execute("INSERT INTO t VALUES(2)")
+            print(before.execute("SELECT sum(x) FROM t").fetchone(), after.execute("SELECT count(*) FROM dqlite_cluster").fetchone(),
+                  early.execute("SELECT dqlite_version() IS NOT NULL").fetchone())
+
+        (self.directory / "other").mkdir()
+        copy = shutil.copy(EXTENSION, self.directory / "other")
+        self.assertEqual("(3,) (1,) (1,)\n", self.program(program, str(EXTENSION), copy))
