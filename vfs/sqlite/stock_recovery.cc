@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <set>
+#include <sstream>
 
 #include "codec/base/fork.h"
 #include "codec/base/mutex.h"
@@ -31,6 +32,10 @@ std::string finding_in_one_line(std::string finding) {
   return finding;
 }
 
+bool is_caused_by_unparsed_object(const std::string& finding) {
+  return finding.ends_with("never used") || finding.starts_with("max rootpage");
+}
+
 // Runs `sql`, and sets `value` to the first value of its last row. Returns a primary result code of SQLite.
 int ask_value(sqlite3* handle, const char* sql, std::string& value) {
   const auto take = [](void* out, int count, char** values, char**) {
@@ -54,6 +59,7 @@ class DamageSearch {
   int run(bool compares_rows, std::string& damage) {
     has_used_substitute = false;
     int code = substitute_application();
+    if (code == SQLITE_CORRUPT) return run_on_parsed_objects(damage);
     if (code != SQLITE_OK) return code;
 
     std::string found;
@@ -72,6 +78,33 @@ class DamageSearch {
   }
 
  private:
+  // The application's SQLite may be newer than this one, which then calls its schema malformed. This checks the pages
+  // of the schema itself, and of the tables and indexes that this SQLite can parse.
+  int run_on_parsed_objects(std::string& damage) {
+    // This reads only the header. It comes first, because writable_schema also makes SQLite accept a truncated file.
+    std::string found;
+    int code = ask_value(handle_, "PRAGMA schema_version", found);
+    if (code == SQLITE_OK) code = ask_value(handle_, "PRAGMA writable_schema = ON", found);
+
+    // Every version of SQLite stores the type of an object at the beginning of its definition.
+    constexpr const char* kFindGarbled =
+        "SELECT 'malformed definition of ' || name FROM sqlite_master WHERE sql NOT LIKE 'CREATE %' || type || ' %'";
+    if (code == SQLITE_OK) code = ask_value(handle_, kFindGarbled, damage);
+    if (code != SQLITE_OK || !damage.empty()) return code;
+
+    // One of the two findings may concern the largest root page. The first row has the findings about pages.
+    constexpr const char* kCheck = "SELECT * FROM pragma_quick_check(2) LIMIT 1";
+    code = substitute_application();
+    if (code == SQLITE_OK) code = ask_value(handle_, kCheck, found);
+    if (code != SQLITE_OK || !found.starts_with(kPageFinding)) return code == SQLITE_ERROR ? SQLITE_OK : code;
+
+    std::istringstream findings(found.substr(found.find('\n') + 1));
+    for (std::string finding; damage.empty() && std::getline(findings, finding);) {
+      if (!is_caused_by_unparsed_object(finding)) damage = finding;
+    }
+    return SQLITE_OK;
+  }
+
   // SQLite has no callback for a missing function, so every word of the schema becomes one.
   int substitute_application() {
     constexpr const char* kReadSchema =

@@ -1,4 +1,4 @@
-"""dqlite-ctl handles a database whose schema needs the application's collations, functions and virtual tables."""
+"""dqlite-ctl handles a database whose schema needs the application's collations, functions and virtual tables, or its newer SQLite."""
 
 import shutil
 import sqlite3
@@ -39,6 +39,7 @@ class ApplicationSchemaTest(LaunchingTest):
 
     def rows_in(self, name):
         with closing(self.connect(name)) as database:
+            database.execute("PRAGMA writable_schema = ON")  # skips the objects that this SQLite cannot parse
             return [x for x, in database.execute("SELECT x FROM k")]
 
     def rows(self):
@@ -63,6 +64,20 @@ class ApplicationSchemaTest(LaunchingTest):
         self.assertEqual(list("cba"), self.rows())
         self.assertIn(" ok\n", self.ctl("verify"))
         self.assertIn(" ok\n", self.output(CTL, "verify", "--node", self.cluster.addresses["n1"]))
+
+    def test_a_schema_that_needs_a_newer_sqlite_is_imported_backed_up_and_restored(self):
+        self.create("n1/app.db")
+        with closing(self.connect("n1/app.db")) as database:
+            database.executescript("PRAGMA writable_schema = ON; UPDATE sqlite_master SET sql = sql || ' WITH FUTURE' WHERE name IN ('t', 'v')")
+        self.cluster.node("n1")
+        self.ctl("backup", "backup.db")
+        shutil.copy(self.directory / "backup.db", self.directory / "later.db")
+        with closing(self.connect("later.db")) as later:
+            later.executescript("PRAGMA writable_schema = ON; INSERT INTO k VALUES('d')")
+
+        for name, rows in (("later.db", "dcba"), ("backup.db", "cba")):
+            self.ctl("restore", name, "--yes")
+            self.assertEqual(list(rows), self.rows())
 
     def test_the_archive_is_checked_searched_and_restored(self):
         (self.directory / "store").mkdir()

@@ -161,6 +161,31 @@ TEST(StockRecovery, pages_are_checked_without_the_functions_and_tokenizers_of_th
   }
 }
 
+TEST(StockRecovery, a_schema_for_a_newer_sqlite_is_no_damage_and_hides_none_in_other_tables) {
+  for (const char* vacuum : {"NONE", "FULL"}) {
+    const FoundFiles machine;
+    Sql program(machine.before);
+    program.run("PRAGMA auto_vacuum = " + std::string(vacuum) + R"(;
+        PRAGMA journal_mode = wal;
+        CREATE TABLE t(x); INSERT INTO t VALUES(1);
+        CREATE TABLE u(x); INSERT INTO u VALUES(zeroblob(20000));
+        PRAGMA writable_schema = 1;
+        UPDATE sqlite_master SET sql = sql || ' WITH FUTURE SYNTAX' WHERE name = 'u')");
+    for (const char* suffix : {"", "-wal"}) machine.copy(suffix);
+    STRCMP_EQUAL("", recover_with_sqlite(machine.path).message().c_str());
+    STRCMP_EQUAL("", check_locked_file(machine.path).message().c_str());
+
+    const std::string whole = file_content(machine.path);
+    std::filesystem::resize_file(machine.path, whole.size() - 4096);
+    CHECK(check_locked_file(machine.path).code() == Code::kRefused);
+
+    std::ofstream(machine.path) << whole;
+    const size_t pages_before_t = std::string(vacuum) == "FULL" ? 2 : 1;
+    corrupt_byte(machine.path, pages_before_t * 4096 + 7);
+    CHECK(check_locked_file(machine.path).code() == Code::kRefused);
+  }
+}
+
 TEST(StockRecovery, a_row_that_violates_a_constraint_is_no_damage_to_the_pages) {
   const FoundFiles machine;
   machine.cut_off(
