@@ -147,11 +147,12 @@ void warn(const std::string& message) {
 
 // Fails if the program would write to a plain file, unless that is allowed.
 Status admit(const Reachability& found) {
-  if (found.reach == kUnreachable && variable("DQLITE_ALLOW_UNREPLICATED") != "1") {
+  const bool writes_plain_file = found.reach == kUnreachable || found.reach == kPrivileged;
+  if (writes_plain_file && variable("DQLITE_ALLOW_UNREPLICATED") != "1") {
     return {Code::kRefused,
             launcher::explanation_of(found) +
-                ". The program was not started; --allow-unreplicated starts it with a plain file. " +
-                launcher::paged_advice()};
+                ". The program was not started; --allow-unreplicated starts it with a plain file" +
+                (found.reach == kUnreachable ? ". " + launcher::paged_advice() : "")};
   }
   if (found.reach != kReachable && found.reach != kUnknown) warn(launcher::explanation_of(found));
   return Status::ok();

@@ -193,12 +193,15 @@ class ProgramsTest(LaunchingTest):
         os.chmod(copy, 0o4755)
         return copy
 
-    def test_a_set_uid_program_runs_and_takes_nothing_from_the_environment(self):
+    def test_a_set_uid_program_runs_only_on_request_and_takes_nothing_from_the_environment(self):
         program = self.privileged_copy("id")
         if self.output(program, "-u") != f"{NOBODY}\n":
             self.skipTest("set-uid has no effect here")
         self.assertEqual(f"{NOBODY}\n", self.launched("env", program, "-u"))
         done = self.execute(RUN, "--database", "n1/app.db", program, "-u")
+        self.assertEqual("", done.stdout)
+        self.assertRegex(done.stderr, "is setuid.*sudo dqlite-run.*was not started; --allow-unreplicated")
+        done = self.execute(RUN, "--database", "n1/app.db", "--allow-unreplicated", program, "-u")
         self.assertEqual(f"{NOBODY}\n", done.stdout)
         self.assertIn("is setuid", done.stderr)
         self.give_to_nobody()

@@ -368,6 +368,7 @@ class UnreachableTest(OwnSqliteTest):
         for name, reason in (("musl", "built for musl"), ("narrow", "32-bit program"), ("foreign", "foreign cannot be reached")):
             errors = self.run_launcher(PYTHON, "-c", f"import os; os.execv('./{name}', ['{name}'])")[2]
             self.assertRegex(errors, f"dqlite-run: warning.*{reason}")
+        self.assert_not_started("./narrow", "32-bit program")
 
     def test_a_sqlite_without_a_table_is_refused_at_the_start_or_at_the_open(self):
         program = self.damaged_program()

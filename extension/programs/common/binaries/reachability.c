@@ -145,11 +145,11 @@ static void with_own_sqlite(struct Reachability* found, struct ElfFile* elf) {
 static void examine_file(struct Reachability* found, struct ElfFile* elf) {
   found->accepts_preload = !is_for_other_c_library(elf);
   if (is_privileged(found->file)) {
-    conclude(found, kUncertain,
+    conclude(found, kPrivileged,
              "is setuid or has other privileges, so its databases are not replicated; gain the privileges first, as in: "
              "sudo dqlite-run ...");
   } else if (is_32_bit(elf) && uses_sqlite(elf)) {
-    conclude(found, kUncertain, UNREACHABLE "it is a 32-bit program; use a 64-bit build");
+    conclude(found, kUnreachable, UNREACHABLE "it is a 32-bit program; use a 64-bit build");
   } else if (elf->image.segment_count == 0) {
     conclude(found, kUnknown, "cannot be checked: it is not a readable 64-bit program or library");
   } else if (!found->accepts_preload) {
