@@ -16,6 +16,7 @@
 #include "codec/base/node_files.h"
 #include "codec/file_store.h"
 #include "codec/separate_node.h"
+#include "extension/node/start/keyless_start.h"
 #include "extension/node/start/node_start.h"
 #include "extension/node/start/remembered_parameters.h"
 #include "extension/node/start/start_inspection.h"
@@ -200,6 +201,7 @@ class OpenPlan {
     const std::string listen = extension::listen_address(given(), inspection.facts.listen);
     DQLITE_TRY_VALUE(const std::string network, try_network(inspection.facts.listen, remembered));
     DQLITE_TRY(try_action(plan, listen));
+    DQLITE_TRY(extension::check_keyless_start(inspection, given()));
 
     describe(plan);
     const bool has_key = security.settings().keyring != nullptr;

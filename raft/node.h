@@ -45,7 +45,8 @@ struct NodeOptions {
   std::string listen;     // host:port; empty: a cluster of one without network
   std::string
       advertise{};  // host:port at which others reach it; empty: `listen`. Port 0: the one that is bound
-  tls::Security security{};  // the node takes changes of the keyring's files by itself
+  tls::Security security{};         // the node takes changes of the keyring's files by itself
+  bool admits_only_owners = false;  // see raft/net/local_peer.h
   int tick_ms = 50;
   int heartbeat_ticks = 2;
   // Shortest election time-out; the longest is twice that. A member may stand still for as long, less a
@@ -196,7 +197,6 @@ struct NodeStatus {
   uint64_t snapshot_size = 0;      // 0: none is arriving
   std::string address;             // at which others reach this node; empty without network
   std::string listening_on;        // the bound address; empty without network
-  bool is_on_network = false;      // that is no loopback address
   std::string fault;               // the poisoning message, or empty
   std::string warning;             // what is in the way just now (a join that waits, a full disk), or empty
   // Parts of `warning` that make reads or writes fail: see Node::set_corruption, and a log without space.

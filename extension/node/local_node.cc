@@ -53,17 +53,11 @@ void log_start(const std::string& directory, const NodeSettings& settings, const
                    {settings.addresses.is_guessed ? "guessed_address" : "address", status.address},
                    {"http", settings.addresses.http_port},
                    {"node", directory}});
-  if (settings.security.settings().keyring || !status.is_on_network) return;
-  base::queue_log("encryption is " + settings.security.description(status.listening_on));
 }
 
 void report_risky_options(LocalNode& node, const vfs::OpenParameters& parameters) {
-  const bool is_encrypted = node.settings().security.settings().keyring != nullptr;
-  const std::string plaintext_address = is_encrypted ? "" : node.consensus().status().listening_on;
-  for (const std::string& warning : {unprotected_address_warning(plaintext_address, parameters),
-                                     short_timeout_warning(node.directory(), parameters)}) {
-    if (!warning.empty()) vfs::report_warning_to_launcher(warning);
-  }
+  const std::string warning = short_timeout_warning(node.directory(), parameters);
+  if (!warning.empty()) vfs::report_warning_to_launcher(warning);
 }
 
 }  // namespace
@@ -178,7 +172,7 @@ Result<RememberedParameters> LocalNode::take_parameters(const PreparedStart& sta
   DQLITE_TRY_VALUE(RememberedParameters remembered, RememberedParameters::read(node_directory()));
   remembered.repair(file);
 
-  DQLITE_TRY(security.reconcile(remembered));
+  DQLITE_TRY(security.reconcile(remembered, start.caller.kind == StartCaller::Kind::kTakeOver));
   DQLITE_TRY_VALUE(const NodeAddresses addresses, choose_addresses(parameters, start.listened, remembered));
   if (!addresses.http_port.empty()) DQLITE_TRY(hooks_.listen_for_http(addresses.http_port));
   if (const std::string& target = file.identity().join_target; start.plan.begins_join())
@@ -201,7 +195,7 @@ Status LocalNode::start_formation(const PreparedStart& start, const vfs::OpenPar
   const raft::Identity& identity = start.identity->identity();
   formation_ = std::make_unique<FormationDriver>(
       FormationDriver::Parts{*storage_, *founding_restore_, stored_facts_.writer(),
-                             settings_.addresses.listen},
+                             settings_.addresses.listen, settings_.security.is_confined()},
       formation::Start{
           .plan = start.plan,
           .voters = parameters.voters ? static_cast<size_t>(*parameters.voters) : identity.voters,

@@ -88,8 +88,6 @@ HealthFacts NodeHealth::facts(Use use) {
   facts.warnings.push_back(storage.database_set().dropped_copies().warning());
 
   if (settings.client_limits.clients != 0) facts.notices.push_back(clients_.problem());
-  if (facts.status.is_on_network && !settings.security.settings().keyring)
-    facts.notices.push_back("encryption is " + settings.security.description(facts.status.listening_on));
   return facts;
 }
 

@@ -8,6 +8,7 @@
 #include <cstring>
 #include <utility>
 
+#include "raft/net/local_peer.h"
 #include "raft/net/resolver.h"
 
 namespace dqlite::raft::net {
@@ -227,7 +228,8 @@ void Connection::resume_reading() {
 }
 
 size_t Connection::read_size(size_t most) {
-  const bool is_limited = offers_tls_ && owner_ != nullptr && peer() == nullptr;
+  const bool needs_proof = offers_tls_ || (context_.owners_directory && !has_first_bytes_);
+  const bool is_limited = needs_proof && owner_ != nullptr && peer() == nullptr;
   return is_limited ? std::min(most, owner_->bytes_wanted(*this)) : most;
 }
 
@@ -484,6 +486,10 @@ void Connection::reject(Bytes answer) {
   wire.push_back(std::move(answer));
   if (!wire.front().empty()) write(wire, false);
   if (!closing_) ::shutdown(descriptor_, SHUT_WR);
+}
+
+Status Connection::check_user() const {
+  return context_.owners_directory ? check_local_peer(descriptor_, *context_.owners_directory) : Status::ok();
 }
 
 const tls::Peer* Connection::peer() const {

@@ -35,6 +35,8 @@ struct Context {
   base::Descriptors descriptors;
   MtuProbes mtu_probes{descriptors};  // the transport ticks them
   tls::Security security;
+  // If set, peers must pass `check_local_peer` for this directory (raft/net/local_peer.h).
+  std::optional<std::string> owners_directory;
   bool has_ipv6_peer = false;          // true once this node has dialled a host that has no IPv4 address
   std::vector<Connection*> unflushed;  // connections with frames that wait for `flush_all`
   std::vector<char> read_buffer = std::vector<char>(256 << 10);
@@ -47,7 +49,7 @@ class ConnectionOwner {
  public:
   virtual ~ConnectionOwner() = default;
   virtual void on_connected(Connection&) {}
-  // Asked before each read of a connection whose other side has proved nothing yet, if there is a keyring.
+  // Asked before each read of a connection whose other side has proved nothing yet, if it has to.
   // Returns how many more bytes it may send; 0: it waits unread until `resume_reading`.
   virtual size_t bytes_wanted(Connection&) { return SIZE_MAX; }
   // A step of the TLS handshake has taken `time`. The owner must not close the connection here.
@@ -99,6 +101,8 @@ class Connection {
   [[nodiscard]] const std::string& peer_text() const { return peer_text_; }
   // Who has proved to be on the other side; null in plain text, and during the handshake.
   [[nodiscard]] const tls::Peer* peer() const;
+  // Returns a refusal if the context admits only some users, and the other side is none of them. Takes milliseconds.
+  [[nodiscard]] Status check_user() const;
   // The numeric address to which it connects; empty while a name is looked up, and for an accepted
   // connection.
   [[nodiscard]] const Address& remote_address() const { return remote_address_; }

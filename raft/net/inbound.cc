@@ -108,9 +108,26 @@ void Inbound::on_first_bytes(Connection& connection, ByteView bytes) {
     return connection.reject(encode(Refusal{{Code::kRefused, "TLS is not enabled: this node has no tls="}}));
   if (is_encrypted() && peer == nullptr && !context_.security.allows_plaintext)
     return connection.reject(answer_to_plain_text(bytes));
+  if (!is_http(bytes) && !admit_user(bytes)) return;
   if (classify_first_word(bytes) == FirstWord::kUnknown) return hand_over(bytes);
   if (peer != nullptr && peer->rights != tls::Rights::kNode)
     refuse(tls::showed_client_key(connection.peer_text()));
+}
+
+// Returns false after it has rejected the connection.
+bool Inbound::admit_user(ByteView first_bytes) {
+  const Deadline began = Clock::now();
+  const Status admitted = connection_->check_user();
+  if (admitted.is_ok()) return true;
+
+  // Without a limit, another user could keep this thread busy with the search for its sockets.
+  limits_.spend(pool_, connection_->peer_text(), Clock::now() - began);
+  owner_.log_refusal(admitted);
+
+  const bool is_client = classify_first_word(first_bytes) == FirstWord::kUnknown;
+  connection_->reject(is_client ? codec::encode_failure({kNotAuthorized, admitted.message()})
+                                : encode(Refusal{admitted}));
+  return false;
 }
 
 void Inbound::hand_over(ByteView first_bytes) {

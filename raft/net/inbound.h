@@ -61,6 +61,7 @@ class Inbound final : public ConnectionOwner {
   void on_closed(Connection& connection, const Status& why) override;
 
   [[nodiscard]] bool is_encrypted() const { return context_.security.keyring != nullptr; }
+  bool admit_user(ByteView first_bytes);
   void hand_over(ByteView first_bytes);
   void handle_hello(const Frame& frame);
   void handle_ping(const Frame& frame);

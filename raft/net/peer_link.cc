@@ -182,7 +182,9 @@ void PeerLink::handle_hello_answer(const Frame& frame) {
     return lose({Code::kCorrupt, address_.text() + ": received an unexpected reply to the handshake"});
   }
   Result<HelloAck> ack = decode_hello_ack(frame.body);
-  Status checked = ack ? delegate_.check_ack(peer_, ack->hello) : ack.status();
+  // Another user may have taken the port of a member that is down, and would be sent its data.
+  Status checked = ack ? connection_->check_user() : ack.status();
+  if (checked) checked = delegate_.check_ack(peer_, ack->hello);
   if (!checked) return lose(checked.in(address_.text()));
   features_ = ack->hello.features;
   become_ready();

@@ -158,6 +158,9 @@ Driver::Driver(const Parts& parts)
       reporter_(parts.options.directory.substr(0, parts.options.directory.rfind('/')), kLostAfterMs,
                 parts.file.feature_level()) {
   loop_.context().security = parts.options.security;
+  if (parts.options.admits_only_owners)
+    loop_.context().owners_directory =
+        parts.options.directory.substr(0, parts.options.directory.rfind('/') + 1);
   handshake_.set_identity(parts.file.identity(), "");
   set_weight(parts.options.weight);
   handshake_.set_replica(parts.options.replica);

@@ -239,7 +239,6 @@ class RealNode final : public Node {
   mutable Driver driver_;  // `status` posts to its loop
   StateMachine& state_machine_;
   std::string listening_on_;
-  bool is_on_network_ = false;
   Index replay_to_ = 0;                        // last entry that `open` waits for
   Status failed_;                              // why this node fails right after its start; ok: it does not
   std::optional<NewClusterPlan> failed_plan_;  // if it could continue alone
@@ -291,7 +290,6 @@ Status RealNode::listen() {
   Status listening;
   for (const sockaddr_storage& each : *found) {
     listening = driver_.transport().listen(*address, each, bound);
-    is_on_network_ = !net::is_loopback(each);
     if (listening || listening.code() == Code::kBusy) break;
   }
   if (!listening) return listening;
@@ -552,7 +550,6 @@ NodeStatus RealNode::status() const {
 NodeStatus RealNode::recent_status() const {
   NodeStatus status = shared_.details();
   status.listening_on = listening_on_;
-  status.is_on_network = is_on_network_;
   status.may_recover = failed_plan_.has_value();
   status.commit_index = shared_.commit.load();
   status.applied_index = shared_.applied.load();

@@ -303,6 +303,9 @@ Result<OfflineLog> read_offline_log(Disk& disk, const NodeOptions& options, cons
   OfflineLog result;
   result.is_alone = members.members.size() == 1 && members.find(identity.node_id) != nullptr;
   result.last = {log.last_index(), log.term_at(log.last_index())};
+  for (const Member& member : members.members) {
+    if (member.id != identity.node_id) result.peers.push_back(member.address);
+  }
   if (!visit) return result;
 
   for (Index next = log.start().last.index + 1; next <= log.last_index();) {

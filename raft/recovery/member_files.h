@@ -71,6 +71,7 @@ Result<MemberFiles> enter_cluster(Disk& disk, const NodeOptions& options, Identi
 struct OfflineLog {
   bool is_alone = false;  // there is no other member
   EntryId last;
+  std::vector<std::string> peers;  // the addresses of the other members
 };
 
 // Calls `visit`, if set, with every entry in order, and returns its failure if it has one. Returns kCorrupt if the log

@@ -106,10 +106,20 @@ def start_node(root, name, parameters="", before=(), library=EXTENSION):
     return start_measure(f"file:{root}/{name}/app.db?vfs=dqlite{parameters}", before=before, library=library)
 
 
+def key_parameter(folder):
+    key = folder / "cluster.key"
+    if not key.exists():
+        subprocess.run(["openssl", "genpkey", "-algorithm", "ed25519", "-out", key], check=True)
+    return f"&tls={key}"
+
+
 def start_cluster(root, names, far=None, parameters="", library=EXTENSION, forward=None, before=()):
     """Starts a cluster with a table `t`; the first node is the leader. `far` is the network (far.py) in which
-    the last node runs. `forward` returns the port of a proxy for a port; the nodes advertise that one.
+    the last node runs, which needs a key. `forward` returns the port of a proxy for a port; the nodes advertise that one.
     `before` is a command prefix for the nodes that are not far away."""
+    if far:
+        parameters += key_parameter(root)
+
     nodes = []
     first = None
     for name in names:

@@ -1,20 +1,12 @@
 """The rows of the table that compare an encrypted cluster with one in plain text. See rows.py."""
 
 import shutil
-import subprocess
 import time
 
-from process import free_port, start_node
+from process import free_port, key_parameter, start_node
 from report import ratios
 from storage import make_file
 from subjects import INSERT, Extension
-
-
-def key_parameter(folder):
-    key = folder / "cluster.key"
-    if not key.exists():
-        subprocess.run(["openssl", "genpkey", "-algorithm", "ed25519", "-out", key], check=True)
-    return f"&tls={key}"
 
 
 class Encrypted(Extension):

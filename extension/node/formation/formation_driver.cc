@@ -5,6 +5,7 @@
 
 #include "codec/base/thread.h"
 #include "extension/node/health/node_condition.h"
+#include "extension/node/start/keyless_start.h"
 #include "extension/node/start/start_inspection.h"
 #include "vfs/os/launcher.h"
 
@@ -228,6 +229,8 @@ Status FormationDriver::join(const std::string& typed, Deadline deadline, bool i
   DQLITE_TRY(
       check_join(list, parts_.listen, is_own_address && status.node_state <= raft::NodeState::kJoining));
   if (status.node_state == raft::NodeState::kNew) DQLITE_TRY(check_reachable(list, parts_.listen, deadline));
+  if (status.node_state == raft::NodeState::kNew && parts_.is_confined)
+    DQLITE_TRY(check_keyless_join(list, deadline));
 
   return run({.kind = Kind::kJoin, .targets = *targets, .is_parameter = is_parameter}, deadline);
 }

@@ -32,6 +32,7 @@ class FormationDriver : public raft::FirstState {
     FoundingRestore& restore;
     ParameterWriter& writer;
     std::string listen{};
+    bool is_confined = false;  // see NodeSecurity
   };
 
   // The references in `parts` must outlive this object.

@@ -3,6 +3,7 @@
 #include <optional>
 #include <utility>
 
+#include "codec/key_choice.h"
 #include "extension/node/start/replica_parameters.h"
 
 namespace dqlite::extension {
@@ -12,6 +13,8 @@ NodeSettings choose_settings(const vfs::OpenParameters& parameters, const StartP
                              RememberedParameters& remembered) {
   if (parameters.on_delete) remembered.set("on_delete", parameters.on_delete == "drop" ? "drop" : "");
   if (parameters.file_delay_ms) remembered.set("file_delay", std::to_string(*parameters.file_delay_ms));
+  if (security.is_confined() && !addresses.listen.empty())
+    remembered.set(codec::kWithoutKey, codec::kWithoutKeyOnLoopback);
 
   const ClientLimits defaults;
   return {.addresses = std::move(addresses),
@@ -50,6 +53,7 @@ raft::NodeOptions consensus_options(const NodeSettings& settings, const raft::Id
   options.replica = settings.replica;
   options.has_archive = settings.has_archive;
   options.security = settings.security.settings();
+  options.admits_only_owners = settings.security.is_confined();
 
   const bool allows_plaintext = !options.security.keyring || options.security.allows_plaintext;
   options.serves_http = settings.addresses.http_at_listen && allows_plaintext;

@@ -7,6 +7,7 @@
 #include "codec/base/random.h"
 #include "extension/node/health/nested_nodes.h"
 #include "extension/node/start/descent_file.h"
+#include "extension/node/start/keyless_start.h"
 #include "extension/node/start/remembered_parameters.h"
 #include "extension/node/start/start_inspection.h"
 #include "raft/net/address.h"
@@ -117,11 +118,12 @@ Result<StartInspection> inspect_and_plan(const vfs::NodePaths& paths, const vfs:
   DQLITE_TRY_VALUE(StartInspection inspection, inspect(paths, start.caller));
   DQLITE_TRY_VALUE(start.plan, complete_plan(inspection, parameters));
   DQLITE_TRY(check_archive_settings(inspection.facts, start.plan));
-  if (!start.plan.begins_join()) return inspection;
-
-  const std::chrono::milliseconds timeout(parameters.timeout_ms.value_or(inspection.identity.timeout_ms));
-  DQLITE_TRY(check_reachable(*start.plan.join_target, listen_address(parameters, inspection.facts.listen),
-                             Clock::now() + timeout));
+  if (start.plan.begins_join()) {
+    const std::chrono::milliseconds timeout(parameters.timeout_ms.value_or(inspection.identity.timeout_ms));
+    DQLITE_TRY(check_reachable(*start.plan.join_target, listen_address(parameters, inspection.facts.listen),
+                               Clock::now() + timeout));
+  }
+  DQLITE_TRY(check_keyless_start(inspection, parameters));
   return inspection;
 }
 

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "codec/base/log_queue.h"
+#include "codec/key_choice.h"
 #include "raft/log/node_files.h"
 #include "raft/net/address.h"
 #include "raft/net/own_address.h"
@@ -127,6 +128,10 @@ std::string RememberedParameters::value(const std::string& name) const {
   return found == values_.end() ? "" : found->second;
 }
 
+bool RememberedParameters::has_chosen_no_key() const {
+  return !has_key() && value(codec::kWithoutKey) == codec::kWithoutKeyByChoice;
+}
+
 void RememberedParameters::set(const std::string& name, const std::string& value) {
   if (this->value(name) == value) return;
   is_changed_ = true;
@@ -235,13 +240,16 @@ Status NodeSecurity::take_from_uri(const vfs::OpenParameters& parameters) {
   return is_in_uri_ && !parameters.tls->empty() ? open_keyring(*parameters.tls) : Status::ok();
 }
 
-Status NodeSecurity::reconcile(RememberedParameters& remembered) {
+Status NodeSecurity::reconcile(RememberedParameters& remembered, bool takes_over) {
+  if (remembered.has_key() && (!is_in_uri_ || takes_over))
+    return open_keyring(remembered.value(RememberedParameters::kTls));
+
   if (is_in_uri_) {
     remembered.set(RememberedParameters::kTls, security_.keyring ? path() : RememberedParameters::kNoTls);
-    return Status::ok();
+    remembered.set(codec::kWithoutKey, security_.keyring ? "" : codec::kWithoutKeyByChoice);
   }
-  const std::string known = remembered.value(RememberedParameters::kTls);
-  return known == RememberedParameters::kNoTls ? Status::ok() : open_keyring(known);
+  is_confined_ = !remembered.has_key() && !remembered.has_chosen_no_key();
+  return Status::ok();
 }
 
 bool NodeSecurity::fits(const vfs::OpenParameters& parameters) const {
@@ -257,6 +265,8 @@ std::string NodeSecurity::description(const std::string& address) const {
                : "on";
   }
   if (address.empty()) return "off: this node has no address";
+  if (is_confined_)
+    return "off: only root, the node's user and the owner of its directory can connect to " + address;
   return "off: anyone who can reach " + address + " can join, read and write; set tls= to prevent this";
 }
 

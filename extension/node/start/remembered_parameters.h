@@ -7,6 +7,7 @@
 //   advertise=db1.example:9001
 //   advertised_for=db1.example:9001 0.0.0.0:9001
 //   tls=off
+//   without_key=chosen
 //
 // That file has no checksum, so the same text is also the body of the mirrored file `settings`
 // (raft/log/checked_file.h), which counts if the two differ. But older versions change only `parameters`, so a
@@ -44,6 +45,9 @@ class RememberedParameters {
 
   // Empty if there is none.
   [[nodiscard]] std::string value(const std::string& name) const;
+  [[nodiscard]] bool has_key() const { return value(kTls) != kNoTls; }
+  // True if the operator has given `tls=off`. See codec/key_choice.h.
+  [[nodiscard]] bool has_chosen_no_key() const;
   // An empty value is forgotten. No value may have a line break.
   void set(const std::string& name, const std::string& value);
   // Replaces the files durably, if anything was changed.
@@ -101,16 +105,20 @@ Result<NodeAddresses> choose_addresses(const vfs::OpenParameters& parameters, co
 // them, and what its status says.
 //
 // A node never goes back to plain text by accident: one that remembers a key and cannot read it does not
-// start. The first two calls belong to the node's start, and block on the disk; then any thread may call the
+// start. Without a key and without `tls=off`, it is confined to loopback (keyless_start.h), where it admits only some users
+// (raft/net/local_peer.h). The first two calls belong to the node's start, and block on the disk; then any thread may call the
 // others.
 class NodeSecurity {
  public:
   // Reads the key that the URI names. Called before anything is made in the node's directory.
   Status take_from_uri(const vfs::OpenParameters& parameters);
-  // Reads the remembered key or, if the URI has `tls=`, puts that into `remembered`.
-  Status reconcile(RememberedParameters& remembered);
+  // Reads the remembered key or, if the URI has `tls=`, puts that into `remembered`. A takeover never drops a key, because the
+  // guest may have opened the node before it had one.
+  Status reconcile(RememberedParameters& remembered, bool takes_over = false);
 
   [[nodiscard]] const raft::tls::Security& settings() const { return security_; }
+  // True if the node has no key, and nobody has chosen that.
+  [[nodiscard]] bool is_confined() const { return is_confined_; }
   // Empty without encryption.
   [[nodiscard]] std::string path() const { return security_.keyring ? security_.keyring->path() : ""; }
   // True if a further open with these parameters asks for the encryption that the node has.
@@ -129,6 +137,7 @@ class NodeSecurity {
 
   raft::tls::Security security_;
   bool is_in_uri_ = false;
+  bool is_confined_ = false;
 };
 
 }  // namespace dqlite::extension

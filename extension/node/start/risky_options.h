@@ -7,10 +7,6 @@
 
 namespace dqlite::extension {
 
-// For a node without a key. `listening_on` is a numeric address, or empty. Returns an empty text if that address is loopback
-// or private, or if the operator has given tls=off.
-std::string unprotected_address_warning(const std::string& listening_on,
-                                        const vfs::OpenParameters& parameters);
 // Returns an empty text unless `timeout` comes from an option or a variable, and looks like a number of seconds.
 std::string short_timeout_warning(const std::string& directory, const vfs::OpenParameters& parameters);
 

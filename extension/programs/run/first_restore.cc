@@ -20,9 +20,9 @@ enum class PlanOutcome : uint8_t { kFollowed, kRefused, kUnavailable };
 
 // No database is opened, because a program may take a missing file as the sign of its first start.
 PlanOutcome follow_plan(const std::string& directory, const std::string& extension) {
-  const Result<void*> library = load_with_only(
-      extension,
-      {"archive", "restore", "restore_from", "join", "subdirectories", "timeout", "commit_timeout", "log"});
+  const Result<void*> library =
+      load_with_only(extension, {"archive", "restore", "restore_from", "join", "subdirectories", "timeout",
+                                 "commit_timeout", "log", "tls", "plaintext"});
   // The program may have another SQLite, and its own open follows the plan.
   if (!library.is_ok() || loaded_planner() == nullptr) return PlanOutcome::kUnavailable;
 

@@ -163,6 +163,8 @@ void HostWatcher::take_settings(const HostSettings& host, const vfs::OpenParamet
     own_parameters_.plaintext = parameters.plaintext.value_or(!parameters.tls && host.plaintext != 0);
   }
   if (parameters.join) own_parameters_.join = parameters.join;
+  // The directory remembers this choice only if the host was started with it.
+  if (parameters.tls == "") own_parameters_.tls = parameters.tls;
 }
 
 bool HostWatcher::was_accepted(const vfs::OpenRequest& request) {

@@ -106,7 +106,7 @@ class ImageTest(DockerTest):
         shell("docker network create nodes")
         for number in NUMBERS:
             shell(f"""docker run -di --name n{number} --network nodes -v n{number}:/data -e DQLITE_DATABASE=/data/app.db -e DQLITE_LOG=stderr \\
-                -e DQLITE_LISTEN=:9001 -e DQLITE_ADVERTISE=n{number} -e DQLITE_JOIN=n1,n2,n3 {options} {image}""")
+                -e DQLITE_LISTEN=:9001 -e DQLITE_ADVERTISE=n{number} -e DQLITE_JOIN=n1,n2,n3 -e DQLITE_TLS=off {options} {image}""")
         for number in NUMBERS:
             shell(f"docker exec n{number} dqlite-ctl wait")
 
@@ -154,7 +154,7 @@ class ImageTest(DockerTest):
         shell(f"docker restart {active}")
         for number in NUMBERS:
             self.expect_count(f"n{number}", "start", 2)
-            self.assertEqual([], warnings_in(shell(f"docker logs n{number} 2>&1 | grep -v -e 'encryption is off' -e 'has no key'")))
+            self.assertEqual([], warnings_in(shell(f"docker logs n{number} 2>&1")))
 
     def start_bucket(self):
         """Returns the options of `docker run` for a bucket on the sandbox's loopback."""

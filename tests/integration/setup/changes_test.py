@@ -59,6 +59,16 @@ class ChangesTest(AppTest):
         self.assertIn("remove it there", third.said("dqlite-ctl setup --undo --yes"))
         self.assertEqual("inactive", third.show("app", "ActiveState"))
 
+    def test_a_node_without_a_key_is_taken_over_only_with_a_choice(self):
+        machine, = self.boot(1)
+        self.install(machine)
+        machine.run("systemctl stop app")
+        launcher = "dqlite-run --serve --listen 127.0.0.1 --join 127.0.0.1:9001,127.0.0.1:9002"
+        self.install(machine, "ExecStart=", f"ExecStart={launcher} --database {DATABASE} -- /usr/local/bin/app {DATABASE}", start=False)
+        machine.run("systemctl start app")
+        machine.wait_for("grep without_key /var/lib/app/dqlite-node/parameters")
+        self.assertIn("it has no key; repeat the setup with --tls off", machine.run("! dqlite-ctl setup app --yes 2>&1"))
+
     def test_a_node_that_the_service_does_not_use_is_refused(self):
         machine, = self.boot(1)
         self.install(machine)

@@ -48,7 +48,7 @@ class AdvertiseTest(ClusterTest):
 
     def test_a_node_that_moves_or_is_told_so_forgets_what_it_advertised(self):
         moved = f"127.0.0.1:{free_port()}"
-        for parameters, address in ((f"listen={self.addresses['n1']}&advertise=db1.example:7000", "db1.example:7000"), (f"listen={moved}", moved),
+        for parameters, address in ((f"listen={self.addresses['n1']}&advertise=db1.example:7000&tls=off", "db1.example:7000"), (f"listen={moved}", moved),
                                     ("advertise=db1.example:7000", "db1.example:7000"), ("advertise=", moved)):
             node = self.enter(f"file:n1/app.db?vfs=dqlite&{parameters}")
             self.assertEqual(address, node.status("advertise"), parameters)
@@ -56,7 +56,7 @@ class AdvertiseTest(ClusterTest):
 
     def test_a_node_that_was_killed_while_it_moved_forgets_it_too(self):
         moved = f"127.0.0.1:{free_port()}"
-        self.open("n1", "advertise=db1.example:7000").end()
+        self.open("n1", "advertise=db1.example:7000&tls=off").end()
         before = {name: (self.node_directory / name).read_bytes() for name in ("parameters", "settings", "settings.copy")}
         self.enter(f"file:n1/app.db?vfs=dqlite&listen={moved}").end()
         for name, content in before.items():  # they are saved after the identity

@@ -59,7 +59,7 @@ class LateNetworkTest(MovingTest):
         if subprocess.run([*prefix, "true"], capture_output=True).returncode != 0:
             self.skipTest("no network namespace can be made here")
 
-        node = self.enter("file:n1/app.db?vfs=dqlite&timeout=100ms&listen=:9001&join=10.0.0.1,10.0.0.2", prefix=prefix)
+        node = self.enter("file:n1/app.db?vfs=dqlite&timeout=100ms&listen=:9001&tls=off&join=10.0.0.1,10.0.0.2", prefix=prefix)
         address = node.status("advertise")
         node.exit()
         return address

@@ -60,7 +60,7 @@ class NamesTest(ScratchTest):
         self.silence("127.0.0.3", one)
         self.silence("127.0.0.3", two)
         # Nobody listens at 127.0.0.2. 192.0.2.1 is no address of this machine, so n1 listens at the next one.
-        first = self.node("n1", "one.test 192.0.2.1 127.0.0.1\ntwo.test 127.0.0.3 127.0.0.2 127.0.0.1\n", f"listen=one.test:{one}")
+        first = self.node("n1", "one.test 192.0.2.1 127.0.0.1\ntwo.test 127.0.0.3 127.0.0.2 127.0.0.1\n", f"listen=one.test:{one}&tls=off")
         self.assertEqual([], first.run("CREATE TABLE t(x);"))
         second = self.node("n2", "one.test 127.0.0.3 127.0.0.2 127.0.0.1\ntwo.test 127.0.0.1\n",
                            f"listen=two.test:{two}&join=one.test:{one}")

@@ -1,4 +1,4 @@
-"""The command that starts a node warns of a public address without a key, and of a timeout without a unit."""
+"""The command that starts a node warns of a timeout without a unit."""
 
 from network_machines import NetworkMachinesTest
 
@@ -12,8 +12,8 @@ class RiskyOptionsTest(NetworkMachinesTest):
 
     def test_each_mistake_gets_one_line(self):
         machine = self.machine(1)
-        machine.run("sudo cmake --install build; sudo ip address add 203.0.113.1/32 dev lo")
-        for options, cause in (("--listen 203.0.113.1", "can reach 203.0.113.1:9001"), ("--listen :9001", "has no key"), ("--timeout 30", "30 milliseconds")):
+        machine.run("sudo cmake --install build")
+        for options, cause in (("--timeout 30", "30 milliseconds"),):
             warning, = self.warnings(machine, options, program="dqlite-run -- sqlite3 app.db 'SELECT count(*) FROM sqlite_schema'")
             self.assertIn(cause, warning)
 

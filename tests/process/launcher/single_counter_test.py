@@ -8,6 +8,7 @@ import signal
 import subprocess
 import sys
 
+from clusters import WITHOUT_KEY
 from network_machines import PATH, NetworkMachinesTest
 from nodes import NODES
 from processes import IS_LONG, SUPPORT
@@ -33,7 +34,7 @@ class CounterTest(SingleTest, NetworkMachinesTest):
         inside = ["nsenter", "-t", str(holder.pid), "--net"]
         self.on_switch(f"ip link add name n{number} type veth peer name eth0 netns {holder.pid}; ip link set n{number} master switch up")
         subprocess.run([*inside, "sh", "-ec", f"ip address add 10.0.0.{number}/24 dev eth0; ip link set eth0 up"], env={"PATH": PATH}, check=True)
-        return inside
+        return [*inside, *WITHOUT_KEY]
 
     def on_switch(self, script):
         subprocess.run(["nsenter", "-t", str(self.switch.pid), "--net", "sh", "-ec", script], env={"PATH": PATH}, check=True)

@@ -47,7 +47,7 @@ class ContainersTest(SharingTest):
 
     @staticmethod
     def uri(number, more=""):
-        return f"file:n{number}/app.db?vfs=dqlite&timeout=60000&listen=:900{number}&advertise=10.1.0.1:900{number}{more}"
+        return f"file:n{number}/app.db?vfs=dqlite&timeout=60000&listen=:900{number}&tls=off&advertise=10.1.0.1:900{number}{more}"
 
     def form(self):
         webs = [self.found(self.uri(1), prefix=self.web)] + [self.enter(self.uri(i, "&join=10.1.0.1:9001"), prefix=self.web) for i in (2, 3)]

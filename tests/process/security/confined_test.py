@@ -116,7 +116,7 @@ class ConfinedTest(SharingTest):
         own_network = ["unshare", "-U", "-r", "-n", "sh", "-c", f'{network} && exec "$@"', "sh"]
         if subprocess.run([*own_network, "true"], capture_output=True).returncode != 0:
             self.skipTest("no network of its own can be made here")
-        node = self.found("file:n1/app.db?vfs=dqlite&listen=:9001", prefix=[*own_network, *confined(families=["AF_UNIX", "AF_INET", "AF_INET6"])])
+        node = self.found("file:n1/app.db?vfs=dqlite&listen=:9001&tls=off", prefix=[*own_network, *confined(families=["AF_UNIX", "AF_INET", "AF_INET6"])])
         self.assertEqual("10.99.0.2:9001", node.status("advertise"))
 
     def test_a_node_runs_without_unix_sockets_and_says_that_it_takes_no_guests(self):

@@ -1,6 +1,5 @@
 """Encrypted clusters as an operator and a client see them."""
 
-import ctypes
 import os
 import socket
 import ssl
@@ -168,24 +167,10 @@ class NodesTest(ClusterTest):
             self.assertEqual((f"off: anyone who can reach {self.addresses['n1']} can join, read and write; set tls= to prevent this", None),
                              (node.status("encryption"), node.status("key")))
             node.end()
-        self.assertEqual("awaited_machines=1\nlater=kept\ntls=off\n", parameters.read_text())
+        self.assertEqual("awaited_machines=1\nlater=kept\ntls=off\nwithout_key=chosen\n", parameters.read_text())
         self.remove_checked_parameters()
         parameters.write_text("")
         self.assertIn("parameters is corrupt", self.refusal(elsewhere))
-
-    def test_k33_without_a_key_a_node_on_a_network_says_so_once(self):
-        def program():
-            log = ctypes.CFUNCTYPE(None, ctypes.c_void_p, ctypes.c_int, ctypes.c_char_p)(lambda _, code, line: print(line.decode()))
-            library = ctypes.CDLL("libsqlite3.so.0")
-            library.sqlite3_shutdown(), library.sqlite3_config(16, log, None)
-            for name, parameters in (("n1", "192.0.2.1"), ("n1", "192.0.2.1"), ("n2", "127.0.0.1"), ("n3", "192.0.2.1:9003&tls=n3.key")):
-                node = connect(f"file:{name}/app.db?vfs=dqlite&listen={parameters}")
-                node.execute("CREATE TABLE IF NOT EXISTS t(x)")
-                assert node.execute("SELECT value FROM dqlite_status WHERE name = 'warning'").fetchone() == (None,)
-            os._exit(0)
-
-        said = self.in_own_network(program)
-        self.assertEqual("dqlite: encryption is off: anyone who can reach 192.0.2.1:9001 can join, read and write; set tls= to prevent this\n", said)
 
     def test_k5_a_node_with_an_expired_certificate_serves_reads_and_rejoins_with_a_new_one(self):
         authority = self.directory / "ca"

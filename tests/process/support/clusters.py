@@ -1,6 +1,7 @@
 """The base class of tests that open up to three nodes, with or without TLS, and ask them by SQL and HTTP."""
 
 import functools
+import hashlib
 import json
 import subprocess
 
@@ -13,10 +14,27 @@ from sharing import SharingTest
 from web import fetch
 
 NAMES = ("n1", "n2", "n3")
-OWN_NETWORK = ["unshare", "-U", "-r", "-n", "sh", "-c", 'ip link set lo up && ip address add 192.0.2.1/32 dev lo && exec "$@"', "sh"]
+WITHOUT_KEY = ["env", "DQLITE_TLS=off"]  # command prefix for nodes in a network that nothing else can reach
+OWN_NETWORK = ["unshare", "-U", "-r", "-n", "sh", "-c", 'ip link set lo up && ip address add 192.0.2.1/32 dev lo && exec "$@"', "sh", *WITHOUT_KEY]
 TLS = "tls={}.key"
 
 cluster_key = functools.cache(new_key)
+
+
+def new_network(test, *hosts):
+    """Returns the command prefix for a network with these addresses, which nothing else can reach. It lasts as long as the test."""
+    script = "; ".join(["ip link set lo up", *(f"ip address add {host}/32 dev lo" for host in hosts), "echo up", "exec cat"])
+    holder = subprocess.Popen(["unshare", "-U", "-r", "-n", "sh", "-ec", script], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+    test.addCleanup(holder.communicate)
+    test.addCleanup(holder.kill)
+    if holder.stdout.readline() != "up\n":
+        test.skipTest("no network namespace can be made here")
+    return ["nsenter", "-t", str(holder.pid), "-U", "-n", "--preserve-credentials"]
+
+
+def files_below(directory):
+    """Returns what a change of any file or directory would alter."""
+    return {path: (path.lstat().st_ctime_ns, path.is_file() and hashlib.sha256(path.read_bytes()).digest()) for path in (directory, *directory.rglob("*"))}
 
 
 class ClusterTest(SharingTest):

@@ -3,18 +3,22 @@
 A machine has network, mount and process namespaces of its own, and nothing that it writes reaches the real system. Its user is
 not root, and works in a clone that has been built. All machines share /mnt/backup. The folder `commands` has substitutes for the
 programs that need a real system.
+
+The machines have DQLITE_TLS=off, unless a class sets HAS_KEY. They then have the cluster key at the manual's path instead.
 """
 
 import os
 import pathlib
 import subprocess
 
+from encrypted import new_key
 from processes import NOBODY, REPOSITORY, SUPPORT, ScratchTest, wait_until
 
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 AS_USER = ["setpriv", "--reuid", str(NOBODY), "--regid", str(NOBODY), "--clear-groups",
            "--inh-caps=+setuid,+setgid", "--ambient-caps=+setuid,+setgid"]
 TIMEOUT_S = 100
+KEY = "/etc/app/cluster.key"
 
 # It starts in the repository, which the later mounts may hide. The clone is also at the repository's path, because CMake uses that.
 BOOT = """
@@ -38,12 +42,13 @@ ip link set lo up
 
 
 class Machine:
-    def __init__(self, holder: subprocess.Popen, home: pathlib.Path):
-        self.holder, self.home, self.address = holder, home, home.name
+    def __init__(self, holder: subprocess.Popen, home: pathlib.Path, variables: list[str]):
+        self.holder, self.home, self.address, self.variables = holder, home, home.name, variables
         self.inside = ["nsenter", "-t", str(holder.pid), "--mount", "--net", f"--pid=/proc/{holder.pid}/ns/pid_for_children"]
 
     def command(self, script: str) -> list[str]:
-        return [*self.inside, "env", "-i", "-C", f"{self.home}/dqlite", f"PATH={PATH}", f"HOME={self.home}", *AS_USER, "bash", "-ec", script]
+        return [*self.inside, "env", "-i", "-C", f"{self.home}/dqlite", f"PATH={PATH}", f"HOME={self.home}", *self.variables,
+                *AS_USER, "bash", "-ec", script]
 
     def attempt(self, script: str) -> subprocess.CompletedProcess:
         return subprocess.run(self.command(script), stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=TIMEOUT_S)
@@ -74,6 +79,8 @@ class Machine:
 
 
 class NetworkMachinesTest(ScratchTest):
+    HAS_KEY = False
+
     def setUp(self):
         super().setUp()
         if os.geteuid() != 0:
@@ -81,6 +88,7 @@ class NetworkMachinesTest(ScratchTest):
         self.directory.chmod(0o755)
         for name in ("backup", "layers"):
             (self.directory / name).mkdir()
+        self.cluster_key = new_key().decode() if self.HAS_KEY else ""
         self.switch = self.hold(["--net"], "ip link add name switch type bridge; ip link set switch up")
 
     def hold(self, namespaces: list[str], script: str, *arguments: object, **variables: str) -> subprocess.Popen:
@@ -100,6 +108,8 @@ class NetworkMachinesTest(ScratchTest):
         subprocess.run(["nsenter", "-t", str(self.switch.pid), "--net", "sh", "-ec", f"""
             ip link add name port{number} type veth peer name eth0 netns {holder.pid}
             ip link set port{number} master switch up"""], env={"PATH": PATH}, check=True)
-        machine = Machine(holder, home)
+        machine = Machine(holder, home, [] if self.HAS_KEY else ["DQLITE_TLS=off"])
         machine.run(f"sudo ip address add {machine.address}/24 dev eth0; sudo ip link set eth0 up")
+        if self.HAS_KEY:
+            machine.run(f"sudo install -D -o nobody -m 600 /dev/null {KEY}; printf %s '{self.cluster_key}' >{KEY}")
         return machine

@@ -157,6 +157,7 @@ class WritersTest(ScratchTest):
     each writer was told."""
 
     PAUSE_S = 0  # of a writer, between two rows
+    network = ()  # command prefix that runs a worker in another network
 
     def setUp(self):
         super().setUp()
@@ -165,8 +166,11 @@ class WritersTest(ScratchTest):
         self.all_workers = []
         self.addCleanup(lambda: [worker.kill() for worker in self.all_workers if worker.is_alive()])
 
+    def host(self, name):
+        return "127.0.0.1"
+
     def address(self, name):
-        return f"127.0.0.1:{self.ports[name]}"
+        return f"{self.host(name)}:{self.ports[name]}"
 
     def found(self, name):
         """Founds a cluster with the tables of worker.py. Its node then ends."""
@@ -177,7 +181,7 @@ class WritersTest(ScratchTest):
         """Starts a worker. Without `parameters`, n1 opens its node and all others join n1."""
         if parameters is None:
             parameters = "" if name == "n1" else f"&join={self.address('n1')}"
-        worker = Worker(self.directory, name, self.ports[name], parameters, self.extension, self.PAUSE_S)
+        worker = Worker(self.directory, name, self.ports[name], parameters, self.extension, self.PAUSE_S, self.host(name), self.network)
         self.workers[name] = worker
         self.all_workers.append(worker)
         worker.answer()

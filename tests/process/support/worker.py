@@ -121,20 +121,20 @@ class Worker(Node):
 
     _generations = itertools.count(1)  # process ids come again in a long test
 
-    def __init__(self, directory, name, port, parameters="", extension=EXTENSION, pause_s=0):
+    def __init__(self, directory, name, port, parameters="", extension=EXTENSION, pause_s=0, host="127.0.0.1", prefix=()):
         (directory / name).mkdir(exist_ok=True)
         self.name = name
         self.tried, self.acknowledged, self.refused = set(), set(), set()
         self._pauses = threading.Semaphore(0)
 
         read_end, write_end = os.pipe()
-        super().__init__(subprocess.Popen(python_command(child.serve, extension=extension), pass_fds=[write_end],
+        super().__init__(subprocess.Popen([*prefix, *python_command(child.serve, extension=extension)], pass_fds=[write_end],
                                           stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True))
         os.close(write_end)
         self._reader = threading.Thread(target=self._read_events, args=(read_end,), daemon=True)
         self._reader.start()
 
-        uri = f"file:{directory}/{name}/app.db?vfs=dqlite&listen=127.0.0.1:{port}{parameters}"
+        uri = f"file:{directory}/{name}/app.db?vfs=dqlite&listen={host}:{port}{parameters}"
         self.send(start_writers, uri, f"{name}-{next(self._generations)}", write_end, pause_s)
 
     def go(self):

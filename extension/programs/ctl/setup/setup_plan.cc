@@ -182,6 +182,10 @@ Status Planner::choose_options() {
     setup_.shares_environment = true;
   }
 
+  // Version 0.30.0 has recorded `--tls off` for every node without a key that it took over, so a new cluster cannot rely on it.
+  if (installed_ && !was_in_cluster() && request_.options.has("join") && setup_.options.value("tls") == "off")
+    setup_.options = setup_.options.without({"tls"});
+
   if (token_) {
     RunOptions shared;
     for (const std::string& word : token_->options) shared.add_word(word);

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "codec/base/node_files.h"
+#include "codec/key_choice.h"
 #include "extension/programs/common/command_line.h"
 #include "extension/programs/ctl/setup/trial.h"
 #include "extension/programs/ctl/wording.h"
@@ -51,9 +52,11 @@ Result<RunOptions> read_service_options(Words words, const std::string& working_
 RunOptions stored_options(const std::string& directory) {
   RunOptions options;
   for (const std::string& line : parts_of(base::read_note(directory + "/dqlite-node/parameters"), "\n")) {
-    if (line.starts_with("tls=") || line.starts_with("archive=")) options.add_word(line);
+    const bool is_key = line.starts_with("tls=") && line != "tls=off";
+    if (is_key || line.starts_with("archive=")) options.add_word(line);
+    if (line == std::string(codec::kWithoutKey) + "=" + codec::kWithoutKeyByChoice && !options.has("tls"))
+      options.add("tls", "off");
   }
-  if (!options.has("tls")) options.add("tls", "off");
   return options;
 }
 
@@ -84,7 +87,12 @@ Result<RunOptions> options_of_own_launcher(const Service& service, const RunOpti
   if (options.has("join") && !options.has("listen"))
     return Status(Code::kInvalid,
                   failure + ": its address is unknown; add --listen with the address that the node has now");
-  return stored_options(directory).with(options);
+
+  options = stored_options(directory).with(options);
+  if (options.needs_key())
+    return Status(Code::kRefused,
+                  failure + ": it has no key; repeat the setup with " + codec::kStepForKeylessMember);
+  return options;
 }
 
 }  // namespace dqlite::ctl
