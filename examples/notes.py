@@ -1,11 +1,11 @@
 #!/usr/bin/python3
 """A small application that uses a replicated database through Python's standard sqlite3 module.
 
-    notes.py DIRECTORY HOST:PORT [--join HOST:PORT] [TEXT]
+    notes.py DIRECTORY HOST:PORT [--join HOST:PORT] [--tls KEY] [TEXT]
 
-Run it on three machines, or three times on one machine with different directories and ports. Give the second and third
-process `--join` with the address of the first. Each process adds TEXT as a note, if given, and prints all notes.
-It then waits for Enter, because a node runs only as long as its process.
+Run it three times on 127.0.0.1 with different directories and ports, or on three machines with the same key from
+`dqlite-ctl key`. Give the second and third process `--join` with the address of the first. Each process adds TEXT as a note,
+if given, and prints all notes. It then waits for Enter, because a node runs only as long as its process.
 """
 
 import argparse
@@ -17,7 +17,7 @@ EXTENSION = pathlib.Path(__file__).resolve().parents[1] / "build" / "dqlite"
 LEADERSHIP_LOST = 10506  # the outcome of the COMMIT is unknown
 
 
-def connect(directory, address, join):
+def connect(directory, address, join, key):
     """Loads the extension through a temporary connection, and opens the database by its URI."""
     loader = sqlite3.connect(":memory:")
     loader.enable_load_extension(True)
@@ -25,7 +25,8 @@ def connect(directory, address, join):
     loader.close()
     directory.mkdir(exist_ok=True)
     uri = f"file:{directory}/notes.db?vfs=dqlite&listen={address}"
-    return sqlite3.connect(uri + (f"&join={join}" if join else ""), uri=True)
+    uri += (f"&join={join}" if join else "") + (f"&tls={key}" if key else "")
+    return sqlite3.connect(uri, uri=True)
 
 
 def add(database, text):
@@ -46,9 +47,10 @@ def main():
     options.add_argument("directory", type=pathlib.Path)
     options.add_argument("address")
     options.add_argument("--join")
+    options.add_argument("--tls")
     options.add_argument("text", nargs="?")
-    given = options.parse_args()
-    database = connect(given.directory, given.address, given.join)
+    given = options.parse_intermixed_args()
+    database = connect(given.directory, given.address, given.join, given.tls)
     if given.text:
         print(add(database, given.text))
     if database.execute("SELECT 1 FROM sqlite_schema WHERE name = 'note'").fetchone():

@@ -1,6 +1,6 @@
 // A cluster node in Node.js, with the module sqlite3:
 //
-//   DQLITE_DATABASE=n2/app.db DQLITE_LISTEN=... DQLITE_JOIN=... node notes.js [TEXT]
+//   DQLITE_DATABASE=n2/app.db DQLITE_LISTEN=... DQLITE_JOIN=... DQLITE_TLS=cluster.key node notes.js [TEXT]
 
 const sqlite3 = require('sqlite3')
 const { load } = require('sqlite-quorum')

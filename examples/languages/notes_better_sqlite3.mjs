@@ -1,6 +1,6 @@
 // A cluster node in Node.js, with better-sqlite3:
 //
-//   DQLITE_DATABASE=n2/app.db DQLITE_LISTEN=... DQLITE_JOIN=... node notes_better_sqlite3.mjs [TEXT]
+//   DQLITE_DATABASE=n2/app.db DQLITE_LISTEN=... DQLITE_JOIN=... DQLITE_TLS=cluster.key node notes_better_sqlite3.mjs [TEXT]
 
 import Database from 'better-sqlite3'
 import { load } from 'sqlite-quorum'

@@ -1,6 +1,6 @@
 // A cluster node in Bun:
 //
-//   DQLITE_DATABASE=n2/app.db DQLITE_LISTEN=... DQLITE_JOIN=... bun notes_bun.mjs [TEXT]
+//   DQLITE_DATABASE=n2/app.db DQLITE_LISTEN=... DQLITE_JOIN=... DQLITE_TLS=cluster.key bun notes_bun.mjs [TEXT]
 
 import { Database } from 'bun:sqlite'
 import { load } from 'sqlite-quorum'

@@ -1,6 +1,6 @@
 // A cluster node in Node.js 24, with the built-in module node:sqlite. database.mjs opens the database, and writes in a worker thread.
 //
-//   DQLITE_DATABASE=n2/app.db DQLITE_LISTEN=... DQLITE_JOIN=... node notes_node.mjs [TEXT]
+//   DQLITE_DATABASE=n2/app.db DQLITE_LISTEN=... DQLITE_JOIN=... DQLITE_TLS=cluster.key node notes_node.mjs [TEXT]
 
 import { database, write } from './database.mjs'
 

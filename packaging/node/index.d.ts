@@ -2,7 +2,7 @@
 export interface Parameters {
   listen?: string;
   join?: string | readonly string[];
-  /** The path of the cluster key, or of a directory of certificates. */
+  /** The path of the cluster key, or of a directory of certificates. Required, except on loopback; 'off' admits everyone. */
   tls?: string;
   /** A directory, a file of settings or s3://bucket/prefix, from which any moment can be restored. */
   archive?: string;

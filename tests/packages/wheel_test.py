@@ -21,6 +21,7 @@ class WheelTest(InstalledTest):
     def test_the_lines_in_the_manual_write_to_a_new_cluster(self):
         self.pip_install(python_package())
         self.environment["DQLITE_TIMEOUT"] = f"{TIMEOUT_S}s"
+        self.output("openssl", "genpkey", "-algorithm", "ed25519", "-out", "cluster.key")
         lines, = code_blocks("applications.md", "Open the database")
         addresses = [f"127.0.0.1:{free_port()}" for _ in range(3)]
         others = []
@@ -29,9 +30,9 @@ class WheelTest(InstalledTest):
             lines = lines.replace(f"10.0.0.{number + 1}", addresses[number])
         for number in (1, 2):
             command = [PYTHON, HERE / "node.py", f"n{number}/app.db", addresses[number], ",".join(addresses)]
-            others.append(Machine(command, cwd=self.directory, env=self.environment))
+            others.append(Machine(command, cwd=self.directory, env={**self.environment, "DQLITE_TLS": "cluster.key"}))
             self.addCleanup(others[-1].kill)
-        self.output(PYTHON, "-c", lines.replace("/var/lib/app", "n0"))
+        self.output(PYTHON, "-c", lines.replace("/var/lib/app", "n0").replace("/etc/app/", ""))
         wait_until(lambda: all(other.run("SELECT text FROM note") == [["hello"]] for other in others), "the row", TIMEOUT_S)
 
     def test_the_first_machine_of_a_new_cluster_names_the_missing_ones(self):

@@ -178,6 +178,7 @@ class PackagedUnitTest(AnyUnit, unittest.TestCase):
         vm.run("""id app || useradd --system app
             install -D -m 644 /kit/examples/web/app.py /srv/app/app.py
             echo 'app = application' >>/srv/app/app.py
+            mkdir -p /etc/app; rm -f /etc/app/cluster.key; dqlite-ctl key /etc/app/cluster.key; chown app /etc/app/cluster.key
             cp /usr/share/doc/sqlite-quorum/examples/app.service /etc/systemd/system/
             /kit/copy-unit app""")
         cls.systemctl("enable --now")
@@ -201,8 +202,8 @@ class SingleInstanceTest(unittest.TestCase):
     def setUpClass(cls):
         vm.run("""id app || useradd --system app
             install -D -m 644 /kit/examples/web/app.py /srv/app/app.py
-            mkdir -p /etc/app
-            printf '%s\\n' DQLITE_LISTEN=:9001 DQLITE_JOIN=10.0.0.1,10.0.0.2,10.0.0.3 >/etc/app/dqlite.env
+            mkdir -p /etc/app; rm -f /etc/app/cluster.key; dqlite-ctl key /etc/app/cluster.key; chown app /etc/app/cluster.key
+            printf '%s\\n' DQLITE_LISTEN=:9001 DQLITE_JOIN=10.0.0.1,10.0.0.2,10.0.0.3 DQLITE_TLS=/etc/app/cluster.key >/etc/app/dqlite.env
             cp /kit/examples/deploy/app-node.service /kit/examples/deploy/app-single.service /etc/systemd/system/
             cd /etc/systemd/system
             sed -i 's/node server.js/gunicorn app/' app-single.service

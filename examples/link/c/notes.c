@@ -1,7 +1,7 @@
 /* A cluster node in C. It stores each line of its input as a note, and prints the number of notes.
 
      cc -o notes notes.c $(pkg-config --cflags --libs sqlite-quorum sqlite3)
-     ./notes 'file:notes.db?vfs=dqlite&listen=10.0.0.1&join=10.0.0.1,10.0.0.2,10.0.0.3'
+     ./notes 'file:notes.db?vfs=dqlite&listen=10.0.0.1&join=10.0.0.1,10.0.0.2,10.0.0.3&tls=cluster.key'
 
    With `cc -static` and `pkg-config --static`, the program needs no other file. */
 #include <sqlite3.h>

@@ -2,7 +2,7 @@
 //
 //	go mod init notes && go mod tidy
 //	go build -ldflags "-extldflags '-static -lm'"
-//	./notes 'file:notes.db?vfs=dqlite&listen=10.0.0.1&join=10.0.0.1,10.0.0.2,10.0.0.3'
+//	./notes 'file:notes.db?vfs=dqlite&listen=10.0.0.1&join=10.0.0.1,10.0.0.2,10.0.0.3&tls=cluster.key'
 package main
 
 // #cgo pkg-config: sqlite-quorum

@@ -2,11 +2,12 @@
 
     import sqlite_quorum
 
-    db = sqlite_quorum.connect("/var/lib/app/app.db", listen="10.0.0.1:9001", join="10.0.0.1,10.0.0.2,10.0.0.3")
+    db = sqlite_quorum.connect("/var/lib/app/app.db", listen="10.0.0.1:9001", join="10.0.0.1,10.0.0.2,10.0.0.3",
+                               tls="/etc/app/cluster.key")
     db.execute("CREATE TABLE IF NOT EXISTS note(text)")        # an ordinary sqlite3.Connection
 
 If a framework opens its own connections, call `load()` and give the framework a URI such as
-`file:/var/lib/app/app.db?vfs=dqlite&listen=10.0.0.1:9001`.
+`file:/var/lib/app/app.db?vfs=dqlite&listen=10.0.0.1:9001&tls=/etc/app/cluster.key`.
 
 Replication needs Linux. On macOS and Windows, the same calls open a plain file, and raise sqlite3.OperationalError if a parameter or a
 variable asks for a cluster or an archive.
@@ -117,7 +118,7 @@ def _quote(value: object) -> str:
 
 
 def uri(database: Union[str, "os.PathLike[str]"], **parameters: Any) -> str:
-    """Returns the URI that opens a replicated database, such as `file:/srv/app.db?vfs=dqlite&listen=db1:9001`.
+    """Returns the URI that opens a replicated database, such as `file:/srv/app.db?vfs=dqlite&listen=127.0.0.1:9001`.
 
     `parameters` are the URI parameters in docs/reference.md, such as listen, join, timeout, read and voters.
     A parameter whose value is None is omitted. On macOS and Windows, the URI opens a plain file.
@@ -156,7 +157,8 @@ def connect(database: Union[str, "os.PathLike[str]"], *, listen: Optional[str] =
     listen   the address at which other machines reach this node, such as "10.0.0.1:9001".
              Without it, the database exists only on this machine.
     join     the addresses of all machines in the cluster, or the address of any one member.
-    options  other URI parameters (see docs/reference.md), such as tls="/etc/app/cluster.key", and arguments of sqlite3.connect().
+    options  other URI parameters (see docs/reference.md), and arguments of sqlite3.connect().
+             `tls` is the path of the cluster key, which every address but loopback requires. tls="off" admits everyone.
              `timeout` is the busy timeout of sqlite3.connect(); use `commit_timeout` for the cluster's timeout.
     """
     load()

@@ -13,6 +13,7 @@ import subprocess
 import threading
 
 from cluster import EXTENSION, REPOSITORY, wait_until
+from encrypted import new_key, put
 from manual import code_blocks, section
 from processes import ScratchTest
 from web import fetch
@@ -24,6 +25,8 @@ PATH = ":".join(map(str, [EXTENSION.parent, DEBIAN / "usr" / "sbin", DEBIAN / "u
 # Killing unshare sends SIGKILL to all processes of the command, even to those in other sessions.
 CONTAINER = "unshare --map-current-user --pid --mount-proc --fork --kill-child"
 TIMEOUT_S = 120
+KEY = new_key()
+NODE_HTTP = 8008
 WRITES = 5  # on each running machine, in each phase
 
 VARIABLES, = code_blocks(PAGE, "Common steps")
@@ -42,6 +45,7 @@ class Machine:
         self.host = f"127.0.0.{number}"
         self.processes = []
         (self.directory / "data").mkdir(parents=True)
+        put(self.directory / "cluster.key", KEY)
 
     def localize(self, text):
         replacements = {"LISTEN=10.0.0.1": f"LISTEN={self.host}", "10.0.0.": "127.0.0.", "/usr/share": DEBIAN / "usr" / "share",
@@ -68,6 +72,8 @@ class Machine:
 
     def start(self, command, variables=VARIABLES):
         """Returns the process whose only child runs the command."""
+        if "DQLITE_TLS" in variables:
+            variables += f"export DQLITE_HTTP={self.host}:{NODE_HTTP}\n"
         with open(self.directory / "log", "a") as log:
             self.processes.append(subprocess.Popen(**self._shell(f"{variables}DQLITE_LOG=stderr exec {CONTAINER} {command}"), stdout=log, stderr=log))
         return self.processes[-1]
@@ -88,7 +94,7 @@ class Machine:
             return probe.connect_ex((self.host, port)) == 0
 
     def node_status(self, path):
-        return fetch(f"{self.host}:9001", path)[0]
+        return fetch(f"{self.host}:{NODE_HTTP}", path)[0]
 
     def request(self, method, path, body=None, headers={}, port=8000):
         """Sends a request to the application. Returns the text and the headers of the response."""
@@ -162,7 +168,7 @@ class SingleLockTest(ApplicationTest):
             active = [machine for machine in running if machine.node_status("/active") == 200]
             if len(active) != 1 or not self.is_serving(active[0]):
                 return None
-            lock, = json.loads(active[0].request("GET", "/status", port=9001)[0])["single"]
+            lock, = json.loads(active[0].request("GET", "/status", port=NODE_HTTP)[0])["single"]
             return lock["waiting"] == len(running) - 1 and active[0]
         return self.wait_for(find, "one active machine")
 

@@ -11,10 +11,12 @@ RECIPE, = blocks("without-setup.md", "From one server to three")
 # The example's busy timeout is Python's five seconds. A worker must outlive that, or it would never get "database is locked".
 SHORT_TIMEOUTS = "DQLITE_TIMEOUT=1s GUNICORN_CMD_ARGS='--timeout 9'"
 CREATE = "sqlite3 /var/lib/app/app.db \"CREATE TABLE note AS SELECT 1 AS id, 'old' AS text; CREATE TABLE ballast AS SELECT randomblob(2e7)\""
-REPORTS = ["dqlite-ctl status --database /var/lib/app/app.db", "curl -s http://{}:9001/"]
+REPORTS = ["dqlite-ctl status --database /var/lib/app/app.db", "curl -s http://{}:8008/"]
 
 
 class FirstStartTest(SlowCopyTest):
+    HAS_KEY = True
+
     def setUp(self):
         super().setUp()
         self.server, self.second, self.third = self.machines = [self.machine(number) for number in (1, 2, 3)]
@@ -25,7 +27,7 @@ class FirstStartTest(SlowCopyTest):
     def start(self, *machines):
         for machine in machines:
             command = RECIPE.replace("--listen 10.0.0.1", f"--listen {machine.address}")
-            machine.start(f"cd examples/web; echo $BASHPID >~/pid; {SHORT_TIMEOUTS} exec {command}")
+            machine.start(f"cd examples/web; echo $BASHPID >~/pid; DQLITE_HTTP=:8008 {SHORT_TIMEOUTS} exec {command}")
 
     def wipe(self, *machines):
         for machine in machines:

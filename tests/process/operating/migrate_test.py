@@ -24,6 +24,8 @@ def stop(machine):
 
 
 class MigrateTest(NetworkMachinesTest):
+    HAS_KEY = True
+
     def installed(self, number):
         machine = self.machine(number)
         machine.run("sudo cmake --install build; sudo install -d -o nobody /var/lib/app; mkdir ~/tmp; sudo mount --bind ~/tmp /var/tmp")

@@ -30,6 +30,8 @@ class CoverageTest(unittest.TestCase):
 
 
 class ReadmeTest(NetworkMachinesTest):
+    HAS_KEY = True
+
     def installed(self, count):
         machines = [self.machine(number + 1) for number in range(count)]
         for machine in machines:

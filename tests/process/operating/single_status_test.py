@@ -228,5 +228,5 @@ class SingleStatusTest(SingleTest):
         commands = re.findall(r"dqlite-run (--(?:single|database).*?)(?: -- .*)?$", "\n".join(texts).replace("\\\n", ""), re.M)
         self.assertEqual(5, len(commands))
         for options in commands:
-            options = options.replace("/var/lib/app", "n1").replace("10.0.0.", "127.0.0.")
+            options = options.replace("/var/lib/app", "n1").replace("10.0.0.", "127.0.0.").replace("/etc/app/cluster.key", "n1.key")
             self.output(CTL.with_name("dqlite-run"), "--check", *options.split(), "--", "sqlite3", DQLITE_DATABASE="n1/app.db")

@@ -1,6 +1,6 @@
 //! A cluster node in Rust. It stores each line of its input as a note, and prints the number of notes.
 //!
-//!     cargo run -- 'file:notes.db?vfs=dqlite&listen=10.0.0.1&join=10.0.0.1,10.0.0.2,10.0.0.3'
+//!     cargo run -- 'file:notes.db?vfs=dqlite&listen=10.0.0.1&join=10.0.0.1,10.0.0.2,10.0.0.3&tls=cluster.key'
 
 use rusqlite::Connection;
 use std::error::Error;
