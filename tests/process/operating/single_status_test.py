@@ -6,6 +6,7 @@ import re
 import signal
 import subprocess
 
+from encrypted import make_key
 from manual import blocks
 from nodes import NODES
 from processes import REPOSITORY
@@ -227,6 +228,7 @@ class SingleStatusTest(SingleTest):
         texts = [*blocks("single.md"), *(path.read_text() for path in (REPOSITORY / "examples/deploy").glob("app-*.service"))]
         commands = re.findall(r"dqlite-run (--(?:single|database).*?)(?: -- .*)?$", "\n".join(texts).replace("\\\n", ""), re.M)
         self.assertEqual(5, len(commands))
+        make_key(self.directory / "n1.key")
         for options in commands:
             options = options.replace("/var/lib/app", "n1").replace("10.0.0.", "127.0.0.").replace("/etc/app/cluster.key", "n1.key")
             self.output(CTL.with_name("dqlite-run"), "--check", *options.split(), "--", "sqlite3", DQLITE_DATABASE="n1/app.db")

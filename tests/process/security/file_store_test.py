@@ -102,6 +102,7 @@ class StoreModeTest(ScratchTest):
         shared.mkdir()
         os.chown(shared, SERVER, GROUP)
         shared.chmod(0o2775)
+        self.cluster.node("n1", "tls=off")  # otherwise it would refuse the other user's node
         leader = self.founder()
         self.cluster.node("n2", prefix=as_user(SERVER))
         create_store(leader, "n1")
