@@ -22,11 +22,15 @@ def connect(directory, address, join, key):
     loader = sqlite3.connect(":memory:")
     loader.enable_load_extension(True)
     loader.load_extension(str(EXTENSION))
-    loader.close()
     directory.mkdir(exist_ok=True)
     uri = f"file:{directory}/notes.db?vfs=dqlite&listen={address}"
     uri += (f"&join={join}" if join else "") + (f"&tls={key}" if key else "")
-    return sqlite3.connect(uri, uri=True)
+    try:
+        return sqlite3.connect(uri, uri=True)
+    except sqlite3.OperationalError:  # SQLite's own message lacks the cause
+        sys.exit(loader.execute("SELECT dqlite_last_error()").fetchone()[0])
+    finally:
+        loader.close()
 
 
 def add(database, text):
