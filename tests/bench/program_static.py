@@ -78,11 +78,12 @@ class Machines:
 
     def _launch(self, machine: int) -> Process:
         file, program_port = self.file(machine), free_port()
+        join = ["--join", ",".join(self._addresses)] if len(self._addresses) > 1 else []  # a single address never founds a cluster
         with open(self._root / f"n{machine}.err", "a") as log:
             # Version 0.30.0 has no --node-directory, and ignores the variable.
             return Process("env", f"DQLITE_NODE_DIRECTORY={file.parent}", self._build / "dqlite-run", "--single", "--takeover", f"{self._takeover_s}s",
                            "--database", file, "--files", file.parent,
-                           "--forward", f"{self._port}:{program_port}", "--listen", self._addresses[machine], "--join", ",".join(self._addresses),
+                           "--forward", f"{self._port}:{program_port}", "--listen", self._addresses[machine], *join,
                            "--", self._server, file, WAL, program_port, log=log)
 
     def new_client(self) -> Client:
