@@ -162,18 +162,6 @@ int create_node_file(const std::string& path, int flags) {
   return descriptor;
 }
 
-int create_copy(const std::string& path, int flags, const std::string& original) {
-  struct stat source {};
-  (void)::stat(original.c_str(), &source);
-  const Parent parent(path);
-  const bool inherits_group = may_give_to(parent.status().st_uid) || (parent.status().st_mode & S_ISGID) != 0;
-  const gid_t group = inherits_group ? parent.status().st_gid : ::getegid();
-  mode_t readers = source.st_mode & (S_IRGRP | S_IROTH);
-  // The bits for others also apply to the original's group if the copy has another, and the reverse.
-  if (readers != (S_IRGRP | S_IROTH) && group != source.st_gid) readers = 0;
-  return create_in(parent, flags, S_IRUSR | S_IWUSR | readers);
-}
-
 std::string read_note(const std::string& path) {
   const int note = open_file(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
   if (note < 0) return {};

@@ -27,9 +27,6 @@ int open_file(const std::string& path, int flags);
 int create_file(const std::string& path, int flags, mode_t mode);
 // Creates a file like `create_file`, for exactly those who may write its directory, whatever the umask is.
 int create_node_file(const std::string& path, int flags);
-// Creates a file like `create_file`, which only its owner may write, and no more users may read than
-// `original`. If there is no file of that name, only the owner may read it.
-int create_copy(const std::string& path, int flags, const std::string& original);
 // Returns the result of `make`, which must own the descriptor and close it some day. If `make` throws, the
 // descriptor is closed here.
 template <typename Make>

@@ -31,11 +31,11 @@ namespace {
 
 constexpr int kBackupAttempts = 3;
 
-Result<uint64_t> write_held_snapshot(vfs::StateAccess& state, const std::string& original,
-                                     const BackupTarget& target, const Cancel& is_cancelled) {
+Result<uint64_t> write_held_snapshot(vfs::StateAccess& state, const BackupTarget& target,
+                                     const Cancel& is_cancelled) {
   vfs::HeldSnapshot snapshot(state);
   vfs::BackupFile file(vfs::posix_files(), target.path, target.unnamed);
-  DQLITE_TRY(file.begin(original));
+  DQLITE_TRY(file.begin());
 
   const vfs::DatabaseView& view = snapshot.view();
   const vfs::CheckpointRecord record{
@@ -47,12 +47,12 @@ Result<uint64_t> write_held_snapshot(vfs::StateAccess& state, const std::string&
 }
 
 // Returns the log index of the state that was written. Begins anew, a few times, if its snapshot is lost, as
-// it may be when the host changes; then kBusy. `original` is the path of the database's file.
-Result<uint64_t> write_guest_backup(vfs::StateAccess& state, const std::string& original,
-                                    const BackupTarget& target, const Cancel& is_cancelled) {
+// it may be when the host changes; then kBusy.
+Result<uint64_t> write_guest_backup(vfs::StateAccess& state, const BackupTarget& target,
+                                    const Cancel& is_cancelled) {
   for (int attempt = 1;; attempt++) {
     DQLITE_TRY(state.availability());
-    Result<uint64_t> index = write_held_snapshot(state, original, target, is_cancelled);
+    Result<uint64_t> index = write_held_snapshot(state, target, is_cancelled);
     if (index.status().code() != Code::kBusy || attempt == kBackupAttempts || is_cancelled()) return index;
   }
 }
@@ -94,7 +94,7 @@ Status write_exported(const ConnectionNode& node, const vfs::ExportListing& list
   };
   if (!codec::is_page_size(state.page_size))
     return {Code::kCorrupt, "malformed backup response: invalid page size"};
-  DQLITE_TRY(file.begin(node.connection->node().directory() + "/" + state.name));
+  DQLITE_TRY(file.begin());
   return vfs::copy_to_backup(file, state, read, "of " + state.name, is_cancelled);
 }
 
@@ -272,10 +272,8 @@ Result<uint64_t> back_up(sqlite3* handle, const BackupTarget& given, const std::
     return refuse_unwritten(connection->node().directory(), connection->name());
   // A process that has just become the host reads as a guest until its node has caught up.
   LocalNode* local = node.local();
-  if (local == nullptr || access.node != &local->access()) {
-    const std::string original = connection->node().directory() + "/" + connection->name();
-    return write_guest_backup(*access.state, original, target, is_cancelled);
-  }
+  if (local == nullptr || access.node != &local->access())
+    return write_guest_backup(*access.state, target, is_cancelled);
   if (target.unnamed != nullptr)
     return Status(Code::kRefused, "only a guest can write a backup to a temporary file");
 

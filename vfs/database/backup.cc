@@ -35,7 +35,7 @@ Status copy_to_backup(BackupFile& file, const CheckpointRecord& state, const Pag
 Result<uint64_t> write_backup(Files& files, Database& database, const std::string& path,
                               const Cancel& is_cancelled) {
   BackupFile file(files, path);
-  DQLITE_TRY(file.begin(database.versions().file().path()));
+  DQLITE_TRY(file.begin());
   DQLITE_TRY(database.availability());
   StateReader reader(database);
   const auto read = [&](uint32_t number, std::span<uint8_t> out) { return reader.read(number, out); };

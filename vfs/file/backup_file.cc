@@ -32,11 +32,11 @@ BackupFile::~BackupFile() {
   if (!written_to_.empty()) (void)files_.remove(written_to_);
 }
 
-Status BackupFile::begin(const std::string& original) {
+Status BackupFile::begin() {
   if (is_unnamed_) return file_->truncate(0);
 
   DQLITE_TRY(check_names());
-  Result<std::shared_ptr<DataFile>> created = files_.create_copy(part_, original);
+  Result<std::shared_ptr<DataFile>> created = files_.create_private(part_);
   if (!created) return backup_failure(path_, created.status());
   file_ = std::move(*created);
   written_to_ = part_;

@@ -31,8 +31,8 @@ class BackupFile {
   BackupFile& operator=(const BackupFile&) = delete;
 
   // Creates <path>.part. kRefused if <path>, a journal or WAL beside it, or a .part that is not stale is there
-  // already. No more users may read it than the file `original`; without one, only its owner.
-  Status begin(const std::string& original = "");
+  // already. Only its owner may read it, because the database may be protected by its directory alone.
+  Status begin();
   Status write(uint64_t offset, ByteView bytes);
   // Syncs now and then, so that a Raft log on the same disk never waits behind a lot of data.
   Status maybe_sync();

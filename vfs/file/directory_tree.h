@@ -47,9 +47,8 @@ class DirectoryTree final : public Files {
   // Ok for a subdirectory that is gone, just as the removal of a file that is gone.
   Status sync_directory(const std::string& path) override;
 
-  Result<std::shared_ptr<DataFile>> create_copy(const std::string& path,
-                                                const std::string& original) override {
-    return below_.create_copy(path, original);
+  Result<std::shared_ptr<DataFile>> create_private(const std::string& path) override {
+    return below_.create_private(path);
   }
   bool is_forbidden(const std::string& path) override { return below_.is_forbidden(path); }
   Result<bool> exists(const std::string& path) override { return below_.exists(path); }

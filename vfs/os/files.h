@@ -83,10 +83,8 @@ class Files : public base::FileSystem {
   // Creates a file, or returns kRefused if it exists. kFull also means that descriptors or kernel memory have
   // run out: like disk space, they may be there again later.
   virtual Result<std::shared_ptr<DataFile>> create_new(const std::string& path) = 0;
-  // Like `create_new`, for a file outside the node's directory that no more users may read than `original`. If
-  // that is empty, only the owner may.
-  virtual Result<std::shared_ptr<DataFile>> create_copy(const std::string& path,
-                                                        const std::string& /*original*/) {
+  // Like `create_new`, for a file that only its owner may read and write.
+  virtual Result<std::shared_ptr<DataFile>> create_private(const std::string& path) {
     return create_new(path);
   }
   // True if permissions, or a read-only file system, keep this process from reading or writing the file.

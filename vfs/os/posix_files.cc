@@ -30,14 +30,6 @@ bool is_file_store_path(const std::string& path) {
   return codec::is_file_store(file.name) && has_node(file.directory);
 }
 
-// True for a store of --files that still has the mode that a version before 0.25 gave it.
-bool is_exposed_store(const std::string& path) {
-  if (!is_file_store_path(path)) return false;
-
-  const std::optional<Ownership> store = ownership_at(path);
-  return store && store->mode != base::without_read_only_access(store->mode);
-}
-
 // A store is private from the start, because a descriptor outlasts a chmod. NodePermissions adds the node's other users.
 int create_database_file(const std::string& path) {
   if (is_file_store_path(path)) return base::create_file(path, O_RDWR, S_IRUSR | S_IWUSR);
@@ -84,9 +76,8 @@ class PosixFiles : public Files {
     return own(path, base::create_node_file(path, O_RDWR));
   }
 
-  Result<std::shared_ptr<DataFile>> create_copy(const std::string& path,
-                                                const std::string& original) override {
-    return own(path, base::create_copy(path, O_RDWR, is_exposed_store(original) ? "" : original));
+  Result<std::shared_ptr<DataFile>> create_private(const std::string& path) override {
+    return own(path, base::create_file(path, O_RDWR, S_IRUSR | S_IWUSR));
   }
 
   bool is_forbidden(const std::string& path) override {

@@ -127,6 +127,8 @@ Status DroppedCopies::write_copy(Database& database, bool is_current) {
   DQLITE_TRY(files_.sync_directory(node_directory_));
   if (database.file_lags() || database.is_quarantined() || !link(database, file_name)) {
     const Result<uint64_t> written = write_backup(files_, database, path_of(file_name), {});
+    // A backup is private, but every user of the node must be able to restore this copy.
+    if (written) (void)files_.copy_owner(database.versions().file().path(), path_of(file_name));
     if (!written) file_name = incomplete;
     if (!written && !link(database, file_name)) return written.status();
   }

@@ -119,12 +119,18 @@ void print_entries(const Invocation& invocation, const StoredEntries& entries) {
   std::cout << aligned_text(table);
 }
 
+// The directory is private, because the files keep their modes, and the originals may be protected by their directory alone.
 Result<files::Directory> new_directory(const std::string& path) {
-  if (::mkdir(path.c_str(), S_IRWXU) != 0 && errno != EEXIST) return files::failed_to("create", path);
+  const bool is_new = ::mkdir(path.c_str(), S_IRWXU) == 0;
+  if (!is_new && errno != EEXIST) return files::failed_to("create", path);
 
   DQLITE_TRY_VALUE(files::Directory directory, files::Directory::open(path));
-  if (base::is_empty_directory(directory.descriptor())) return directory;
-  return Status(Code::kRefused, "cannot extract the files: " + path + " is not empty; name a new directory");
+  const std::string refusal = "cannot extract the files: " + path;
+  if (!base::is_empty_directory(directory.descriptor()))
+    return Status(Code::kRefused, refusal + " is not empty; name a new directory");
+  if (!is_new && ::fchmod(directory.descriptor(), S_IRWXU) != 0)
+    return Status(Code::kRefused, refusal + " cannot be made private; name a new directory");
+  return directory;
 }
 
 Status extract_entries(const Invocation& invocation, files::Store& store, const StoredEntries& entries) {
@@ -215,6 +221,7 @@ Status extract_database(const Invocation& invocation, const std::string& store_n
       if (!entry.is_valid()) return Status(Code::kCorrupt, "the stored entry " + key + " is invalid");
       DQLITE_TRY(check_is_whole(store, key, location.database));
 
+      entry.mode = S_IFREG | S_IRUSR | S_IWUSR;
       entry.mtime_ns = files::file_clock_ns();  // backups are often pruned by their age
       return files::create_entry(place, entry, store);
     }

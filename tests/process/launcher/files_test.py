@@ -267,8 +267,10 @@ class OperatorTest(FilesTest):
 
         sources = {"local": (["--database", "n1"], "newer"), "remote": (["--node", self.addresses["n1"]], "newer"),
                    "copy": (["--backup", "backup"], "old"), "past": (["--database", "n1", "--at", position], "old")}
+        (self.directory / "local").mkdir(0o755)
         for name, (options, content) in sources.items():
             self.output(CTL, "files", "extract", name, *options)
+            self.assertEqual(0o700, (self.directory / name).stat().st_mode & 0o777)
             self.assertEqual(content, self.content(f"{name}/uploads/<b>\n.txt"))
         self.assertIn("is not empty", self.ctl("n1", "files", "extract", "local").stderr)
 

@@ -71,6 +71,7 @@ class OptionsTest(StartTest):
         self.assertEqual(["old,child"], self.connect("n1").ask(VALUES))
         self.succeed("n1", "backup", "copy.db")
         self.assertEqual("old,child", self.values_in("copy.db"))
+        self.assertEqual(0o600, (self.directory / "copy.db").stat().st_mode & 0o777)
 
     def test_a_refusal_names_the_options(self):
         single, forward = ["--single", "--files", "n1"], ["--forward", "8080:8000"]

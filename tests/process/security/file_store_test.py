@@ -56,7 +56,7 @@ class StoreModeTest(ScratchTest):
         node.sql("SELECT dqlite_backup_all('all')")
         for place in ("n1", "n2", "n3", "all"):
             self.assertEqual([0o600, 0o600], [self.mode(f"{place}/{name}") for name in (STORE, f"{STORE}@jobs")], place)
-        self.assertEqual([0o644, 0o644], [self.mode("n1/app.db"), self.mode("all/app.db")])
+        self.assertEqual([0o644, 0o600], [self.mode("n1/app.db"), self.mode("all/app.db")])
 
         (self.directory / "n2" / STORE).unlink()
         self.assertEqual(0o600, self.mode(f"n2/{STORE}"))

@@ -198,7 +198,7 @@ class Copies(SharingTest):
         wait_until(lambda: self.stock("n2/app.db", "SELECT x FROM t") == ["7"], "the file to be repaired", TIMEOUT_S)
         self.assertEqual(0o600, mode_of(self.directory / "n2" / "app.db"))
 
-    def test_a_backup_is_no_more_open_than_its_database(self):
+    def test_a_backup_is_private_whatever_the_mode_of_its_database(self):
         host = self.member("n1")
         host.sql("CREATE TABLE t(x)")
         guest = self.enter()
@@ -206,6 +206,6 @@ class Copies(SharingTest):
             (self.directory / "n1" / "app.db").chmod(mode)
             for program in (host, guest):
                 program.sql(f"SELECT dqlite_backup('{program.pid}-{mode}.db')")
-                self.assertEqual(mode, mode_of(self.directory / f"{program.pid}-{mode}.db"))
+                self.assertEqual(0o600, mode_of(self.directory / f"{program.pid}-{mode}.db"))
         guest.sql(f"SELECT dqlite_backup('remote.db', '{self.first}/app.db')")
         self.assertEqual(0o600, mode_of(self.directory / "remote.db"))
