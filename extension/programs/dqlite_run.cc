@@ -1,8 +1,8 @@
 // dqlite-run: starts a program, whose databases are then replicated without a change in it; or runs a node alone.
 //
 // It sets the variables of vfs/options/environment.h, lets the dynamic linker load dqlite-preload.so into the program
-// and its children, and becomes the program. With --serve or an archive it starts a supervisor first
-// (run/supervisor/README.md).
+// and its children, and becomes the program. With --serve, an archive or a secret in a variable, it starts a supervisor
+// first (run/supervisor/README.md).
 #include <unistd.h>
 
 #include <cerrno>
@@ -12,6 +12,7 @@
 #include <iostream>
 #include <optional>
 #include <string>
+#include <system_error>
 #include <vector>
 
 #include "codec/base/standard_streams.h"
@@ -94,7 +95,8 @@ constexpr const char* kHelp =
     "  --forward off             let no response wait for the files; a failover can lose an answered upload\n"
     "  --forward [HOST:]PORT [--forward-to [HOST:]PORT]\n"
     "                            listen only while waiting, on the program's port, unless --forward-to names another\n"
-    "  --forward-as-remote       reach the program from this machine's address instead of 127.0.0.1\n"
+    "  --forward-as-remote=off   reach the program from 127.0.0.1 instead of this machine's address; it may then\n"
+    "                            trust every visitor as a local client\n"
     "  --health-check PORT|URL   move or restart the program if it does not answer there, as in 8000 or\n"
     "                            http://localhost:8000/health\n"
     "  --health-timeout TIME     do so after this long without a success; 30s by default\n"
@@ -159,28 +161,49 @@ Status admit(const Reachability& found) {
   return Status::ok();
 }
 
+// True if the node needs its own process, because a process of the program that lacks a secret cannot run it.
+bool must_host_for_secrets() {
+  if (!launcher::has_secret_in_variable()) return false;
+
+  const Status found = launcher::open_system_sqlite().status();
+  if (!found.is_ok())
+    warn("only processes that inherit the secret variables can run the node: " + found.message());
+  return found.is_ok();
+}
+
+// Without --serve, a program may take a missing file as the sign of its first start, so the node must not create the file.
+std::string database_to_serve(const Options& options) {
+  std::error_code ignored;
+  if (options.serves || std::filesystem::exists(options.database, ignored)) return options.database;
+  return node_directory_of(options) + "/";
+}
+
 // An archive needs a process that outlives the program, which a signal or _exit() may end at any time.
 Status start_node_processes(const Options& options, const std::string& extension, Reach reach) {
-  // With --serve the node process imports, so that the node does not restart before the program.
-  if (reach != kUnreachable && !options.serves)
-    DQLITE_TRY(launcher::maybe_import_first(options.database, extension));
+  const bool may_host =
+      !vfs::means_off(vfs::lower_case(vfs::settings_in(environ)["may_host"])) && reach != kUnreachable;
+  const bool serves = options.serves || (may_host && must_host_for_secrets());
 
-  const bool may_host = !vfs::means_off(vfs::lower_case(vfs::settings_in(environ)["may_host"]));
-  const bool archives = launcher::names_archive("archive") && may_host && reach != kUnreachable;
-  if (!options.serves && !archives) return Status::ok();
+  // A node process imports by itself, so that the node does not restart before the program.
+  if (reach != kUnreachable && !serves) DQLITE_TRY(launcher::maybe_import_first(options.database, extension));
+
+  const bool archives = launcher::names_archive("archive") && may_host;
+  if (!serves && !archives) return Status::ok();
 
   const std::string directory = node_directory_of(options);
   const bool joins = !vfs::settings_in(environ)["join"].empty();
-  const launcher::NodeTask task{.database = options.database,
+  const launcher::NodeTask task{.database = database_to_serve(options),
                                 .directory = directory,
                                 .extension = extension,
-                                .serves = options.serves,
+                                .serves = serves,
                                 .may_be_script = launcher::may_run_shell(options.program),
-                                .delays_statements = options.serves && joins};
-  if (options.serves) {
+                                .delays_statements = serves && joins};
+  if (serves) {
     DQLITE_TRY(launcher::start_supervisor(task, Status::ok));
     launcher::note_archive_compared(directory);
     launcher::note_import_done();
+    if (archives && variable("DQLITE_ARCHIVE_KEY").empty())
+      ::setenv("DQLITE_RUN_KEYLESS", options.database.c_str(), 1);
     return Status::ok();
   }
 
@@ -193,6 +216,7 @@ Status start_node_processes(const Options& options, const std::string& extension
 
 // Returns only if the program cannot be run.
 int become(const Options& options) {
+  launcher::forget_saved_secrets();
   const std::vector<char*> arguments = launcher::pointers_to(options.program);
   ::execvp(arguments[0], arguments.data());
   const int error = errno;

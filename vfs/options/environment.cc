@@ -61,6 +61,18 @@ Status check_spelling(const Settings& variables) {
   return Status::ok();
 }
 
+// A program may load the key from a file such as .env. That is too late for a node that dqlite-run has started.
+Status check_late_archive_key(const Environment& present) {
+  const auto keyless = present.variables.find("run_keyless");
+  const auto key = present.variables.find("archive_key");
+  if (keyless == present.variables.end() || keyless->second != present.typed_database) return Status::ok();
+  if (key == present.variables.end() || lower_case(key->second) == "none") return Status::ok();
+  return {
+      Code::kRefused,
+      "DQLITE_ARCHIVE_KEY would encrypt nothing: dqlite-run has started the node without that variable; set it "
+      "before dqlite-run starts"};
+}
+
 Status check_same_database(const Environment& known, const Environment& present) {
   if (present.database.empty() || present.typed_database == known.typed_database ||
       without_links(present.database) == without_links(known.database)) {
@@ -137,6 +149,7 @@ Status read_environment() {
     const Status directory = check_directory_of(without_links(*path));
     if (!directory && directory.code() != Code::kNotFound) return directory.in("DQLITE_DATABASE");
     present->database = *path;
+    DQLITE_TRY(check_late_archive_key(*present));
   } else if (Status spelt = check_spelling(present->variables); !spelt) {
     return spelt;
   }

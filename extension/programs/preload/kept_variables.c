@@ -7,9 +7,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "extension/programs/common/secret_variables.h"
 #include "extension/programs/preload/loaded_files.h"
 
-enum { kMostVariables = 256, kLists = 2 };
+enum { kMostVariables = 256, kMostSecrets = 16, kLists = 2 };
 
 /* A list of the dynamic linker, and the entry that it needs; null if it needs none. */
 struct List {
@@ -18,6 +19,8 @@ struct List {
 };
 
 static char* kept[kMostVariables + 1];
+static char* secret_names[kMostSecrets + 1];
+static char guest_only[] = "DQLITE_MAY_HOST=0";
 static struct List lists[kLists] = {{"LD_PRELOAD", NULL}, {"LD_LIBRARY_PATH", NULL}};
 
 static size_t length_of_name(const char* variable) {
@@ -56,13 +59,28 @@ static void keep_own_path(void) {
   lists[1].entry = path;
 }
 
+static void keep_secret_name(const char* name, size_t length) {
+  const size_t count = count_of(secret_names);
+  if (length > 0 && count < kMostSecrets) secret_names[count] = strndup(name, length);
+}
+
 void keep_variables(void) {
   const char* database = value_in(environ, "DQLITE_DATABASE");
   if (!database || !*database || !value_in(environ, "DQLITE_EXTENSION")) return;
   int count = 0;
   for (char** each = environ; *each && count < kMostVariables; each++) {
     const int is_plain_name = (*each)[strspn(*each, "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_")] == '=';
-    if (is_plain_name && strncmp(*each, "DQLITE_", strlen("DQLITE_")) == 0) kept[count++] = strdup(*each);
+    if (is_secret_setting(*each)) {
+      keep_secret_name(*each, length_of_name(*each));
+    } else if (is_plain_name && strncmp(*each, "DQLITE_", strlen("DQLITE_")) == 0) {
+      kept[count++] = strdup(*each);
+    }
+  }
+
+  for (const char* names = kept_value(kSecretsVariable); names && *names; names += strspn(names, " ")) {
+    const size_t length = strcspn(names, " ");
+    keep_secret_name(names, length);
+    names += length;
   }
   keep_own_path();
 }
@@ -199,19 +217,35 @@ static int lacks_entry(char* const* environment, const struct List* list) {
   return list->entry && !(value && strstr(value, list->entry));
 }
 
-/* An env file that lists DQLITE_ARCHIVE_KEY without a value must not turn encryption off. `name` may be followed by "=VALUE". */
-static int is_emptied_setting(char* const* environment, const char* name) {
-  if (strncmp(name, "DQLITE_ARCHIVE_", strlen("DQLITE_ARCHIVE_")) != 0) return 0;
-  const char* value = value_in(environment, name);
-  if (!value || !kept_value(name)) return 0;
-
+/* `value` may be null. */
+static int is_blank(const char* value) {
   size_t length = 0;
-  trimmed(value, &length);
+  if (value) trimmed(value, &length);
   return length == 0;
 }
 
+static int lacks_secret(char* const* environment) {
+  for (char* const* name = secret_names; *name; name++) {
+    if (is_blank(value_in(environment, *name))) return 1;
+  }
+  return 0;
+}
+
+/* An env file that lists a setting without a value must not change the archive. `name` may be followed by "=VALUE". */
+static int is_emptied_setting(char* const* environment, const char* name) {
+  if (strncmp(name, "DQLITE_ARCHIVE_", strlen("DQLITE_ARCHIVE_")) != 0) return 0;
+  const char* value = value_in(environment, name);
+  if (!value || !is_blank(value)) return 0;
+
+  for (char* const* secret = secret_names; *secret; secret++) {
+    if (has_name(name, *secret)) return 1;
+  }
+  return kept_value(name) != NULL;
+}
+
+/* The last two are for `guest_only` and the null. */
 static size_t pointers_for(char* const* environment) {
-  return count_of(environment) + count_of(kept) + kLists + 1;
+  return count_of(environment) + count_of(kept) + kLists + 2;
 }
 
 size_t room_to_restore(char* const* environment) {
@@ -237,16 +271,20 @@ struct Restored restore_variables(char* const* environment, char** room) {
   const char* named = value_in(environment, "DQLITE_DATABASE");
   if (!is_meant_to_replicate(environment)) return unchanged;
 
+  const int keeps_node = !named || is_same_node(named, own);
+  const int is_guest = keeps_node && lacks_secret(environment);
   char** next = room;
   for (char* const* each = environment; each && *each; each++) {
-    int is_replaced = is_emptied_setting(environment, *each);
+    int is_replaced = is_emptied_setting(environment, *each) || (is_guest && has_name(*each, guest_only));
     for (const struct List* list = lists; list != lists + kLists; list++)
       is_replaced |= has_name(*each, list->name) && lacks_entry(environment, list);
     if (!is_replaced) *next++ = *each;
   }
   char** const added = next;
-  const int keeps_node = !named || is_same_node(named, own);
+  if (is_guest) *next++ = guest_only;
   for (char** each = kept; *each; each++) {
+    if (is_guest && has_name(*each, guest_only)) continue;
+
     const int is_missing = !value_in(environment, *each) || is_emptied_setting(environment, *each);
     if (is_missing && (keeps_node || has_name(*each, "DQLITE_EXTENSION"))) *next++ = *each;
   }

@@ -1,8 +1,8 @@
 /* The variables of dqlite-run as the process began with them: DQLITE_*, and the entries of LD_PRELOAD and
    LD_LIBRARY_PATH that load the preloaded library.
 
-   Servers empty their environment, write their title over it, or give their workers another one. Part of
-   dqlite-preload.so; any thread. */
+   Servers empty their environment, write their title over it, or give their workers another one. They may do so to hide
+   secrets from a child, so of those only the names are kept. Part of dqlite-preload.so; any thread. */
 #ifndef DQLITE_LAUNCHER_KEPT_VARIABLES_H
 #define DQLITE_LAUNCHER_KEPT_VARIABLES_H
 
@@ -37,7 +37,8 @@ struct Restored {
 };
 
 /* Returns `environment` with the variables that it lacks. Values that it has stay. If it names another database, it
-   gets only what loads the library; if its DQLITE_DATABASE is empty, nothing. */
+   gets only what loads the library; if its DQLITE_DATABASE is empty, nothing. If it lacks a secret, it gets
+   DQLITE_MAY_HOST=0, because its node could neither reach the other members nor write the archive. */
 struct Restored restore_variables(char* const* environment, char** room);
 
 #endif

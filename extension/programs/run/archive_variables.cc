@@ -7,10 +7,10 @@
 #include <cstdlib>
 #include <filesystem>
 #include <fstream>
-#include <map>
 
 #include "extension/archive/settings/settings.h"
 #include "extension/archive/settings/variable_names.h"
+#include "extension/programs/common/secret_variables.h"
 #include "extension/programs/run/supervisor/process_setup.h"
 #include "vfs/options/parameter_names.h"
 #include "vfs/options/path_values.h"
@@ -67,33 +67,69 @@ BucketNeeds needs_of_archive(const std::string& typed, const vfs::Settings& vari
   return needs;
 }
 
-bool is_bucket_variable(std::string_view name) {
-  constexpr std::string_view kOthers[] = {"HOME",        "SSL_CERT_FILE", "HTTPS_PROXY",
-                                          "https_proxy", "NO_PROXY",      "no_proxy"};
-  return name.starts_with("AWS_") || std::ranges::count(kOthers, name) != 0;
+// These are the variables that extension/archive/store/aws_environment.cc reads. Any other AWS_ variable may be a secret of the
+// program's own. In this order, https_proxy replaces HTTPS_PROXY, as it does without dqlite-run.
+constexpr const char* kBucketVariables[] = {"AWS_ACCESS_KEY_ID",
+                                            "AWS_CA_BUNDLE",
+                                            "AWS_CONFIG_FILE",
+                                            "AWS_CONTAINER_AUTHORIZATION_TOKEN",
+                                            "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE",
+                                            "AWS_CONTAINER_CREDENTIALS_FULL_URI",
+                                            "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
+                                            "AWS_DEFAULT_PROFILE",
+                                            "AWS_DEFAULT_REGION",
+                                            "AWS_EC2_METADATA_DISABLED",
+                                            "AWS_EC2_METADATA_SERVICE_ENDPOINT",
+                                            "AWS_EC2_METADATA_SERVICE_ENDPOINT_MODE",
+                                            "AWS_ENDPOINT_URL",
+                                            "AWS_ENDPOINT_URL_S3",
+                                            "AWS_ENDPOINT_URL_STS",
+                                            "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS",
+                                            "AWS_PROFILE",
+                                            "AWS_REGION",
+                                            "AWS_ROLE_ARN",
+                                            "AWS_ROLE_SESSION_NAME",
+                                            "AWS_SECRET_ACCESS_KEY",
+                                            "AWS_SESSION_TOKEN",
+                                            "AWS_SHARED_CREDENTIALS_FILE",
+                                            "AWS_USE_DUALSTACK_ENDPOINT",
+                                            "AWS_USE_FIPS_ENDPOINT",
+                                            "AWS_WEB_IDENTITY_TOKEN_FILE",
+                                            "HOME",
+                                            "HTTPS_PROXY",
+                                            "NO_PROXY",
+                                            "SSL_CERT_FILE",
+                                            "https_proxy",
+                                            "no_proxy"};
+
+std::string saved_name_of(const char* name) {
+  return vfs::variable_of(std::string(archive::kSavedPrefix) + name);
+}
+
+// A container's agent gives the credentials to whoever knows its URI.
+bool gives_credentials(std::string_view name) {
+  return name == "AWS_SECRET_ACCESS_KEY" || name.starts_with("AWS_CONTAINER_");
+}
+
+bool is_bucket_secret(const std::string& name, std::string_view value) {
+  if (vfs::lower_case(name) == "https_proxy") return value.find('@') != std::string_view::npos;
+  return name == "AWS_SESSION_TOKEN" || (gives_credentials(name) && !name.ends_with("_FILE"));
 }
 
 void save_bucket_variables(BucketNeeds needs) {
-  const std::string prefix = vfs::variable_of(archive::kSavedPrefix);
-  std::map<std::string, std::string> present;
-  for (char** each = environ; *each != nullptr; each++) {
-    const std::string_view variable = *each;
-    if (const size_t equals = variable.find('='); equals != std::string_view::npos)
-      present.emplace(variable.substr(0, equals), variable.substr(equals + 1));
-  }
-
   // An outer dqlite-run may have saved other ones.
-  for (const auto& [name, value] : present) {
-    if (name.starts_with(prefix) && is_bucket_variable(name.substr(prefix.size()))) ::unsetenv(name.c_str());
-  }
+  for (const char* name : kBucketVariables) ::unsetenv(saved_name_of(name).c_str());
 
-  // In this order, https_proxy replaces HTTPS_PROXY, as it does without dqlite-run.
-  for (const auto& [name, value] : present) {
-    const bool is_secret = name == "AWS_SECRET_ACCESS_KEY" || name.starts_with("AWS_CONTAINER_");
-    if (is_secret && needs != BucketNeeds::kSecrets) continue;
-    if (is_bucket_variable(name) && !value.empty())
-      ::setenv(vfs::variable_of(std::string(archive::kSavedPrefix) + name).c_str(), value.c_str(), 1);
+  std::string secrets;
+  for (const char* name : kBucketVariables) {
+    const char* value = std::getenv(name);
+    if (value == nullptr || *value == 0 || (gives_credentials(name) && needs != BucketNeeds::kSecrets))
+      continue;
+
+    if (is_bucket_secret(name, value)) secrets += (secrets.empty() ? "" : " ") + std::string(name);
+    ::setenv(saved_name_of(name).c_str(), value, 1);
   }
+  ::setenv(kSecretsVariable, secrets.c_str(), 1);
   ::setenv(vfs::variable_of(archive::kSavedMarker).c_str(), "1", 1);
 }
 
@@ -117,11 +153,26 @@ std::vector<std::string> export_archive_variables() {
     }
   }
 
-  // Saved secrets reach children whose environment the program has cleared, so they are saved only if they may be needed.
   const BucketNeeds needs = std::max(needs_of_archive(settings["archive"], settings),
                                      needs_of_archive(settings["restore_from"], settings));
   if (needs != BucketNeeds::kNothing) save_bucket_variables(needs);
   return warnings;
+}
+
+bool has_secret_in_variable() {
+  for (char** each = environ; *each != nullptr; each++) {
+    if (is_secret_setting(*each) != 0) return true;
+  }
+  const char* others = std::getenv(kSecretsVariable);
+  return others != nullptr && *others != 0;
+}
+
+void forget_saved_secrets() {
+  for (const char* name : kBucketVariables) {
+    const std::string saved = saved_name_of(name);
+    const char* value = std::getenv(saved.c_str());
+    if (value != nullptr && is_bucket_secret(name, value)) ::unsetenv(saved.c_str());
+  }
 }
 
 }  // namespace dqlite::launcher

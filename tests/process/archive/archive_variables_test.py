@@ -2,6 +2,7 @@
 
 import fcntl
 import os
+import re
 import signal
 import sqlite3
 import subprocess
@@ -111,16 +112,46 @@ class ArchiveVariablesTest(ScratchTest):
         self.assertEqual([], self.other.received)
         self.assertNotIn("uploads", "".join(str(request.headers) for request in self.store.received))
 
-    def test_child_with_an_empty_environment_archives(self):
+    def test_launcher_archives_for_a_child_with_an_empty_environment(self):
         self.variables["AWS_ENDPOINT_URL_S3"] = self.variables.pop("AWS_ENDPOINT_URL")
         self.write(prefix=("env", "-i", f"HTTPS_PROXY={self.other.url}"), DQLITE_ARCHIVE_KEY=KEY)
         self.assertTrue(self.store.objects)
         self.assertFalse(self.has_clear_text())
 
+    def test_no_secret_reaches_a_child_that_was_denied_it(self):
+        secrets = {"DQLITE_ARCHIVE_KEY": KEY, "AWS_SECRET_ACCESS_KEY": SECRET, "AWS_SESSION_TOKEN": "hush-1", "DQLITE_ARCHIVE_TOKEN": "hush-2",
+                   "DQLITE_ARCHIVE_SECRET": SECRET, "AWS_CONTAINER_AUTHORIZATION_TOKEN": "hush-3", "AWS_BEARER_TOKEN_BEDROCK": "hush-4",
+                   "HTTPS_PROXY": self.other.url.replace("//", "//user:hush-5@")}
+
+        def clear_and_print():
+            os.environ.clear()
+            os.system("/usr/bin/env")
+
+        shell = python_command(clear_and_print)
+        for names in (secrets, secrets.keys() - {"DQLITE_ARCHIVE_SECRET", "DQLITE_ARCHIVE_TOKEN"}):
+            for child in (["env", "-i", "env"], ["env", *(f"--unset={name}" for name in secrets), "DQLITE_MAY_HOST=1", "env"], shell):
+                shown = self.execute(RUN, "--database", "app.db", *ARCHIVE, "--", *child, **{name: secrets[name] for name in names}).stdout
+                self.assertNotRegex(shown, f"hush|{KEY}|{re.escape(SECRET)}")
+                self.assertEqual(["0"], re.findall("^DQLITE_MAY_HOST=(.*)", shown, re.M))
+                self.assertIn("DQLITE_ARCHIVE=s3://bucket/app\n", shown)
+
+    def test_launcher_hosts_the_node_for_a_secret_and_creates_no_file(self):
+        script = """[ -e app.db ] || echo new; sqlite3 app.db "CREATE TABLE t(x); SELECT value FROM dqlite_status WHERE name = 'process'" """
+        self.assertEqual("new\nguest\n", self.execute(RUN, "--database", "app.db", *ARCHIVE, "--", "sh", "-c", script).stdout)
+
+        self.credentials = {}
+        (self.directory / "bucket.conf").write_text(self.store.settings("other"))
+        done = self.execute(RUN, "--database", "app.db", "--archive", "../bucket.conf", "--", "env", "-i", "/bin/sh", "-c", script, disk="other")
+        self.assertEqual("new\nhost\n", done.stdout)
+
     def test_key_that_the_program_empties_still_encrypts(self):
         self.write(prefix=("env", "DQLITE_ARCHIVE_KEY="), DQLITE_ARCHIVE_KEY=KEY)
         self.write(own={"DQLITE_ARCHIVE_KEY": ""}, DQLITE_ARCHIVE_KEY=KEY)
         self.assertTrue(self.store.objects)
+        self.assertFalse(self.has_clear_text())
+
+    def test_key_that_the_launchers_node_lacks_is_refused(self):
+        self.assertIn("set it before dqlite-run starts", self.write(own={"DQLITE_ARCHIVE_KEY": KEY}, status=1).stderr)
         self.assertFalse(self.has_clear_text())
 
     def test_program_may_supply_the_credentials(self):
@@ -129,6 +160,8 @@ class ArchiveVariablesTest(ScratchTest):
         self.assertTrue(self.has_clear_text())
 
     def test_program_may_supply_the_location_for_the_same_credentials(self):
+        (self.directory / "credentials").write_text(f"[default]\naws_access_key_id={ID}\naws_secret_access_key={SECRET}\n")
+        self.credentials = {"AWS_SHARED_CREDENTIALS_FILE": str(self.directory / "credentials")}
         self.write(own={"AWS_ENDPOINT_URL": self.variables.pop("AWS_ENDPOINT_URL"), "AWS_REGION": "eu-north-1"})
         self.assertTrue(self.has_clear_text())
         self.assertIn("/eu-north-1/", str(self.store.received[0].headers))

@@ -64,6 +64,12 @@ class KeyVariableTest(LaunchingTest):
         done = self.attempt(RUN, "--database", "app.db", "--listen", self.address, "--tls", "$DQLITE_TLS", "--", PYTHON, "-c", program, key=self.key)
         self.assertEqual("('on',)\n", done.stdout, done.stderr)
 
+    def test_a_child_with_an_empty_environment_is_a_guest_without_the_key(self):
+        script = f"""env; sqlite3 app.db "CREATE TABLE IF NOT EXISTS t(x); {STATUS}" """
+        for key in (self.key, f"-----BEGIN PRIVATE KEY-----\n{self.key}\n-----END PRIVATE KEY-----\n"):
+            done = self.attempt(RUN, "--database", "app.db", "--listen", self.address, "--", "env", "-i", "/bin/sh", "-c", script, key=key)
+            self.assertRegex(done.stdout, r"(?s)DQLITE_MAY_HOST=0\n.*\bon\n\S+\n$", done.stderr)
+
     def test_a_key_as_an_argument_is_refused_without_repeating_it(self):
         for command in ((RUN, "--database", "app.db"), (CTL, "status", "--node", self.address), (CTL, "setup", "app")):
             done = self.attempt(*command, "--tls", self.key, key="")
