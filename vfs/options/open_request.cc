@@ -5,6 +5,7 @@
 #include <climits>
 
 #include "codec/base/event_log.h"
+#include "codec/base/url_secrets.h"
 #include "codec/command.h"
 #include "codec/page.h"
 #include "vfs/options/environment.h"
@@ -202,7 +203,7 @@ bool is_mistaken_uri(const char* file_name) {
 
 Status mistaken_uri(const char* file_name) {
   return {Code::kInvalid,
-          "'" + std::string(file_name) +
+          "'" + base::without_secrets(file_name) +
               "' was interpreted as a file name, not as a URI; begin the URI with file: and enable URIs in "
               "the driver (uri=True in Python), or set DQLITE_DATABASE to the file and open it by "
               "its plain path"};

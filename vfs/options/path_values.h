@@ -9,6 +9,7 @@
 
 #include "codec/base/quoting.h"
 #include "codec/base/status.h"
+#include "codec/base/url_secrets.h"
 #include "vfs/options/parameter_names.h"
 #include "vfs/options/settings.h"
 
@@ -61,7 +62,7 @@ inline Result<std::string> absolute_database_path(const std::string& typed) {
   if (typed.starts_with("file:") || has_uri_query(typed)) mistake = "it is a URI";
   if (typed == ":memory:") mistake = "an in-memory database cannot be replicated";
   if (mistake != nullptr) {
-    return Status(Code::kInvalid, "invalid database path '" + typed + "': " + mistake +
+    return Status(Code::kInvalid, "invalid database path '" + base::without_secrets(typed) + "': " + mistake +
                                       "; use a plain file path, such as /var/lib/app/app.db");
   }
   const std::filesystem::path path = std::filesystem::absolute(meant, failure);
@@ -134,7 +135,7 @@ inline Result<std::string> archive_location_of(const std::string& typed) {
   const bool is_url = typed.find("://") != std::string::npos;
   Result<std::string> location = is_url ? typed : key_path_of(typed);
   // A URL may contain a secret, so the message does not repeat it.
-  if (is_url ? typed.starts_with("s3://") && typed.find_first_of("@\n") == std::string::npos
+  if (is_url ? typed.starts_with("s3://") && typed.find_first_of("@?#\n") == std::string::npos
              : location.status().code() != Code::kInvalid)
     return location;
   return Status(Code::kInvalid, "expected a directory, a file of settings, s3://bucket/prefix, or off");

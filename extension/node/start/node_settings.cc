@@ -3,6 +3,7 @@
 #include <optional>
 #include <utility>
 
+#include "codec/base/url_secrets.h"
 #include "codec/key_choice.h"
 #include "extension/node/start/replica_parameters.h"
 
@@ -49,7 +50,7 @@ raft::NodeOptions consensus_options(const NodeSettings& settings, const raft::Id
   raft::NodeOptions options;
   options.listen = settings.addresses.listen;
   options.advertise = settings.addresses.advertise;
-  options.url = settings.addresses.url;
+  options.url = base::without_credentials(settings.addresses.url);  // every member shows it without a login
   options.replica = settings.replica;
   options.has_archive = settings.has_archive;
   options.security = settings.security.settings();

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "codec/base/quoting.h"
+#include "codec/base/url_secrets.h"
 #include "vfs/options/settings.h"
 
 namespace dqlite::launcher {
@@ -42,8 +44,8 @@ Status add_value(const std::string& option, const std::string& value, const Comm
   if (is_new || known->second == value) return Status::ok();
 
   const bool is_list = known->first == "join" || known->first == "node";
-  return {Code::kInvalid, option + " is given twice, as '" + known->second + "' and as '" + value +
-                              "'; give it once" +
+  return {Code::kInvalid, option + " is given twice, as '" + base::without_secrets(known->second) +
+                              "' and as '" + base::without_secrets(value) + "'; give it once" +
                               (is_list ? ", and separate the addresses with commas" : "")};
 }
 
@@ -60,6 +62,15 @@ std::string option_text(std::string_view name) {
   std::string text = "--" + std::string(name);
   std::ranges::replace(text, '_', '-');
   return text;
+}
+
+// Other words with a '?' may be patterns. The URL of --health-check needs no scheme, and then has a port before its path or query.
+std::string shown_word(const std::string& word) {
+  const size_t path = word.find_first_of("/?");
+  const bool has_port =
+      path != std::string::npos && path > 0 && word[path - 1] >= '0' && word[path - 1] <= '9';
+  const bool is_url = has_port || word.find("://") != std::string::npos;
+  return base::shell_word(is_url ? base::without_secrets(word) : word);
 }
 
 Result<CommandLine> read_command_line(const std::vector<std::string>& arguments,

@@ -43,5 +43,7 @@ struct CommandLine {
 Result<CommandLine> read_command_line(const std::vector<std::string>& arguments, const CommandSyntax& syntax);
 // Returns an option as users type it: `--read-only` for `read_only`.
 std::string option_text(std::string_view name);
+// Returns a word of a command as a message may repeat it: quoted for a shell and, if it is a URL, without its secrets.
+std::string shown_word(const std::string& word);
 
 }  // namespace dqlite::launcher

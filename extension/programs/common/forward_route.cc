@@ -96,7 +96,8 @@ std::string remedy_for_refusal(const ForwardRule& rule, const ForwardTarget& tar
   const std::string port = std::to_string(target.port);
   if (target.is_local && rule.is_mapped())
     return "unless the program is still starting, let it listen on port " + port +
-           ", or correct the last port of --forward";
+           ", or correct the last port of --forward" +
+           (target.needs_source ? "; if it listens only on ::1, let it listen on 127.0.0.1" : "");
   if (target.may_be_relay && target.port != rule.program.port) {
     return "check that dqlite-run is running on that machine, that its --forward has no other host, and that no firewall rejects port " +
            port;
@@ -173,14 +174,6 @@ std::string mapped_option(const ForwardRule& rule, uint16_t port, uint16_t progr
   return "--forward " + listen + ":" + std::to_string(program_port);
 }
 
-std::string loopback_notice(const std::vector<ForwardRule>& rules) {
-  if (std::ranges::none_of(rules,
-                           [](const ForwardRule& rule) { return rule.is_mapped() && !rule.is_remote; }))
-    return "";
-  return "the program sees every forwarded client as 127.0.0.1; if it trusts local clients, add --forward-as-remote, and if it "
-         "limits each client, put a proxy in front that sets X-Forwarded-For";
-}
-
 std::string explain_forward_failure(const ForwardRule& rule, const ForwardTarget& target,
                                     const ForwardFailure& failure) {
   const std::string failed = "cannot forward to " + failure.address + ": ";
@@ -191,7 +184,8 @@ std::string explain_forward_failure(const ForwardRule& rule, const ForwardTarget
     return failed + "the name does not resolve; check the name server, or use an IP address";
   if (failure.error == ForwardFailure::kNoSource)
     return failed +
-           "--forward-as-remote finds no address of this machine that is not loopback; give one in --listen";
+           "this machine has no address from which the program would not see a local client; give one in --listen, or add "
+           "--forward-as-remote=off if the program does not trust local clients";
 
   const std::string cause = failed + std::strerror(failure.error) + "; ";
   if (failure.error == EADDRNOTAVAIL || failure.error == EADDRINUSE)
@@ -267,8 +261,9 @@ HostAndPort ForwardRouter::listen_address(const ForwardRule& rule) const {
 }
 
 ForwardTarget ForwardRouter::local_target(const ForwardRule& rule) const {
-  ForwardTarget target{.port = rule.program.port, .is_local = true, .needs_source = rule.is_remote};
-  if (rule.is_remote) target.source = own_host_;
+  ForwardTarget target{
+      .port = rule.program.port, .is_local = true, .needs_source = rule.is_mapped() && rule.is_remote};
+  if (target.needs_source) target.source = own_host_;
 
   // A program on a shared port may trust loopback clients, so it is reached at the member's address if possible.
   if (rule.shares_port()) add_target_host(target, rule.listen.host);

@@ -43,7 +43,7 @@ struct ForwardRule {
   Form form = Form::kMapped;
   HostAndPort listen{};
   HostAndPort program{};
-  bool is_remote = false;  // true if a mapped port is reached from an address that is not loopback
+  bool is_remote = true;  // false if the program may see the clients of a mapped port as 127.0.0.1
 
   [[nodiscard]] bool is_mapped() const { return form == Form::kMapped; }
   [[nodiscard]] bool shares_port() const { return form == Form::kShared; }
@@ -61,7 +61,7 @@ struct ForwardTarget {
   uint16_t port = 0;
   bool is_local = false;      // true if it is the program on this machine
   bool may_be_relay = false;  // true if it may accept a connection before the program does
-  bool needs_source = false;  // true if it must be reached from an address that is not loopback
+  bool needs_source = false;  // true if clients from the network must not reach it from a loopback address
   std::string source{};       // the preferred host for that; may be empty
 
   [[nodiscard]] bool is_set() const { return !hosts.empty(); }
@@ -96,8 +96,6 @@ struct ForwardFailure {
 
 // Returns the option that maps the ports, with the host of `rule`.
 std::string mapped_option(const ForwardRule& rule, uint16_t port, uint16_t program_port);
-// Returns the line that tells how the program sees the clients of mapped ports, or an empty text if they do not come from loopback.
-std::string loopback_notice(const std::vector<ForwardRule>& rules);
 // Returns a message with the address, the error and the remedy.
 std::string explain_forward_failure(const ForwardRule& rule, const ForwardTarget& target,
                                     const ForwardFailure& failure);

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "codec/base/quoting.h"
+#include "codec/base/url_secrets.h"
 #include "codec/separate_node.h"
 #include "extension/programs/common/node_place.h"
 #include "extension/programs/ctl/setup/setup_files.h"
@@ -38,7 +39,7 @@ Result<Location> location_of_path(const std::string& typed) {
   const Result<std::string> absolute = vfs::absolute_database_path(typed);
   if (const std::string path = path_in_uri(typed);
       !absolute && path != typed && vfs::absolute_database_path(path))
-    return Status(Code::kInvalid, "invalid --database '" + typed +
+    return Status(Code::kInvalid, "invalid --database '" + base::without_secrets(typed) +
                                       "': it is a URI; did you mean --database " + shell_word(path) + "?");
   DQLITE_TRY(absolute);
   const std::filesystem::path path = vfs::without_links(*absolute);
@@ -51,7 +52,7 @@ Result<Location> location_of_path(const std::string& typed) {
 
 // Returns the error for a value of `--node` that is something else than addresses.
 Status check_addresses(const std::string& typed) {
-  const std::string refusal = "'" + typed + "' is not an address";
+  const std::string refusal = "'" + base::without_secrets(typed) + "' is not an address";
   if (const size_t key = typed.find("?tls="); key != std::string::npos)
     return {Code::kInvalid, refusal + ": the key has an option of its own; did you mean --node " +
                                 shell_word(typed.substr(0, key)) + " --tls " +
@@ -66,9 +67,10 @@ Status check_addresses(const std::string& typed) {
             refusal + ": it is a URI; did you mean --database " + shell_word(path_in_uri(typed)) + "?"};
   if (typed.find("://") == std::string::npos) return Status::ok();
   std::string plain;
-  for (const std::string& url : parts_of(typed, kListSeparators)) {
+  for (const std::string& item : parts_of(typed, kListSeparators)) {
+    const std::string url = base::without_credentials(item);
     const std::string rest = url.find("://") == std::string::npos ? url : url.substr(url.find("://") + 3);
-    plain += (plain.empty() ? "" : ",") + rest.substr(0, rest.find('/'));
+    plain += (plain.empty() ? "" : ",") + rest.substr(0, rest.find_first_of("/?"));
   }
   return {Code::kInvalid, refusal +
                               ": it is a URL, and the port must be that of --listen; did you mean --node " +

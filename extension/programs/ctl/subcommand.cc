@@ -31,7 +31,7 @@ constexpr Subcommand kSubcommands[] = {
          "--failure-domain, --role, --remove-after, --advertise, --url, --node-directory, and a --listen or --http\nwith a host. "
          "With --tls PATH, no key is created, and you provide that path on each machine.\n\n"
          "Repeat the command on each machine to add or change options; the others stay. With only SERVICE, it adapts to\n"
-         "a changed unit, and prints the token again. If the service's ExecStart= has dqlite-run, its node is taken over.",
+         "a changed unit. If the service's ExecStart= has dqlite-run, its node is taken over.",
      .example =
          "wiki.service --database /var/lib/wiki/wiki.db --join 10.0.0.1,10.0.0.2,10.0.0.3 \\\n    --single --files /var/lib/wiki --forward 8080:8000",
      .own_options =
@@ -54,6 +54,7 @@ constexpr Subcommand kSubcommands[] = {
          "  --timeout TIME            how long the service's writes wait for the cluster, such as 30s\n"
          "  --unset OPTION            remove an option, such as single; may be repeated\n"
          "  --compare                 only warn if the service's unit has changed; the drop-in runs this at each start\n"
+         "  --print-token             print the secret token again, to add or replace a machine\n"
          "  --json                    print the token as JSON\n"
          "  --token                   read the first machine's token from the terminal or from standard input\n"
          "  --undo                    leave the cluster, and return to plain SQLite with all committed data\n"

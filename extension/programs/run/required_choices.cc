@@ -5,6 +5,7 @@
 
 #include "codec/base/quoting.h"
 #include "codec/cluster_lock.h"
+#include "extension/programs/common/command_line.h"
 
 namespace dqlite::launcher {
 namespace {
@@ -27,9 +28,9 @@ std::string command_with(const Options& options, const std::string& choice) {
   bool is_dropped = false;
   for (const std::string& word : options.typed_options) {
     if (word.starts_with("--")) is_dropped = replaces_forward && word.starts_with("--forward");
-    if (!is_dropped) command += " " + base::shell_word(word);
+    if (!is_dropped) command += " " + shown_word(word);
   }
-  for (const std::string& word : options.program) command += " " + base::shell_word(word);
+  for (const std::string& word : options.program) command += " " + shown_word(word);
   return command;
 }
 

@@ -53,6 +53,10 @@ TEST(HealthCheck, takes_ports_and_urls_as_users_write_them) {
       {"8000", ":8000 "},
       {" :8000\n", ":8000 "},
       {"tcp://localhost:8000", "localhost:8000 "},
+      {"8000/tcp", ":8000 "},
+      {"localhost:8000/TCP", "localhost:8000 "},
+      {"http://localhost:8000/tcp", "localhost:8000 /tcp"},
+      {"8000/udp", "invalid"},
       {"8000/health", ":8000 /health"},
       {"localhost:8000/", "localhost:8000 /"},
       {"HTTP://localhost", "localhost:80 /"},
@@ -77,7 +81,7 @@ TEST(HealthCheck, a_final_status_below_400_passes) {
   STRCMP_CONTAINS("GET /up?x=1 HTTP/1.1\r\nHost: wiki.example\r\n", request.c_str());
   STRCMP_EQUAL("", result_of("HTTP/1.1 302 Found\r\n\r\n").c_str());
 
-  STRCMP_EQUAL("GET /up?x=1: status 400", result_of("HTTP/1.1 400 Bad Request\r\n\r\n").c_str());
+  STRCMP_EQUAL("GET /up: status 400", result_of("HTTP/1.1 400 Bad Request\r\n\r\n").c_str());
   STRCMP_CONTAINS("status 503", result_of("HTTP/1.1 103 Early Hints\r\n\r\nHTTP/1.1 503 X\r\n\r\n").c_str());
   STRCMP_CONTAINS("not HTTP", result_of("SSH-2.0-OpenSSH\r\n").c_str());
   STRCMP_CONTAINS("closed without an answer", result_of("").c_str());

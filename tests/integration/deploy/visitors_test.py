@@ -34,5 +34,8 @@ class VisitorsTest(SiteTest):
                 connection.request("GET", "/client", headers={"Host": "wiki.example", "X-Forwarded-For": "10.9.9.9"})
                 self.assertEqual(["wiki.example", visitor], connection.getresponse().read().decode().split()[1:])
 
+            connection.request("PUT", "/upload/1", bytes(3_000_000))
+            self.assertEqual(b"3000000", connection.getresponse().read())
+
             connection.request("GET", "/socket/1", headers={"Upgrade": "websocket", "Connection": "upgrade"})
             self.assertEqual(101, connection.getresponse().status)

@@ -20,6 +20,12 @@ class ChangesTest(AppTest):
                                        ("--unset join", "--undo", 1)):
             self.assertIn(advice, self.refusal(first, f"dqlite-ctl setup app {option} --yes", "app", status=status))
 
+        plan = self.refusal(first, "dqlite-ctl setup app --health-check '8000/?key=hush'", "app", status=2)
+        self.assertEqual((True, False), ("8000/?QUERY" in plan, "hush" in plan), plan)
+        said = first.said("dqlite-ctl setup app --forward-as-remote=off --yes")
+        self.assertRegex(said, "(?s)--forward-as-remote=off.*--print-token")
+        self.assertNotIn("dqlite1.", said)
+
         for machine in self.machines:
             said = machine.said("dqlite-ctl setup app --files off --unset forward --unset url --unset failure-domain --unset weight --yes")
         first.run(next(line.split("run: ")[1] for line in said.splitlines() if "dqlite-ctl drop" in line) + " --yes")
@@ -84,7 +90,7 @@ class ChangesTest(AppTest):
         old_token = first.run(f"dqlite-ctl setup {PAIR},10.0.0.3 --single --yes")
         error = self.refusal(second, "dqlite-ctl setup --token --yes", "app", stdin=old_token, status=2)
         second.run(re.search("run: sudo (.*--files off.*)", error)[1], old_token)
-        token = second.run("dqlite-ctl setup app --yes")
+        token = second.run("dqlite-ctl setup app --print-token --yes")
         self.assertIn("--token", self.refusal(third, "dqlite-ctl setup --token --forward off --yes", "app", stdin=token, status=2))
         third.run("dqlite-ctl setup --token --yes", token)
         first.wait_for("dqlite-ctl status | grep 'failover: yes'")

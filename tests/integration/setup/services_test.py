@@ -90,9 +90,10 @@ class ExampleTest(MachinesTest):
         self.assertEqual("fresh1\nfresh2", second.run("sqlite3 /var/lib/app/app.db.orig 'SELECT text FROM note'"))
         self.assertIn("on", second.run("""dqlite-ctl sql "SELECT value FROM dqlite_status WHERE name = 'encryption'" """).split())
 
-        for machine, command in ((first, FIRST), (first, "dqlite-ctl setup notes"), (second, "dqlite-ctl setup notes"), (second, OTHERS)):
+        request = "dqlite-ctl setup notes --print-token"
+        for machine, command in ((first, FIRST), (first, "dqlite-ctl setup notes"), (first, request), (second, request), (second, OTHERS)):
             before = machine.fingerprint("notes", "dqlite-notes")
-            self.assertEqual("" if command == OTHERS else token, machine.run(command, token))
+            self.assertEqual(token if command == request else "", machine.run(command, token))
             self.assertEqual(before, machine.fingerprint("notes", "dqlite-notes"))
             self.check_no_secret(machine, token)
 

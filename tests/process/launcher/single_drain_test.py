@@ -203,10 +203,10 @@ class OwnNetworkTest(SiteTest):
                             "--forward=8080:8000", *options, "--database=n1/app.db", "--", PYTHON, "-Sc", f"""if True:
             import socket, time
             server = socket.create_server(("127.0.0.1", 8000))
-            def visit(source_port=0):
+            def visit(source_port=0, source="127.0.0.9", host="127.0.0.1"):
                 client = socket.socket()
-                client.bind(("127.0.0.9", source_port))
-                while client.connect_ex(("127.0.0.1", 8080)) != 0:
+                client.bind((source, source_port))
+                while client.connect_ex((host, 8080)) != 0:
                     time.sleep(0.02)
                 client.sendall(b"x")
                 while True:
@@ -215,12 +215,16 @@ class OwnNetworkTest(SiteTest):
                         return client, accepted, peer
             {program}""")
 
-    def test_the_start_says_that_clients_look_local_unless_they_are_made_remote(self):
+    def test_clients_look_local_only_by_choice(self):
         setup = "ip address add 10.0.0.1/24 dev lo"
-        for options, source in ([], "127.0.0.1"), (["--forward-as-remote"], "10.0.0.1"):
+        for options, source in ([], "10.0.0.1"), (["--forward-as-remote"], "10.0.0.1"), (["--forward-as-remote=off"], "127.0.0.1"):
             done = self.run_in_own_network(setup, "print(visit()[2][0])", "--listen=10.0.0.1", *options)
             self.assertEqual(f"{source}\n", done.stdout, done.stderr)
-            self.assertEqual(not options, "sees every forwarded client as 127.0.0.1" in done.stderr)
+
+    def test_without_a_route_or_a_nodes_address_only_local_clients_look_local(self):
+        program = "print(visit()[2][0], visit(source='10.0.0.2', host='10.0.0.1')[2][0])"
+        done = self.run_in_own_network("ip address del 192.0.2.1/32 dev lo; ip address add 10.0.0.1/24 dev lo", program)
+        self.assertEqual("127.0.0.1 10.0.0.1\n", done.stdout, done.stderr)
 
     def test_the_forwarder_on_the_programs_port_does_not_pass_the_health_check(self):
         if self.execute(*OWN_NETWORK, "true").returncode != 0:

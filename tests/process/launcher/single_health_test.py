@@ -92,12 +92,26 @@ class HealthCheckTest(SiteTest):
             ("--health-check", "8000", "--health-timeout", "30"): "with a unit",
             ("--health-start-period", "5m"): "requires --health-check",
             ("--forward", "8000", "--forward-as-remote"): "as in --forward 8080:8000",
+            ("--forward", "8080:8000", "--forward-as-remote=never"): "expected on or off",
+            ("--forward", "8080:8000", "--forward-as-remote=off", "--forward-as-remote"): "given twice",
         }
         for options, remedy in cases.items():
             done = self.execute(RUN, "--single", "--database", "n1/app.db", *options, "--", "true")
             self.assertEqual(2, done.returncode, options)
             self.assertIn(remedy, done.stderr)
         self.assertIn("--health-check requires --single", self.execute(RUN, "--health-check", "80", "--database", "n1/app.db", "--", "true").stderr)
+
+    def test_no_refusal_repeats_the_secret_of_a_url(self):
+        for options in (["--health-check", "http://admin:hush@localhost:8000/"], ["--health-check", "https://localhost/up?key=hush"],
+                        ["--health-check", "8000/up?key=hush"], ["--health-check=http://localhost?hush"],
+                        ["--health-check", "8000/a?key=hush", "--health-check", "8000/b?key=hush"],
+                        ["--files", "off", "--archive", "s3://bucket/app?secret=hush"]):
+            done = self.execute(RUN, "--single", "--database", "n1/app.db", *options, "--", "true")
+            self.assertEqual((2, False), (done.returncode, "hush" in done.stderr), done.stderr)
+
+        for url in ("postgres://admin:hush@db/app", "file:app.db?key=hush"):
+            done = self.execute(RUN, "--database", url, "--", "true")
+            self.assertEqual((2, False), (done.returncode, "hush" in done.stderr), done.stderr)
 
 
 class ClosedPortsTest(SiteTest):

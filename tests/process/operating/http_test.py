@@ -94,7 +94,7 @@ class ChecksTest(ClusterTest):
 
 class ReportsTest(ClusterTest):
     def test_the_status_has_what_the_two_tables_have(self):
-        node = self.open("n1", "url=https://db1.example/?a=1")
+        node = self.open("n1", "url=https://admin:hush@db1.example/?a=1")
         node.sql("CREATE TABLE t(x)")
         status = self.status_json("n1")
         self.assertEqual(set(node.sql("SELECT name FROM dqlite_status")) - {"process", "host_changes"}, set(status["status"]))

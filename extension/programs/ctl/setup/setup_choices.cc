@@ -87,11 +87,12 @@ std::string command_with(const SetupRequest& request, const std::string& choice)
 
   std::string command = "sudo dqlite-ctl setup";
   for (const std::string& unit : request.units) command += " " + base::shell_word(unit);
-  for (const std::string& word : options.words()) command += " " + base::shell_word(word);
+  for (const std::string& word : options.words()) command += " " + launcher::shown_word(word);
   for (const std::string& name : request.unset) {
     if (!is_chosen(name)) command += " --unset " + launcher::option_text(name).substr(2);
   }
   if (request.reads_token) command += " --token";
+  if (request.prints_token) command += " --print-token";
   if (request.keeps_journal) command += " --keep-journal";
   if (request.wants_json) command += " --json";
   return command + " " + choice + (request.is_confirmed ? " --yes" : "");

@@ -6,6 +6,7 @@
 
 #include "codec/base/name_list.h"
 #include "codec/base/quoting.h"
+#include "codec/base/url_secrets.h"
 #include "codec/file_store.h"
 #include "extension/programs/common/rollback_journal.h"
 #include "extension/programs/ctl/setup/final_check.h"
@@ -27,6 +28,17 @@ constexpr size_t kMaxShownDatabases = 5;
 
 bool must_be_enabled(const Service& service) {
   return service.property("UnitFileState") == "disabled" && service.triggers().empty() && !service.is_job();
+}
+
+// The plan may go into a log, and the query of a health check may contain a key.
+std::string without_health_query(std::string unit) {
+  constexpr std::string_view kOption = "--health-check=";
+  for (size_t begin = unit.find(kOption); begin != std::string::npos; begin = unit.find(kOption, begin + 1)) {
+    size_t end = std::min(unit.find_first_of(" \n", begin), unit.size());
+    if (unit[end - 1] == '"') end--;
+    unit.replace(begin, end - begin, base::without_secrets(unit.substr(begin, end - begin)));
+  }
+  return unit;
 }
 
 class ServiceSetup {
@@ -103,7 +115,8 @@ bool ServiceSetup::is_running() const {
 
 void ServiceSetup::show_changes() const {
   for (const SetupFile& file : plan_.changes)
-    std::cerr << "=== " << file.path << "\n" << (file.reader ? "(the cluster key)\n" : file.content) << "\n";
+    std::cerr << "=== " << file.path << "\n"
+              << (file.reader ? "(the cluster key)\n" : without_health_query(file.content)) << "\n";
 
   std::vector<std::string> stopped;
   std::vector<std::string> companions;
@@ -156,8 +169,6 @@ void ServiceSetup::show_consequences() const {
     std::cerr
         << "The existing node keeps its data and its place in the cluster. Afterwards, do the same on one machine after another.\n";
 
-  if (const std::string notice = launcher::loopback_notice(setup_.options.forward_rules()); !notice.empty())
-    std::cerr << "note: " << notice << "\n";
   if (setup_.options.has("paged"))
     std::cerr
         << "The database will be stored page by page: responses through --forward wait for the cluster, but COMMITs do not.\n";
@@ -246,11 +257,17 @@ void ServiceSetup::show_next_steps() const {
   show_token();
 }
 
+// The token contains the key, and the output of an upgrade often goes into a log. So only a new cluster prints it without a request.
 void ServiceSetup::show_token() const {
-  if (request_.reads_token || !setup_.options.has("join")) return;
+  if (!setup_.options.has("join") || (request_.reads_token && !request_.prints_token)) return;
+  if (!plan_.begins_cluster && !request_.prints_token && !request_.wants_json) {
+    std::cerr << "To add or replace a machine, print the token with: sudo dqlite-ctl setup "
+              << base::shell_word(setup_.service) << " --print-token\n";
+    return;
+  }
 
   std::cerr
-      << (plan_.is_first_machine() ? "On each other machine" : "To add or replace a machine")
+      << (plan_.begins_cluster ? "On each other machine" : "To add or replace a machine")
       << ", run 'sudo dqlite-ctl setup --token', and paste this line. Keep it secret, because it gives access to all data.\n\n";
   std::string units;
   for (const std::string& unit : setup_.units()) units += (units.empty() ? "" : " ") + unit;
@@ -278,6 +295,9 @@ Status set_up_service(const SetupRequest& request) {
 
   SetupPlan plan;
   DQLITE_TRY(make_plan(request, token, plan));
+  if (request.prints_token && !plan.setup.options.has("join"))
+    return {Code::kInvalid, "there is no token: " + plan.setup.service +
+                                " is set up for a single machine; add --join with all machines"};
   return ServiceSetup(request, plan).run();
 }
 

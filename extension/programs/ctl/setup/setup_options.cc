@@ -18,7 +18,8 @@ namespace {
 
 using launcher::option_text;
 
-constexpr std::string_view kSetupFlags[] = {"undo", "token", "yes", "json", "compare", "keep_journal"};
+constexpr std::string_view kSetupFlags[] = {"undo",    "token",        "yes",        "json",
+                                            "compare", "keep_journal", "print_token"};
 constexpr std::string_view kRunFlags[] = {"serve", "single", "subdirectories", "import",
                                           "allow_unreplicated"};
 constexpr std::string_view kConnectionOptions[] = {
@@ -95,7 +96,8 @@ Status add_run_option(const std::string& name, const std::string& typed, RunOpti
   if (may_be_off && is_switch)
     return {Code::kInvalid,
             invalid + " '" + typed + "'; to do without it, write " + option_text(name) + " off"};
-  if (belongs_to_single(name) && name != "single" && name != "files_exclude" && is_switch)
+  const bool takes_switch = name == "single" || name == "files_exclude" || name == "forward_as_remote";
+  if (belongs_to_single(name) && !takes_switch && is_switch)
     return {Code::kInvalid,
             invalid + " '" + typed + "'; to remove the option, write --unset " + option_text(name).substr(2)};
 
@@ -156,7 +158,8 @@ std::string obstacle_to_unset(const std::string& name, const RunOptions& options
 }
 
 Status check_combination(const SetupRequest& request) {
-  if (request.undoes && (request.reads_token || !request.options.empty() || !request.unset.empty()))
+  if (request.undoes &&
+      (request.reads_token || request.prints_token || !request.options.empty() || !request.unset.empty()))
     return {Code::kInvalid, "--undo takes no other option but --yes"};
 
   RunOptions::Words own_names{"listen", "http"};
@@ -271,7 +274,7 @@ std::vector<launcher::ForwardRule> RunOptions::forward_rules() const {
   for (const auto& [name, value] : values_) {
     const std::optional<launcher::ForwardRule> rule =
         name == "forward" ? launcher::parse_forward_rule(value) : std::nullopt;
-    if (rule) rules.emplace_back(*rule).is_remote = has("forward_as_remote");
+    if (rule) rules.push_back(*rule);
   }
   return rules;
 }
@@ -305,6 +308,7 @@ Result<SetupRequest> read_setup_request(const RunOptions::Words& arguments) {
   request.compares = line.flags.contains("compare");
   request.undoes = line.flags.contains("undo");
   request.reads_token = line.flags.contains("token");
+  request.prints_token = line.flags.contains("print_token");
   request.wants_json = line.flags.contains("json");
   request.is_confirmed = line.flags.contains("yes");
   request.keeps_journal = line.flags.contains("keep_journal");

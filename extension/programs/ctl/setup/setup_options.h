@@ -73,6 +73,7 @@ struct SetupRequest {
   bool undoes = false;
   bool compares = false;
   bool reads_token = false;
+  bool prints_token = false;
   bool is_confirmed = false;
   bool keeps_journal = false;
 };

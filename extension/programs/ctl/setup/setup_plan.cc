@@ -81,10 +81,6 @@ class Planner {
     return {Code::kRefused, "cannot set up " + setup_.service + ": " + obstacle};
   }
   [[nodiscard]] bool was_in_cluster() const { return installed_ && installed_->options.has("join"); }
-  [[nodiscard]] bool begins_cluster() const {
-    return !token_ && setup_.options.has("join") && !was_in_cluster() &&
-           plan_.origin != Origin::kNodeSetUpByHand;
-  }
 
   Status choose_units();
   Status choose_options();
@@ -127,13 +123,15 @@ Status Planner::run() {
   if (token_) plan_.origin = Origin::kToken;
   if (is_by_hand) plan_.origin = Origin::kNodeSetUpByHand;
   if (installed_) plan_.origin = Origin::kEarlierSetup;
+  plan_.begins_cluster =
+      !token_ && setup_.options.has("join") && !was_in_cluster() && plan_.origin != Origin::kNodeSetUpByHand;
 
   DQLITE_TRY(choose_account(data));
   DQLITE_TRY(check_data(data));
   if (installed_) DQLITE_TRY(check_earlier_setup(*installed_, data));
   DQLITE_TRY(choose_files_and_ports());
   DQLITE_TRY(check_ports());
-  if (begins_cluster()) DQLITE_TRY(check_first_machine());
+  if (plan_.begins_cluster) DQLITE_TRY(check_first_machine());
   if (token_ && !installed_) DQLITE_TRY(check_further_machine(*token_));
   DQLITE_TRY(choose_key());
   choose_layout(data);
@@ -403,7 +401,7 @@ Status Planner::choose_key() {
   if (token_) key = token_->key;
   if (!key.empty()) return Status::ok();
 
-  if (!begins_cluster())
+  if (!plan_.begins_cluster)
     return {
         Code::kRefused,
         setup_.key_path() + " is missing; run 'dqlite-ctl setup --token' with the token of another machine"};
@@ -428,7 +426,8 @@ void Planner::choose_layout(const ServiceData& data) {
 
   const std::string examples =
       "Copy those that the service needs, such as keys or an .htaccess that protects the database";
-  if (const auto names = begins_cluster() ? unreplicated_names(setup_.options) : Layout(); !names.empty()) {
+  if (const auto names = plan_.begins_cluster ? unreplicated_names(setup_.options) : Layout();
+      !names.empty()) {
     plan_.warnings.push_back("these files in " + data.directory() +
                              " stay on this machine only: " + base::name_list(names, kMaxShownFiles) + ". " +
                              examples + ", or replicate them with --single --files " +

@@ -28,6 +28,7 @@ struct SetupPlan {
   Setup setup;
   std::vector<Service> services;  // in the order of Setup::units
   std::string key;
+  bool begins_cluster = false;     // true if the other machines are yet to be set up
   bool switches_to_wal = false;    // true if the database's rollback journal is to be replaced
   std::vector<SetupFile> changes;  // in the order in which they are written
   CreatedDirectories directories;

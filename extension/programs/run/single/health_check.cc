@@ -60,6 +60,10 @@ Result<HealthCheck> HealthCheck::parse(std::string_view text) {
   text = text.substr(0, text.find('#'));
   const std::string authority(text.substr(0, text.find_first_of("/?")));
   std::string path(text.substr(authority.size()));
+  if (scheme != "http" && vfs::lower_case(path) == "/tcp")
+    path.clear();  // as Docker and firewalls write a port
+  if (scheme != "http" && vfs::lower_case(path) == "/udp")
+    return Status(Code::kInvalid, "UDP is not supported; give a TCP port or an http:// URL");
   if (scheme == "http" ? !path.starts_with('/') : path.starts_with('?')) path.insert(0, "/");
 
   std::optional<HostAndPort> address = parse_host_and_port(authority);
@@ -132,7 +136,8 @@ std::optional<std::string> HealthAttempt::read_answer(Deadline now) {
   }
 
   const int status = http_status_of(answer_);
-  const std::string request = "GET " + check_.path + ": ";
+  // The failure is shown without a login, and the query may contain a key.
+  const std::string request = "GET " + check_.path.substr(0, check_.path.find('?')) + ": ";
   if (status < 0) return request + "the answer is not HTTP";
   if (status == 0) return socket_ ? std::nullopt : std::optional(request + "closed without an answer");
   return status < 400 ? "" : request + "status " + std::to_string(status);

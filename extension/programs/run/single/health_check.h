@@ -14,7 +14,7 @@ struct HealthCheck {
   HostAndPort address;  // its host may be empty, and never leads to another machine
   std::string path{};   // of a GET; empty if only the port is checked
 
-  // Reads [HOST:]PORT, or an HTTP URL whose scheme and host may be missing. Returns kInvalid with a remedy.
+  // Reads [HOST:]PORT[/tcp], or an HTTP URL whose scheme and host may be missing. Returns kInvalid with a remedy.
   static Result<HealthCheck> parse(std::string_view text);
 };
 

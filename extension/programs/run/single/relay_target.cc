@@ -40,23 +40,39 @@ void RelayTarget::reset(const ForwardTarget& target) {
 }
 
 void RelayTarget::note_client(int client) {
-  if (!target_.is_local || target_.hosts.size() >= kMaxTargetHosts) return;
+  if (!target_.is_local) return;
 
-  const std::string host = TcpAddress::local_end(client).numeric().host;
+  const TcpAddress arrival = TcpAddress::local_end(client);
+  if (target_.needs_source && !TcpAddress::remote_end(client).numeric().is_loopback()) {
+    // A probe that began without this address may have a loopback source, and this client would use it.
+    if (!visited_address_) probe_.reset();
+    visited_address_ = arrival;
+  }
+  if (target_.hosts.size() >= kMaxTargetHosts) return;
+
+  const std::string host = arrival.numeric().host;
   if (std::ranges::count(target_.hosts, host) != 0) return;
 
   target_.hosts.push_back(host);
   lookups_.emplace_back(HostAndPort{host, target_.port});
 }
 
+// Returns nothing if a client from the network would appear as a local one.
 std::optional<TcpAddress> RelayTarget::remote_source(const TcpAddress& address) {
   const int family = address.storage.ss_family;
+  const auto is_usable = [family](const TcpAddress& each) {
+    return each.storage.ss_family == family && !each.numeric().is_loopback() && each.is_local();
+  };
   for (const TcpAddress& each : source_lookup_.addresses()) {
-    if (each.storage.ss_family == family && !each.numeric().is_loopback() && each.is_local()) return each;
+    if (is_usable(each)) return each;
   }
 
   const std::optional<TcpAddress> routed = TcpAddress::routed_source(family);
-  return routed && !routed->numeric().is_loopback() ? routed : std::nullopt;
+  if (routed && !routed->numeric().is_loopback()) return routed;
+
+  // A machine without a network has only loopback addresses. All its clients are local, so they may appear as such.
+  if (!visited_address_) return address.wildcard();
+  return is_usable(*visited_address_) ? visited_address_ : std::nullopt;
 }
 
 // The kernel would not choose a port in TIME_WAIT, so that 470 connections a second would take them all. It lets a bound socket replace
@@ -94,6 +110,7 @@ std::optional<OutgoingSocket> RelayTarget::probe(bool has_clients, Deadline now)
     if (error == EINPROGRESS) return std::nullopt;
     if (error == 0) {
       open_address_ = untried_.front();
+      prefer_first_address(now);
       closed_since_.reset();
       failure_.reset();
       untried_.clear();
@@ -104,6 +121,21 @@ std::optional<OutgoingSocket> RelayTarget::probe(bool has_clients, Deadline now)
     probe_.reset();
   }
   return std::nullopt;
+}
+
+// A program that listens on all addresses may have begun to do so in the middle of a round. It would then be reached at the source
+// address from now on, and Apache's "Require local" trusts a connection whose two ends have the same address.
+void RelayTarget::prefer_first_address(Deadline now) {
+  const bool has_equal_ends = probe_->source().with_port(target_.port) == *open_address_;
+  if (!target_.needs_source || !has_equal_ends || *open_address_ == first_address_) return;
+
+  // The kernel completes a local connection at once.
+  OutgoingSocket first = connect(first_address_, now);
+  if (first.connect_result(now) != 0) return;
+
+  set_reset_on_close(probe_->descriptor(), false);
+  probe_.emplace(std::move(first));
+  open_address_ = first_address_;
 }
 
 void RelayTarget::begin_round(Deadline now) {
@@ -125,7 +157,8 @@ void RelayTarget::begin_round(Deadline now) {
                                [&](const TcpAddress& listener) { return each.leads_to(listener); });
   });
   if (untried_.empty())
-    note_error(target_.text(), loops > 0 ? ForwardFailure::kLoop : ForwardFailure::kUnresolved);
+    return note_error(target_.text(), loops > 0 ? ForwardFailure::kLoop : ForwardFailure::kUnresolved);
+  first_address_ = untried_.front();
 }
 
 void RelayTarget::note_error(std::string address, int error) {

@@ -17,7 +17,8 @@ class RelayTarget {
   RelayTarget(int epoll, const std::vector<TcpAddress>& listeners) : epoll_(epoll), listeners_(listeners) {}
 
   void reset(const ForwardTarget& target);
-  // Notes the address at which `client` has arrived, because a local program may listen only there.
+  // Notes the address at which `client` has arrived, because a local program may listen only there, and because it can be
+  // the source of the connections to that program.
   void note_client(int client);
 
   // Returns the address that has accepted the last probe, or nothing if the target must be probed.
@@ -38,6 +39,7 @@ class RelayTarget {
 
  private:
   std::optional<TcpAddress> remote_source(const TcpAddress& address);
+  void prefer_first_address(Deadline now);
   void begin_round(Deadline now);
   void note_error(std::string address, int error);
 
@@ -47,6 +49,7 @@ class RelayTarget {
   ForwardTarget target_;
   std::vector<HostLookup> lookups_;
   HostLookup source_lookup_;
+  std::optional<TcpAddress> visited_address_;  // where the last client from the network has arrived
   std::deque<std::pair<uint16_t, Deadline>> closed_ports_;  // the oldest first
   std::optional<TcpAddress> open_address_;
   std::optional<Deadline> closed_since_;
@@ -55,6 +58,7 @@ class RelayTarget {
   // A round tries each address once.
   Deadline round_began_at_{};
   bool has_round_failed_ = false;
+  TcpAddress first_address_;
   std::vector<TcpAddress> untried_;  // begins with the address of the probe
   std::optional<OutgoingSocket> probe_;
 };

@@ -6,6 +6,7 @@
 #include "codec/cluster_lock.h"
 #include "raft/net/address.h"
 #include "vfs/options/amounts.h"
+#include "vfs/options/parameter_names.h"
 
 namespace dqlite::launcher {
 namespace {
@@ -145,18 +146,28 @@ Status apply_forward_to(const CommandLine& line, std::vector<ForwardRule>& rules
   return Status::ok();
 }
 
-Status apply_forward_as_remote(std::vector<ForwardRule>& rules) {
+Status apply_forward_as_remote(const CommandLine& line, std::vector<ForwardRule>& rules) {
+  const bool is_flag = line.flags.contains("forward_as_remote");
+  const bool has_value = line.values.contains("forward_as_remote");
+  if (!is_flag && !has_value) return Status::ok();
+
   if (std::ranges::none_of(rules, &ForwardRule::is_mapped))
     return {Code::kInvalid,
             "--forward-as-remote requires --forward with two ports, as in --forward 8080:8000"};
 
-  for (ForwardRule& rule : rules) rule.is_remote = rule.is_mapped();
+  const std::string typed = has_value ? line.values.at("forward_as_remote") : "on";
+  if (vfs::means_on(vfs::lower_case(typed))) return Status::ok();
+  if (!vfs::means_off(vfs::lower_case(typed)))
+    return {Code::kInvalid, "invalid --forward-as-remote '" + typed + "': expected on or off"};
+  if (is_flag) return {Code::kInvalid, "--forward-as-remote is given twice, as on and as off; give it once"};
+
+  for (ForwardRule& rule : rules) rule.is_remote = false;
   return Status::ok();
 }
 
 Result<HealthCheck> read_health_check(const CommandLine& line, const std::vector<ForwardRule>& rules) {
   const std::string& typed = line.values.at("health_check");
-  const std::string invalid = "invalid --health-check '" + typed + "': ";
+  const std::string invalid = "invalid --health-check: ";  // the value may contain a password or a key
   Result<HealthCheck> check = HealthCheck::parse(typed);
   if (!check.is_ok()) return Status(Code::kInvalid, invalid + check.status().message());
   if (!check_port_of_node(line, {.port = check->address.port}, invalid).is_ok())
@@ -274,7 +285,7 @@ Result<std::optional<SingleOptions>> read_single_options(const CommandLine& line
   if (line.values.contains("forward_to")) {
     DQLITE_TRY(apply_forward_to(line, options.forward));
   }
-  if (line.flags.contains("forward_as_remote")) DQLITE_TRY(apply_forward_as_remote(options.forward));
+  DQLITE_TRY(apply_forward_as_remote(line, options.forward));
   DQLITE_TRY(read_health_options(line, options));
   DQLITE_TRY(read_files_options(line, options));
   return std::optional(options);

@@ -30,9 +30,9 @@ struct SingleOptions {
 };
 
 inline constexpr std::string_view kSingleOptionNames[] = {
-    "single",     "takeover",      "stop_timeout", "forward",        "forward_to",
-    "files",      "files_exclude", "health_check", "health_timeout", "health_start_period",
-    "accept_loss"};
+    "single",      "takeover",         "stop_timeout", "forward",        "forward_to",
+    "files",       "files_exclude",    "health_check", "health_timeout", "health_start_period",
+    "accept_loss", "forward_as_remote"};
 inline constexpr std::string_view kSingleFlagNames[] = {"paged", "forward_as_remote"};
 inline constexpr std::string_view kRepeatableOptionNames[] = {"forward", "files", "files_exclude",
                                                               "accept_loss"};

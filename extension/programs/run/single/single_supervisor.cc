@@ -62,9 +62,6 @@ Status supervise_single(const NodeTask& task, const SingleOptions& options,
     warn_of_unguarded_answers(options);
   }
 
-  if (const std::string notice = loopback_notice(options.forward); !notice.empty())
-    print_problem(LOG_INFO, notice);
-
   NodeKeeper node(task, {.owns_group = true, .dies_with_supervisor = true});
   SingleProgram program(options, files, node, task.may_be_script, [&](const codec::Fence& fence) {
     signals.restore();
