@@ -335,6 +335,9 @@ class Node {
   // Says whether the state machine could commit the transactions of other members. A leader that cannot for
   // seconds tells its followers. Never waits.
   virtual void set_fitness(Fitness fitness) = 0;
+  // Says whether this node has founded a cluster that commits nothing until it has exactly two voters. While that holds, the
+  // second member gets its vote without a third. Never waits.
+  virtual void set_awaits_second_voter(bool awaits) = 0;
   // Says whether the disk is so full that the next commits may fail. The other members hear of it. Never waits.
   virtual void set_short_of_space(bool is_short) = 0;
   // Holds until the process ends. The leader hears of it at once, and others when they next connect. Never waits.

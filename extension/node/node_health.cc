@@ -65,6 +65,7 @@ HealthFacts NodeHealth::facts(Use use) {
   facts.is_caught_up = facts.status.has_synced && consensus.is_caught_up() && !consensus.replays_history();
   facts.is_meant_to_join = settings.is_meant_to_join;
   facts.missing_voters = formation.commit_obstacle();
+  facts.awaited_voters = formation.get(&Formation::awaited_voters);
   facts.expired_certificate = settings.security.expiry();
 
   facts.storage_faults.push_back(storage.applier().apply_waits_for());

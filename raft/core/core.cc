@@ -268,6 +268,9 @@ void Core::read(uint64_t id, Term term) {
 void Core::transfer(NodeId target) {
   state_->begin_transfer(target);
 }
+void Core::set_max_voters(size_t count) {
+  state_->options.max_voters = count;
+}
 void Core::set_weight(NodeId peer, uint64_t weight) {
   if (const auto found = state_->peers.find(peer); found != state_->peers.end())
     found->second.weight = weight;

@@ -248,6 +248,8 @@ class Core {
   void transfer(NodeId target);
   // Leader only, for its term: among up-to-date voters, a transfer without a target prefers the lowest weight.
   void set_weight(NodeId peer, uint64_t weight);
+  // Changes CoreOptions::max_voters.
+  void set_max_voters(size_t count);
   // Leader only, for its term: a member that is leaving is not promoted, and is the last choice for a transfer.
   void set_leaving(NodeId peer, bool is_leaving);
   // Leader only: returns the voter that a transfer without a target would choose, or 0.
@@ -263,8 +265,8 @@ class Core {
   // standby that is promoted when it has. Any other role stays until the next call. `pinned`: the role was
   // given by hand, so the role policy leaves it alone.
   Result<Index> change_role(NodeId id, MemberRole role, bool pinned = false);
-  // Gives a standby a vote beside the only voter, for a transfer of leadership. Neither role is pinned, so the role policy of
-  // any later leader takes one vote away. Returns kBusy, and changes nothing, unless the standby could lead now.
+  // Gives a standby a vote beside the only voter, for a transfer of leadership. Both voters get Member::promote and are not pinned, so the
+  // role policy of any later leader takes one vote away. Returns kBusy, and changes nothing, unless the standby could lead now.
   Result<Index> share_only_vote(NodeId id);
   // Makes one entry, so that members can exchange their addresses.
   Result<Index> change_addresses(const std::map<NodeId, std::string>& addresses);

@@ -56,6 +56,12 @@ Result<Index> Core::State::change_configuration(Configuration next) {
   if (next.voter_count() == 0) {
     return Status(Code::kRefused, "the last voter cannot be removed or demoted; add another voter first");
   }
+
+  // A mark that outlived its move would later take the vote from one of two voters that are meant to stay.
+  for (Member& member : next.members) {
+    if (member.role == MemberRole::kVoter && next.voter_count() != 2) member.promote = false;
+  }
+
   const EntryId entry =
       append_as_leader(EntryKind::kConfiguration, std::make_shared<const Bytes>(encode(next)));
   configurations.append(entry.index, std::move(next));
@@ -126,9 +132,10 @@ Result<Index> Core::State::share_only_vote(NodeId id) {
     return Status(Code::kBusy, failure + " is not ready to lead; see dqlite_status on that member");
 
   successor->role = MemberRole::kVoter;
-  successor->promote = false;
   for (Member& member : next.members) {
-    if (member.role == MemberRole::kVoter) member.pinned = false;
+    if (member.role != MemberRole::kVoter) continue;
+    member.pinned = false;
+    member.promote = true;
   }
   if (!majority_answers(next, id)) return Status(Code::kBusy, failure + " has not responded yet");
   return change_configuration(std::move(next));

@@ -30,7 +30,7 @@ class RolePolicy {
   std::optional<RoleChange> next() const {
     if (!stays_majority(0, 0)) return std::nullopt;
     if (auto change = make_replica()) return change;
-    if (auto change = demote_second()) return change;
+    if (auto change = finish_vote_move()) return change;
     if (const std::vector<VoteMove> pending = moves(); !pending.empty()) return next_move(pending);
     if (living_voters() < targets_.voters) {
       if (auto change = more_voters()) return change;
@@ -206,9 +206,8 @@ class RolePolicy {
     const MemberHealth* worst = then.worst_of(may_lose_vote);
     return worst != nullptr && then.cost(standby) < then.cost(*worst);
   }
-  [[nodiscard]] std::optional<RoleChange> demote_second() const {
-    if (members_.size() != 2 ||
-        !has_unwanted_second_voter({members_[0].member, members_[1].member}, targets_))
+  [[nodiscard]] std::optional<RoleChange> finish_vote_move() const {
+    if (members_.size() != 2 || !has_unfinished_vote_move({members_[0].member, members_[1].member}, targets_))
       return std::nullopt;
     return RoleChange{members_[members_[0].is_leader ? 1 : 0].member.id, MemberRole::kStandby};
   }
@@ -266,13 +265,13 @@ std::vector<VoteMove> vote_moves(const std::vector<MemberHealth>& members, const
   return RolePolicy(members, targets).moves();
 }
 
-bool wants_one_voter_of_two(const std::vector<Member>& members, const RoleTargets& targets) {
+bool lacks_third_member(const std::vector<Member>& members, const RoleTargets& targets) {
   return members.size() == 2 && targets.voters > 2;
 }
 
-bool has_unwanted_second_voter(const std::vector<Member>& members, const RoleTargets& targets) {
-  return wants_one_voter_of_two(members, targets) && std::ranges::all_of(members, [](const Member& member) {
-           return member.role == MemberRole::kVoter && !member.pinned;
+bool has_unfinished_vote_move(const std::vector<Member>& members, const RoleTargets& targets) {
+  return lacks_third_member(members, targets) && std::ranges::all_of(members, [](const Member& member) {
+           return member.role == MemberRole::kVoter && member.promote && !member.pinned;
          });
 }
 

@@ -6,11 +6,11 @@
 // has the log. It is *steady* if it has answered without a pause for the grace period. Replicas count for no
 // rule, and a member with role=standby becomes one as soon as it has no vote. The rules, in their order:
 //   1. no majority of the voters answers: no change
-//   2. there are only two members, both vote, and more voters are wanted: the follower becomes a standby,
-//      unless either role was given by hand. With two voters, the loss of either one stops the cluster [C1]
+//   2. a transfer of the only vote has left two members with a vote, and more voters are wanted: the follower becomes
+//      a standby, unless either role was given by hand. Any other two voters stay, so that commits stay on two disks
 //   3. fewer voters than wanted, silent ones not counted: the best ready standby becomes a voter. If no
 //      standby answers, the best spare becomes a standby first. If three are wanted, a second voter comes
-//      only when a third is ready, too
+//      only when a third is ready, too, because a working server must not come to depend on a newcomer [C1]
 //   4. more voters than wanted, silent ones counted: a silent one becomes a standby
 //   5. more voters than wanted: the worst one becomes a standby, but never the leader
 //   6. all voters are steady, and rule 5 would demote a strictly worse one if a steady, ready standby voted: that
@@ -80,10 +80,10 @@ uint64_t max_successor_weight(uint64_t weight, const ReplicaSettings& settings);
 // given by hand do not move. No standby is promoted unless the members that stay will then have a majority.
 std::vector<VoteMove> vote_moves(const std::vector<MemberHealth>& members, const RoleTargets& targets);
 
-// True if rule 2 allows only one vote among these members, which do not include the replicas.
-bool wants_one_voter_of_two(const std::vector<Member>& members, const RoleTargets& targets);
+// True if these members, which do not include the replicas, get no second voter because they have no third.
+bool lacks_third_member(const std::vector<Member>& members, const RoleTargets& targets);
 // True if rule 2 takes a vote from one of these members.
-bool has_unwanted_second_voter(const std::vector<Member>& members, const RoleTargets& targets);
+bool has_unfinished_vote_move(const std::vector<Member>& members, const RoleTargets& targets);
 
 std::optional<RoleChange> next_role_change(const std::vector<MemberHealth>& members,
                                            const RoleTargets& targets);

@@ -88,7 +88,7 @@ struct Member {
   std::string address;  // host:port at which other members reach it
   MemberRole role = MemberRole::kStandby;
   // True for a standby that is to vote: the leader makes it a voter when it has caught up
-  // (raft/core/membership.cc).
+  // (raft/core/membership.cc). On both of two voters, it marks the move of the only vote (Core::share_only_vote).
   bool promote = false;
   bool pinned = false;  // the role was given by hand or by role=standby: the leader leaves it alone
   bool operator==(const Member&) const = default;

@@ -7,7 +7,6 @@ namespace dqlite::raft {
 namespace {
 
 constexpr uint64_t kProbeLastsMs = 3000;
-constexpr uint64_t kJoinerReturnsMs = 5000;
 
 std::string in_seconds(uint64_t ms) {
   return std::to_string(ms / 1000) + " s";
@@ -65,7 +64,6 @@ Status MemberReplacement::make_room(const Member& predecessor, const net::JoinRe
   DQLITE_TRY(services_.may_go_without(predecessor.id));
   const std::string name = text(predecessor);  // `predecessor` is gone after the change
   const Result<Index> removed = core_.remove_member(predecessor.id);
-  if (removed) joiner_due_ms_ = now_ms_ + kJoinerReturnsMs;
   return removed ? Status(Code::kBusy, "removing " + name + " so that this node can replace it")
                  : removed.status();
 }

@@ -40,8 +40,6 @@ class MemberReplacement {
   [[nodiscard]] const Member* predecessor(const net::JoinRequest& request) const;
   // Takes one step towards that replacement. The status says why the joiner is not a member yet.
   Status make_room(const Member& predecessor, const net::JoinRequest& request);
-  // True for a few seconds after a member was removed for a joiner, which asks again within that time.
-  [[nodiscard]] bool expects_joiner() const { return now_ms_ < joiner_due_ms_; }
 
  private:
   void probe(const std::string& address);
@@ -51,7 +49,6 @@ class MemberReplacement {
   const HandshakePolicy& handshake_;
   const Services services_;
   uint64_t now_ms_ = 0;
-  uint64_t joiner_due_ms_ = 0;
   std::map<uint64_t, uint64_t> alive_at_ms_;  // by instance, as others reported
   // Newest probe of an address.
   std::string address_;

@@ -1,6 +1,9 @@
 #include "raft/membership/membership_handler.h"
 
+#include <string_view>
+
 #include "raft/membership/peer_links.h"
+#include "raft/net/peer_version.h"
 
 namespace dqlite::raft {
 
@@ -79,7 +82,6 @@ void MembershipHandler::answer_committed() {
       const Result<LogStart> there = core_.log_start_at(each.entry.index);
       const bool is_same = core_.term() == each.term || (there && there->last == each.entry);
       if (is_same) {
-        demote_second_voter();
         succeed(each.asker, each.entry.index);
         return true;
       }
@@ -92,34 +94,57 @@ void MembershipHandler::answer_committed() {
   });
 }
 
-bool MembershipHandler::wants_one_voter() const {
-  return targets_.voters == 1 || wants_one_voter_of_two(replicas_.other_members(), targets_);
+// --- transfer ---
+
+bool MembershipHandler::may_move_only_vote() const {
+  return targets_.voters == 1 || lacks_third_member(replicas_.other_members(), targets_);
 }
 
-// Returns the other one of two voters if the role policy would leave only one, and otherwise 0.
-NodeId MembershipHandler::unwanted_second_voter() const {
-  if (core_.configuration().voter_count() != 2 || !wants_one_voter()) return 0;
+// Returns the other one of two voters if they could be a step in a move of the only vote, and otherwise null.
+const Member* MembershipHandler::other_movable_voter() const {
+  if (core_.configuration().voter_count() != 2 || !may_move_only_vote()) return nullptr;
 
-  NodeId other = 0;
+  const Member* other = nullptr;
   for (const Member& member : core_.configuration().members) {
     if (member.role != MemberRole::kVoter) continue;
-    if (member.pinned) return 0;
-    if (member.id != core_.self()) other = member.id;
+    if (member.pinned) return nullptr;
+    if (member.id != core_.self()) other = &member;
   }
   return other;
 }
 
-// Does before the answer to a removal or a transfer what the policy would do within a second: the caller may stop the follower
-// next. If the core refuses, the policy tries again.
-void MembershipHandler::demote_second_voter() {
-  const NodeId second = unwanted_second_voter();
-  if (core_.role() == Role::kLeader && second != 0) (void)core_.change_role(second, MemberRole::kStandby);
+// Returns the other one of two voters if the role policy would leave only one, and otherwise 0.
+NodeId MembershipHandler::unwanted_second_voter() const {
+  const Member* other = other_movable_voter();
+  if (other == nullptr) return 0;
+
+  const bool is_unwanted =
+      targets_.voters == 1 || has_unfinished_vote_move(replicas_.other_members(), targets_);
+  return is_unwanted ? other->id : 0;
 }
 
-// --- transfer ---
+// Returns the other one of two voters if its release moves the only vote without marking that, and otherwise 0. A rolling upgrade
+// moves the vote away from such a member before it stops it.
+NodeId MembershipHandler::unmarked_predecessor() const {
+  constexpr std::string_view kUnmarkingRelease = "0.30.0";
+  static_assert(kUnmarkingRelease == net::kOldestPeerRelease, "no peer needs this function any more");
+
+  const Member* other = other_movable_voter();
+  return other != nullptr && handshake_.version_of(*other) == kUnmarkingRelease ? other->id : 0;
+}
+
+// Does before the answer to a transfer what the policy would do within a second, because the caller may stop the follower
+// next. If the core refuses, the policy or the next request tries again.
+void MembershipHandler::demote_second_voter(NodeId id) {
+  if (core_.role() == Role::kLeader && id != 0) (void)core_.change_role(id, MemberRole::kStandby);
+}
 
 void MembershipHandler::transfer(const Asker& asker, NodeId target) {
-  if (target == core_.self()) return finish_transfer(asker);
+  if (target == core_.self()) {
+    const NodeId unwanted = unwanted_second_voter();
+    return finish_transfer(asker, unwanted != 0 ? unwanted : unmarked_predecessor());
+  }
+
   if (Status refusal = check_target(target); !refusal.is_ok()) return refuse(asker, refusal);
   if (transfer_runs_ && transfer_target_ != target) {
     return refuse(asker, {Code::kBusy, "a leadership transfer is already in progress"});
@@ -138,11 +163,11 @@ void MembershipHandler::transfer(const Asker& asker, NodeId target) {
 }
 
 // Answers once the target leads. The caller may turn the former leader off next, so the cluster must not need its vote.
-void MembershipHandler::finish_transfer(const Asker& asker) {
-  demote_second_voter();
+void MembershipHandler::finish_transfer(const Asker& asker, NodeId second_voter) {
+  demote_second_voter(second_voter);
   const bool is_demoting =
       core_.configuration().voter_count() == 1 && core_.committed_configuration().voter_count() == 2;
-  if (unwanted_second_voter() == 0 && !is_demoting) return succeed(asker, 0);
+  if (second_voter == 0 && !is_demoting) return succeed(asker, 0);
 
   refuse(asker, {Code::kBusy,
                  "leadership was transferred, but the former leader still votes; keep both members running"});
@@ -154,7 +179,7 @@ Status MembershipHandler::check_role_of_target(const Member& target) const {
   const bool has_only_vote = core_.configuration().voter_count() == 1;
   const bool may_vote =
       target.role == MemberRole::kStandby && !target.pinned && !replicas_.settings_of(target).is_standby;
-  if (has_only_vote && may_vote && wants_one_voter()) return Status::ok();
+  if (has_only_vote && may_vote && may_move_only_vote()) return Status::ok();
 
   std::string remedy = "promote it first with dqlite_role(" + std::to_string(target.id) + ", 'voter')";
   if (has_only_vote)
@@ -194,10 +219,10 @@ void MembershipHandler::transfer_ended(const Status& outcome) {
   transfer_runs_ = false;
   std::vector<Asker> askers;
   askers.swap(transfer_askers_);
-  if (!askers.empty()) demote_second_voter();
+  if (!askers.empty()) demote_second_voter(unwanted_second_voter());
   for (const Asker& asker : askers) {
     if (outcome && transfer_target_ != 0) {
-      finish_transfer(asker);
+      finish_transfer(asker, unwanted_second_voter());
     } else if (outcome) {
       succeed(asker, 0);
     } else if (core_.role() == Role::kLeader && outcome.code() == Code::kTimeout) {
@@ -282,7 +307,7 @@ Status MembershipHandler::check_majority_without(NodeId id) const {
 }
 
 // Gives the standby of a cluster of two its vote, so that the leader can leave. The role is pinned, or the
-// policy would take the vote back. Ok if there is no such standby.
+// core would wait for a third voter. Ok if there is no such standby.
 Status MembershipHandler::promote_successor() {
   const std::vector<Member> members = replicas_.other_members();
   if (members.size() != 2) return Status::ok();

@@ -7,6 +7,7 @@
 //
 // A transfer from the only voter to a standby moves the vote: the standby gets a second vote, takes leadership, and demotes its
 // predecessor when the client repeats the request. After a failure in between, the role policy demotes the voter that is not the leader.
+// The configuration marks such a move, because two voters otherwise both keep their votes.
 #pragma once
 
 #include <functional>
@@ -15,6 +16,7 @@
 #include "raft/core/core.h"
 #include "raft/core/role_policy.h"
 #include "raft/membership/feature_levels.h"
+#include "raft/membership/handshake_policy.h"
 #include "raft/membership/replicas.h"
 #include "raft/membership/role_manager.h"
 #include "raft/net/network.h"
@@ -27,10 +29,12 @@ class MembershipHandler {
   using Answer = std::function<void(const net::MemberReply&)>;
 
   // `answer_here` takes the answers to this node's own requests.
-  MembershipHandler(Core& core, net::Network& network, const RoleTargets& targets, FeatureLevels& levels,
-                    const Replicas& replicas, RoleManager& roles, Answer answer_here)
+  MembershipHandler(Core& core, net::Network& network, const HandshakePolicy& handshake,
+                    const RoleTargets& targets, FeatureLevels& levels, const Replicas& replicas,
+                    RoleManager& roles, Answer answer_here)
       : core_(core),
         network_(network),
+        handshake_(handshake),
         targets_(targets),
         levels_(levels),
         replicas_(replicas),
@@ -66,20 +70,23 @@ class MembershipHandler {
   [[nodiscard]] Result<NodeId> resolve(const MemberChange& change) const;
 
   void transfer(const Asker& asker, NodeId target);
-  void finish_transfer(const Asker& asker);
+  void finish_transfer(const Asker& asker, NodeId second_voter);
   [[nodiscard]] Status check_target(NodeId target) const;
   [[nodiscard]] Status check_role_of_target(const Member& target) const;
-  [[nodiscard]] bool wants_one_voter() const;
+  [[nodiscard]] bool may_move_only_vote() const;
+  [[nodiscard]] const Member* other_movable_voter() const;
   [[nodiscard]] NodeId unwanted_second_voter() const;
+  [[nodiscard]] NodeId unmarked_predecessor() const;
   void change(const Asker& asker, NodeId id, const MemberChange& wanted);
   void raise_feature_level(const Asker& asker, uint32_t level);
   void yield_vote(const Asker& asker, NodeId id);
-  void demote_second_voter();
+  void demote_second_voter(NodeId id);
   Status promote_successor();
   Status hand_over_first();
 
   Core& core_;
   net::Network& network_;
+  const HandshakePolicy& handshake_;
   const RoleTargets& targets_;
   FeatureLevels& levels_;
   const Replicas& replicas_;

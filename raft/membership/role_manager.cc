@@ -49,8 +49,14 @@ bool RoleManager::follow_leadership() {
   return true;
 }
 
-void RoleManager::tick(bool expects_joiner) {
+void RoleManager::tick(bool awaits_second_voter) {
   now_ms_ += static_cast<uint64_t>(options_.tick_ms);
+
+  // The caller's flag lags behind the configuration, and must not take a vote away.
+  const bool needs_second = awaits_second_voter && core_.configuration().voter_count() == 1;
+  RoleTargets targets = options_.roles;
+  if (needs_second) targets.voters = 2;
+  core_.set_max_voters(targets.voters);
   if (!follow_leadership()) return;
 
   std::erase_if(leaving_, [this](const auto& each) {
@@ -64,22 +70,21 @@ void RoleManager::tick(bool expects_joiner) {
     core_.set_leaving(each.member.id, each.is_leaving);
   }
 
-  if (now_ms_ < next_ms_) return;
-  if (expects_joiner && has_unwanted_second_voter(replicas_.other_members(), options_.roles)) return;
-  change_next_role(members);
+  // No commit succeeds until the second member votes, so that change does not wait for the interval.
+  if (needs_second || now_ms_ >= next_ms_) change_next_role(members, targets);
 }
 
 void RoleManager::advance() {
   if (leaving_.empty() || !follow_leadership()) return;
 
   const std::vector<MemberHealth> members = describe_all();
-  if (!vote_moves(members, options_.roles).empty()) change_next_role(members);
+  if (!vote_moves(members, options_.roles).empty()) change_next_role(members, options_.roles);
 }
 
-void RoleManager::change_next_role(const std::vector<MemberHealth>& members) {
+void RoleManager::change_next_role(const std::vector<MemberHealth>& members, const RoleTargets& targets) {
   if (now_ms_ < moves_from_ms_) return;
 
-  const std::optional<RoleChange> change = next_role_change(members, options_.roles);
+  const std::optional<RoleChange> change = next_role_change(members, targets);
   if (!change) {
     next_ms_ = now_ms_ + std::min(kIntervalMs, options_.roles.grace_ms);
     return;

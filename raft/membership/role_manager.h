@@ -29,9 +29,8 @@ class RoleManager {
         replicas_(replicas),
         has_trouble_(std::move(has_trouble)) {}
 
-  // `expects_joiner`: a member was just removed to make room for a new node. A second voter keeps its
-  // vote then, so that COMMITs stay on two disks while that node catches up.
-  void tick(bool expects_joiner);
+  // `awaits_second_voter`: see Node::set_awaits_second_voter.
+  void tick(bool awaits_second_voter);
   // Called in each iteration, so that the votes of leaving members move without a tick between the changes.
   void advance();
 
@@ -63,7 +62,7 @@ class RoleManager {
   };
 
   bool follow_leadership();
-  void change_next_role(const std::vector<MemberHealth>& members);
+  void change_next_role(const std::vector<MemberHealth>& members, const RoleTargets& targets);
   [[nodiscard]] bool awaits_moves(NodeId id, const std::vector<MemberHealth>& members) const;
   [[nodiscard]] bool may_be_running(const PeerStatus& peer) const;
   [[nodiscard]] std::vector<MemberHealth> describe_all();

@@ -77,7 +77,8 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
                       return reply && !reply->is_ready_to_lead;
                     }),
       membership_handler_(
-          core_, services.network, services.options.roles, levels_, replicas_, role_manager_,
+          core_, services.network, services.handshake, services.options.roles, levels_, replicas_,
+          role_manager_,
           [this](const net::MemberReply& reply) { member_client_.handle_reply(core_.self(), reply); }),
       member_client_(
           core_, services.network, services.loop,
@@ -263,7 +264,7 @@ void MemberRuntime::tick() {
   state_queries_.tick();
   lock_server_.tick(services_.shared.fitness.load() == Fitness::kWaiting);
   if (!removed_) lock_client_.tick();
-  role_manager_.tick(replacement_.expects_joiner());
+  role_manager_.tick(services_.shared.awaits_second_voter.load());
   if (leaving_) leaving_->tick();
   replacement_.tick();
   replicas_.tick();

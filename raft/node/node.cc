@@ -148,6 +148,7 @@ class RealNode final : public Node {
     driver_.loop().post([this, reason] { driver_.set_corruption(reason); });
   }
   void set_fitness(Fitness fitness) override { shared_.fitness.store(fitness); }
+  void set_awaits_second_voter(bool awaits) override { shared_.awaits_second_voter.store(awaits); }
   void set_short_of_space(bool is_short) override { shared_.is_short_of_space.store(is_short); }
   void set_weight(uint64_t weight) override {
     driver_.loop().post([this, weight] { driver_.set_weight(weight); });

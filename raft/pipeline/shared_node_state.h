@@ -31,6 +31,8 @@ class SharedNodeState {
   std::atomic<bool> has_its_role{false};        // a voter, or a member that is not to become one
   std::atomic<Fitness> fitness{Fitness::kFit};  // written by Node::set_fitness
   std::atomic<bool> is_short_of_space{false};   // written by Node::set_short_of_space
+  // Written by Node::set_awaits_second_voter.
+  std::atomic<bool> awaits_second_voter{false};
   std::atomic<NodeId> leader{0};
   std::atomic<Term> leader_term{0};  // 0: no leader is known
   std::atomic<uint64_t> messages_sent{0};

@@ -181,13 +181,16 @@ mutation("the membership changes during a transfer", MEMBERSHIP, "  if (transfer
 
 # --- the only vote ---
 MEMBERSHIP_HANDLER = "raft/membership/membership_handler.cc"
-mutation("a transfer returns while the former leader votes", MEMBERSHIP_HANDLER, "unwanted_second_voter() == 0 && !is_demoting", "!is_demoting",
+mutation("a transfer returns while the former leader votes", MEMBERSHIP_HANDLER, "second_voter == 0 && !is_demoting", "!is_demoting",
          sim_group="SimOnlyVote")
 mutation("the only vote moves to a replica", MEMBERSHIP_HANDLER, "has_only_vote && may_vote &&", "(has_only_vote || may_vote) &&", sim_group="SimOnlyVote")
 mutation("the only vote is shared with a dead standby", MEMBERSHIP, "if (!majority_answers(next, id)) return Status(", "if (id == 0) return Status(",
          sim_group="SimOnlyVote")
-mutation("a move of the only vote keeps a pinned role", MEMBERSHIP, "MemberRole::kVoter) member.pinned = false;", "MemberRole::kVoter) member.promote = false;",
+mutation("a move of the only vote keeps a pinned role", MEMBERSHIP, "    member.pinned = false;\n    member.promote = true;", "    member.promote = true;",
          sim_group="SimOnlyVote")
+mutation("a move of the only vote is not marked", MEMBERSHIP, "    member.pinned = false;\n    member.promote = true;", "    member.pinned = false;",
+         sim_group="SimOnlyVote")
+mutation("one of two voters loses its vote", "raft/core/role_policy.cc", "member.promote && !member.pinned", "!member.pinned")
 
 # --- replicas, and votes that return ---
 REPLICAS = "raft/membership/replicas.cc"

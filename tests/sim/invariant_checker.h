@@ -19,6 +19,8 @@
 //   one state                  after the replay of a start, no database is ahead of the others (SimProcess)
 //   a leader's tip             it has only what this leader proposed in this term (SimLeaseServer)
 //   drops                      no entry of a stream follows its end, and no end precedes level 2 (SimStateMachine)
+//   two voters                 one of them becomes a standby only by hand, in a move of the only vote, or with voters=1
+//                              (SimStateMachine)
 //   feature level              it never falls, and every member has run a version that supports it (SimStateMachine);
 //                              a directory has the level of its log and state, and no older node is accepted (SimProcess)
 #pragma once
@@ -90,6 +92,11 @@ class InvariantChecker {
   // Returns the highest level that any process of this node has supported.
   [[nodiscard]] uint32_t highest_supported(uint64_t instance) const;
 
+  // --- roles ---
+  // Called when a node starts with voters=1.
+  void allow_one_voter() { allows_one_voter_ = true; }
+  [[nodiscard]] bool allows_one_voter() const { return allows_one_voter_; }
+
   // --- writes ---
   uint64_t new_write() { return next_write_++; }
   // Returns a write that commits the write `name` as well.
@@ -141,6 +148,7 @@ class InvariantChecker {
   std::map<uint64_t, uint32_t> supported_;  // by instance
   uint64_t next_write_ = 1;
   Index highest_acked_ = 0;
+  bool allows_one_voter_ = false;
 };
 
 }  // namespace dqlite::raft::sim

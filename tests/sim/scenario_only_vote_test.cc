@@ -1,4 +1,4 @@
-// A transfer of leadership that moves the only vote of a cluster.
+// Clusters of two members: when both vote, and how a transfer of leadership moves the only vote.
 #include "tests/sim/scenario.h"
 
 namespace {
@@ -26,11 +26,18 @@ struct TwoMachines {
                              6 * kSecond);
   }
   const Configuration& members_on(int host) { return cluster.host(host).process()->core().configuration(); }
-  void check_one_unpinned_voter() {
+  void remove_host(int number) {
+    const uint64_t before = cluster.world.counters[Count::kMemberChanges];
+    cluster.await_leader()->process()->change_members(
+        {MemberAction::kRemove, cluster.host(number).identity.node_id, ""}, 5 * kSecond);
+    CHECK(cluster.run_until([&] { return cluster.world.counters[Count::kMemberChanges] > before; }));
+  }
+  void check_one_unpinned_voter() { check_unpinned_voters(1); }
+  void check_unpinned_voters(size_t count) {
     CHECK(cluster.write(3));
     CHECK(cluster.settle());
     for (int host : {1, 2}) {
-      LONGS_EQUAL(1, members_on(host).voter_count());
+      LONGS_EQUAL(count, members_on(host).voter_count());
       for (const Member& member : members_on(host).members) CHECK_FALSE(member.pinned || member.promote);
     }
     cluster.world.checker.check_acked_are_there(
@@ -118,4 +125,44 @@ TEST(SimOnlyVote, replica_gets_no_vote) {
     for (int target : {0, 2}) CHECK_FALSE(two.transfer(2, target));
     CHECK_FALSE(two.members_on(1).is_voter(two.cluster.host(2).identity.node_id));
   }
+}
+
+TEST(SimOnlyVote, two_voters_stay_after_a_removal_transfers_and_restarts) {
+  TwoMachines two(1);
+  SimCluster& cluster = two.cluster;
+  CHECK(two.transfer(1, 2));
+  SimHost& third = cluster.add_host();
+  cluster.await_voters(3);
+  third.end(SimHost::End::kPowerLoss, false);
+  two.remove_host(3);
+
+  for (int host : {1, 1, 2}) {
+    CHECK(two.transfer(2, host));
+    cluster.restart(cluster.host(host));
+    cluster.run_for(15 * kSecond);
+    two.check_unpinned_voters(2);
+  }
+
+  const uint64_t acked = cluster.acked();
+  cluster.follower().end(SimHost::End::kPowerLoss, false);
+  cluster.begin_load(50 * kMillisecond);
+  cluster.run_for(30 * kSecond);
+  LONGS_EQUAL(acked, cluster.acked());
+}
+
+TEST(SimOnlyVote, second_member_votes_only_while_the_founder_awaits_it) {
+  TwoMachines two(1);
+  two.cluster.run_for(30 * kSecond);
+  two.check_one_unpinned_voter();
+
+  two.cluster.host(1).process()->shared().awaits_second_voter = true;
+  two.cluster.await_voters(2);
+  two.cluster.run_for(15 * kSecond);
+  two.check_unpinned_voters(2);
+
+  // The founder may not have noticed yet that its wait is over.
+  two.cluster.add_host();
+  two.cluster.await_voters(3);
+  two.cluster.run_for(15 * kSecond);
+  two.check_unpinned_voters(3);
 }

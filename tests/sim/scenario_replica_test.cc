@@ -53,7 +53,7 @@ TEST(SimReplica, the_voters_are_as_they_would_be_without_it) {
   SimHost& third = add();
   cluster.await_voters(3);
   order(MemberAction::kRemove, third);
-  STRCMP_EQUAL("standby", role(second).c_str());
+  STRCMP_EQUAL("voter", role(second).c_str());
   order(MemberAction::kRemove, cluster.host(1));
   STRCMP_EQUAL("removed", role(cluster.host(1)).c_str());
   CHECK(cluster.leader() == &second);

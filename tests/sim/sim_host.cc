@@ -75,6 +75,7 @@ bool SimHost::start() {
   if (crash_start_at_ != 0) disk.crash_at(std::exchange(crash_start_at_, 0));
   world.trace.note(number_, "start", identity.boot_counter, identity.node_id);
   world.checker.started(identity.instance, plan.supported_level);
+  if (options.roles.voters == 1) world.checker.allow_one_voter();
   const Status opened = judge_start(open_process());
   if (!opened) {
     ended_.push_back(std::move(process_));

@@ -119,6 +119,7 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   [[nodiscard]] Log& log() const { return *log_; }
   [[nodiscard]] const SimStateMachine& state_machine() const { return state_machine_; }
   [[nodiscard]] const SharedNodeState& shared() const { return shared_; }
+  [[nodiscard]] SharedNodeState& shared() { return shared_; }
   [[nodiscard]] bool is_poisoned() const { return poisoned_.has_value(); }
   [[nodiscard]] const Status& fault() const { return *poisoned_; }
   [[nodiscard]] SimStateMachine& state_machine() { return state_machine_; }

@@ -137,6 +137,7 @@ class SimStateMachine::Sink final : public SnapshotSink {
     }
     state_machine_.store(state);
     state_machine_.state_ = state;
+    state_machine_.members_ = {};
     state_machine_.events_.installed();
     return Status::ok();
   }
@@ -185,6 +186,9 @@ Status SimStateMachine::apply(const Entry& entry, std::optional<ProposalId> own)
 void SimStateMachine::configure(const Entry& entry) {
   const Result<Configuration> configuration = decode_configuration(*entry.payload);
   if (!configuration) return checker_.fail(configuration.status().message());
+  check_second_voter(entry.id(), *configuration);
+  members_ = *configuration;
+
   if (configuration->feature_level < state_.feature_level)
     checker_.fail("entry " + text(entry.id()) + " lowers the feature level");
   state_.feature_level = configuration->feature_level;
@@ -192,6 +196,16 @@ void SimStateMachine::configure(const Entry& entry) {
   for (const Member& member : configuration->members) {
     if (checker_.highest_supported(member.instance) < state_.feature_level)
       checker_.fail(text(member) + " does not support the feature level of entry " + text(entry.id()));
+  }
+}
+
+void SimStateMachine::check_second_voter(EntryId entry, const Configuration& next) {
+  if (members_.voter_count() != 2 || checker_.allows_one_voter()) return;
+
+  for (const Member& member : next.members) {
+    const bool is_demoted = members_.is_voter(member.id) && member.role != MemberRole::kVoter;
+    if (is_demoted && !member.pinned && !members_.find(member.id)->promote)
+      checker_.fail("entry " + text(entry) + " takes the vote from one of two voters");
   }
 }
 

@@ -6,6 +6,7 @@
 #include <map>
 #include <set>
 
+#include "raft/core/configuration.h"
 #include "raft/core/random.h"
 #include "raft/state_machine.h"
 #include "tests/sim/invariant_checker.h"
@@ -94,6 +95,7 @@ class SimStateMachine final : public StateMachine {
   void store(const AppliedState& state);
   void lead(Term term);
   void configure(const Entry& entry);
+  void check_second_voter(EntryId entry, const Configuration& next);
   void create(EntryId entry, uint64_t name);
   void drop(EntryId entry, uint64_t stream);
   void update(EntryId entry, const Write& write);
@@ -104,6 +106,7 @@ class SimStateMachine final : public StateMachine {
   const size_t snapshot_bytes_;
   const Events events_;
   AppliedState state_;
+  Configuration members_;  // empty until this process applies a configuration, and after a snapshot
   Term leads_ = 0;
   bool is_dead_ = false;
   bool is_replayed_ = false;

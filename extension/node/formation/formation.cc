@@ -64,7 +64,9 @@ Formation::Formation(const Start& start, Checks& checks)
     knows_join_ = true;
   } else if ((is_member() || has_adopted_) && !start.join.empty()) {
     list_ = start.join;
-    if (machines_ != 0 && list_.size() > 1) machines_ = list_.size();
+    // A server that has worked alone must not come to depend on one newcomer (raft/core/role_policy.h).
+    keeps_only_vote_ = machines_ == 1 && list_.size() == 2 && voters_ > 2;
+    if (machines_ != 0 && list_.size() > 1 && !keeps_only_vote_) machines_ = list_.size();
     begin_check(list_);
   }
   stored_machines_ = machines_;
@@ -270,7 +272,7 @@ void Formation::settle() {
 
   // A join has stored its list after the founding had timed out, and was refused.
   if (founds_alone_ && !has_adopted_) machines_ = std::min<size_t>(machines_, 1);
-  const size_t enough = machines_ == 1 ? 2 : required_voters();
+  const size_t enough = machines_ == 1 && !keeps_only_vote_ ? 2 : required_voters();
   if (!checks_listed_ && (seen_.id != kFounderId || seen_.voters >= enough)) machines_ = 0;
 
   commit_term_ = phase() == Phase::kServing ? term_ : 0;
@@ -287,15 +289,13 @@ size_t Formation::machines_for(const raft::net::Addresses& targets) const {
   return targets.size() > 1 ? targets.size() : voters_;
 }
 
-// The second of two members gets no vote if more voters are wanted (raft/core/role_policy.h).
 size_t Formation::required_voters() const {
   size_t machines = machines_;
   for (const std::string& replica : seen_.replicas) {
     if (machines > 0 && std::ranges::count(list_, replica, &raft::net::Address::text) != 0) machines--;
   }
 
-  const size_t wanted = std::min(machines, voters_);
-  return wanted == 2 && voters_ > 2 ? 1 : wanted;
+  return std::min(machines, voters_);
 }
 
 // --- the archive ---

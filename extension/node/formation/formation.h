@@ -4,7 +4,8 @@
 //   1. A node that is to join shows no database, and founds a separate cluster only through dqlite_found().
 //   2. No empty cluster is founded or shown while the archive may have data.
 //   3. A founder commits nothing until as many members vote as its list calls for, because the loss of one disk would lose the
-//      transaction. That number is stored before the founding, so the rule holds over a restart.
+//      transaction. That number is stored before the founding, so the rule holds over a restart. A cluster that was founded alone
+//      does not wait for a later list of two, unless voters=2.
 //   4. The only member commits nothing while `join=` leads to another cluster, or before those nodes were asked.
 //   5. Every wait has a cause, and ends when that cause ends.
 //
@@ -47,6 +48,10 @@ class Formation {
   // Returns the size of the founder's list. It is 1 without a list, because a later start may have one, and 0 permanently once
   // enough members have voted, or after dqlite_found().
   [[nodiscard]] size_t awaited_machines() const { return machines_; }
+  // Returns the number of voters that the first commit waits for, or 0 if it does not wait for voters.
+  [[nodiscard]] size_t awaited_voters() const {
+    return phase() == Phase::kAwaitingVoters ? required_voters() : 0;
+  }
   // Returns how many machines this node's list calls for, or 0 if it has no list.
   [[nodiscard]] size_t listed_machines() const { return list_.empty() ? 0 : machines_for(list_); }
   // True if the files of a machine that joins must still be compared with the founder's.
@@ -158,7 +163,8 @@ class Formation {
   // Committing.
   size_t machines_;
   size_t stored_machines_ = 0;
-  bool is_released_ = false;  // true if dqlite_found() or a recovery has ended rules 3 and 4
+  bool is_released_ = false;      // true if dqlite_found() or a recovery has ended rules 3 and 4
+  bool keeps_only_vote_ = false;  // true for the exception to rule 3
   bool do_files_differ_ = false;
   bool knows_join_ = false;  // true if this process has used or checked `join=`
   bool checks_listed_ = false;

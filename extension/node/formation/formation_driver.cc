@@ -143,6 +143,7 @@ void FormationDriver::run_background_effects() {
 
     observe();
     (void)perform(step(formation::Tick()), {}, Deadline::max());  // the next tick retries
+    node_->set_awaits_second_voter(formation_.awaited_voters() == 2);
     if (formation_.commit_term() == told_term_) return;
   }
 

@@ -32,11 +32,12 @@ bool is_candidate(const MemberStatus& member) {
   return member.member.role == MemberRole::kStandby && !member.member.pinned && !member.replica.is_standby;
 }
 
-// True if the leader will add voters by itself. Unless only two are wanted, a second voter comes together with a third.
-bool expects_more_voters(const raft::NodeStatus& status) {
+// True if the leader will add voters by itself. Unless only two are wanted or awaited, a second voter comes together with a third.
+bool expects_more_voters(const HealthFacts& facts) {
+  const raft::NodeStatus& status = facts.status;
+  const int64_t least = facts.awaited_voters == 2 ? 2 : std::min<int64_t>(3, status.identity.voters);
   const auto candidates = std::ranges::count_if(status.members, is_candidate);
-  return candidates >= std::min<int64_t>(3, status.identity.voters) &&
-         candidates > std::ranges::count_if(status.members, is_voter);
+  return candidates >= least && candidates > std::ranges::count_if(status.members, is_voter);
 }
 
 bool has_copying_candidate(const raft::NodeStatus& status) {
@@ -151,7 +152,7 @@ void advise_on_founding(const HealthFacts& facts, AdviceList& all) {
   }
 
   if (!facts.status.lacks_founders && facts.missing_voters.empty()) return;
-  if (expects_more_voters(facts.status)) return;
+  if (expects_more_voters(facts)) return;
 
   all.push_back(
       {.text = "if the missing machines have no data, the cluster can begin without them; for that, run",
@@ -176,24 +177,32 @@ void advise_on_only_member(const HealthFacts& facts, AdviceList& all) {
 // leader says that it cannot commit.
 void advise_on_only_voter(const HealthFacts& facts, AdviceList& all) {
   const raft::NodeStatus& status = facts.status;
-  if (!can_change_members(facts) || !facts.is_caught_up || facts.is_empty ||
+  const bool is_leader = status.node_state == raft::NodeState::kLeader;
+  const bool may_be_forming = facts.is_empty && !is_leader;
+  if (!can_change_members(facts) || !facts.is_caught_up || may_be_forming ||
       std::ranges::count_if(status.members, is_voter) != 1 || is_only_member(status) ||
       status.identity.voters == 1)
     return;
-  if (status.is_leader_unfit || expects_more_voters(status) || has_copying_candidate(status)) return;
+  if (status.is_leader_unfit || expects_more_voters(facts) || has_copying_candidate(status)) return;
 
   const bool has_replicas =
       std::ranges::any_of(status.members, [](const MemberStatus& each) { return each.replica.is_standby; });
   Advice advice{"commits are on one disk when they are acknowledged: only " + status.leader_address +
                 " votes, so the newest commits can be lost with that machine; add machines " +
                 (has_replicas ? "without role=standby " : "") +
-                "until three vote, or set voters=1 to accept this"};
+                "until three vote, or set voters=1 on all members to accept this"};
+
+  // Only the leader's `voters` decides the roles, and `dqlite-ctl status` reads the advice of every member.
+  const auto other_machines = std::ranges::count_if(
+      status.members, [](const MemberStatus& each) { return !is_voter(each) && !each.replica.is_standby; });
+  advice.is_failure = is_leader && other_machines == 1 && status.identity.voters > 2;
+
   const auto second = std::ranges::find_if(status.members, [](const MemberStatus& each) {
     return each.member.role == MemberRole::kStandby && !each.replica.is_standby && !is_silent(each) &&
            !each.copy.is_copying;
   });
   if (second != status.members.end()) {
-    advice.text += ". For two voters, of which both must be up for any write, run";
+    advice.text += ". For two voters, of which both must be up for any write, set voters=2 or run";
     advice.command = role_command(second->member.address, "voter");
   }
   all.push_back(std::move(advice));

@@ -28,6 +28,7 @@ struct HealthFacts {
   std::string membership_obstacle;
   // Says that this node leads a new cluster, and commits nothing until more members vote.
   std::string missing_voters;
+  size_t awaited_voters = 0;  // see Formation::awaited_voters
   // Reasons why this node could commit no transaction as the leader, whichever member it came from. They are
   // problems, and a leader hands over.
   std::vector<std::string> storage_faults;

@@ -63,19 +63,21 @@ std::string describe_member(const Result<Table>& health, const std::string& memb
   return "member " + member;
 }
 
-// Returns what it costs to remove `member`, so that `count` members are left, or an empty text. The leader demotes the
-// second of two voters after the removal, so the roles do not show it yet.
+// Returns what it costs to remove `member`, so that `count` members are left, or an empty text. `health` precedes the removal.
 std::string risk_of_removal(const Result<Table>& health, const std::string& member, size_t count) {
+  size_t voters = 0;
   for (size_t row = 0; health && row < health->rows.size(); row++) {
+    const bool is_removed = is_row_of(*health, row, member);
+    if (!is_removed && health->at(row, "role").text == "voter") voters++;
     if (!is_replica(*health, row)) continue;
-    if (is_row_of(*health, row, member)) return "";
+    if (is_removed) return "";
     if (count > 1) count--;
   }
+
   if (count > 2) return "";
-  return std::string(kOneDisk) +
-         (count == 2
-              ? ": of two members that may vote, only the leader votes, unless voters=2 or a role was set"
-              : ": one voter is left");
+  if (count == 2 && (voters == 2 || !health))
+    return "two voters are left, so writes stop while either one is down";
+  return std::string(kOneDisk) + ": one voter is left";
 }
 
 bool has_one_voter(const Result<Table>& health) {

@@ -61,7 +61,7 @@ bool may_await_voters(const raft::NodeStatus& status, int64_t machines) {
   const auto voters = std::ranges::count(status.members, raft::MemberRole::kVoter,
                                          [](const auto& each) { return each.member.role; });
   const int64_t wanted = std::min(machines, static_cast<int64_t>(status.identity.voters));
-  return status.node_state != raft::NodeState::kLeader && wanted > 2 && voters < wanted;
+  return status.node_state != raft::NodeState::kLeader && wanted > 1 && voters < wanted;
 }
 
 // A file that cannot be adopted delays only a first start. In a running cluster, its statements keep their timeouts.

@@ -186,7 +186,7 @@ class UnitsTest(AppTest):
 
         machine.wait_for("dqlite-ctl archive")
         self.install(second)
-        self.set_up_all(f"{PAIR} --archive off")
+        self.set_up_all(f"{PAIR} --archive off --voters 1")
         second.wait_for("dqlite-ctl sql 'SELECT arguments FROM run' | grep upgraded")
 
         machine.run("systemctl stop app dqlite-app; dqlite-ctl setup --undo --yes")

@@ -208,11 +208,32 @@ class FoundingTest(ScratchTest):
         self.start_all([first])
         self.write([first], "INSERT INTO t VALUES('after a restart')")
 
-    def test_a_list_of_two_calls_for_one_voter(self):
-        machines = self.machines(2)
+    def test_a_list_of_two_commits_only_on_both_disks(self):
+        first, second = machines = self.machines(2)
         self.start_all(machines)
         self.write(machines, "CREATE TABLE IF NOT EXISTS t(x)")
-        self.assertEqual(1, machines[0].value(VOTERS))
+        self.assertEqual([2, 2], [machine.value(VOTERS) for machine in machines])
+
+        second.kill()
+        self.assertNotIn("rows", first.ask("INSERT INTO t VALUES('on one disk')"))
+        self.start_all([second])
+        self.write(machines, "INSERT INTO t VALUES('on both')")
+        self.assertEqual(2, first.value(VOTERS))
+
+    def test_a_server_that_gets_a_list_of_two_does_not_depend_on_the_newcomer(self):
+        first, second = self.machines(2)
+        with_list, first.parameters = first.parameters, "timeout=60s"
+        self.start_all([first])
+        self.write([first], "CREATE TABLE IF NOT EXISTS t(x)")
+        first.kill()
+        first.parameters = with_list
+        self.start_all([first])
+        self.write([first], "INSERT INTO t VALUES('before the join')")
+
+        self.start_all([second])
+        wait_until(lambda: "one disk" in (second.status("warning") or ""), "the warning", 60)
+        second.kill()
+        self.write([first], "INSERT INTO t VALUES('after its loss')")
 
     def test_a_machine_that_is_missing_is_named_and_can_be_left_out(self):
         first, second, late = machines = self.machines()

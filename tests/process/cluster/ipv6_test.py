@@ -37,7 +37,7 @@ class Ipv6Test(NetworkMachinesTest):
 
     def test_first_node_advertises_a_name_without_ipv4(self):
         self.name_machines("fd00::")
-        self.launch("--advertise db1", "--join db1")
+        self.launch("--advertise db1 --voters 2", "--join db1 --voters 2")
         self.expect_cluster()
 
     def test_names_that_resolve_after_the_start(self):

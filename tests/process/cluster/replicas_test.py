@@ -264,7 +264,7 @@ class ReplicaTest(ControllingTest):
         replica.kill()
         advice = wait_until(lambda: re.search(".*removed automatically.*dqlite-ctl remove", self.ctl("status", *self.here("n1"), code=None)), "advice")
         self.assertNotIn("add a new machine", advice[0])
-        self.assertIn("one disk", self.ctl("remove", self.addresses["n3"], *self.here("n1"), code=2))
+        self.assertIn("two voters are left", self.ctl("remove", self.addresses["n3"], *self.here("n1"), code=2))
 
     def test_two_machines_fail_over_by_hand_and_with_a_third_automatically(self):
         third, = blocks("deploy.md", "Two machines")

@@ -161,9 +161,9 @@ class FirstContentTest(FilesTest):
         self.assertEqual("configured", self.content("n1/settings"))
 
     def test_a_founder_waits_for_the_files_of_a_machine_that_has_not_joined_yet(self):
-        del self.addresses["n3"]  # so that the founder can commit alone
+        del self.addresses["n3"]
         write(self.directory / "n2/settings", "configured")
-        self.launch_with_files("n1")
+        self.launch_with_files("n1", prefix=["DQLITE_VOTERS=1"])  # so that the founder can commit alone
         self.launch_with_files("n2", prefix=["DQLITE_ROLE=standby"])  # so that n1 is the founder
         self.assertEqual("n2", self.run_number(1).launcher)
         self.expect_content("n1/settings", "configured")

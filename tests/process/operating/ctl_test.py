@@ -9,6 +9,7 @@ import signal
 import sqlite3
 import subprocess
 
+import child
 from child import connect
 from controlling import CTL, ControllingTest, Terminal
 from processes import free_port, wait_until
@@ -348,13 +349,31 @@ class DegradedTest(ControllingTest):
         self.assertIn("already a member", self.ctl("found", "--yes", *self.here("n1"), code=1))
         self.assertIn("nothing to recover", self.ctl("recover", "--yes", *self.here("n1"), code=1))
         self.ctl("role", down, "standby", *self.there("n2"))
-        self.assertRegex(self.ctl("remove", down, *self.there("n2"), code=2), "one disk.*add a new machine first")
+        self.assertRegex(self.ctl("remove", down, *self.there("n2"), code=2), "two voters are left.*add a new machine first")
         removed = self.run_ctl("remove", down, "--yes", "--json", *self.there("n2"))
         self.assertEqual({"members": 2}, json.loads(removed.stdout))
-        self.assertIn("one disk", removed.stderr)
-        wait_until(lambda: all("one disk" in (self.nodes[name].status("warning") or "") for name in ("n1", "n2")), "the warning")
-        self.assertIn("one disk", self.ctl("status", *self.here("n1"), code=None))
+        self.assertIn("writes stop", removed.stderr)
         wait_until(lambda: self.ctl_json("status", *self.here("n1"), code=None)["healthy"], "a healthy cluster")
+        self.expect_voters(self.nodes["n1"], 2)
+
+    def test_status_fails_for_two_members_with_one_voter_until_that_is_chosen(self):
+        self.open("n1").sql("CREATE TABLE t(x)")
+        self.add("n2")
+        self.expect_warning(self.nodes["n1"], "one disk")
+        for name in ("n1", "n2"):
+            self.assertRegex(self.ctl("status", *self.here(name), code=1), "one disk.*voters=1.*voters=2.* role ")
+
+        for voters in (1, 2, 3, 1):
+            for name in ("n1", "n2"):
+                self.nodes.pop(name).end()
+            nodes = [self.idle(), self.idle()]
+            for name, node in zip(("n1", "n2"), nodes):
+                node.send(child.enter, self.uri(name, f"tls={name}.key&voters={voters}"))
+            for name, node in zip(("n1", "n2"), nodes):
+                node.answer()
+                self.nodes[name] = node
+            self.expect_voters(self.nodes["n1"], min(voters, 2))
+            wait_until(lambda: self.ctl_json("status", *self.here("n1"), code=None)["healthy"], f"a healthy cluster with voters={voters}")
 
     def test_without_a_majority_status_and_backup_work_and_changes_fail_until_recover(self):
         self.form()

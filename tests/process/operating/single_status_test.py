@@ -125,7 +125,7 @@ class SingleStatusTest(SingleTest):
     def test_two_machines_move_the_only_vote_as_the_switchover_advises(self):
         del self.addresses["n3"]
         for name in self.addresses:
-            self.launch(name, program=SLEEP)
+            self.launch(name, "--voters", "1", program=SLEEP)
         self.wait_for_waiters(self.run_number(1).launcher, 1)
         first = self.run_number(1).launcher
         second, = set(self.addresses) - {first}

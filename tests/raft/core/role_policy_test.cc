@@ -51,6 +51,14 @@ MemberHealth pinned(MemberHealth each) {
   each.member.pinned = true;
   return each;
 }
+MemberHealth moving(MemberHealth each) {
+  each.member.promote = true;
+  return each;
+}
+MemberHealth leaving(MemberHealth each) {
+  each.is_leaving = true;
+  return each;
+}
 MemberHealth fresh(MemberHealth each) {
   each.steady_ms = 100;
   return each;
@@ -115,11 +123,15 @@ TEST(RolePolicy, the_table) {
       {"with a third that is silent", {leader(1), standby(2), silent(standby(3))}, "nothing"},
       {"with a third", {leader(1), standby(2), standby(3)}, "2 voter"},
       {"with a spare", {leader(1), standby(2), spare(3)}, "3 standby", 0},
-      {"C1: two voters are left", {leader(1), voter(2)}, "2 standby"},
-      {"and the second one leads", {voter(1), leader(2)}, "1 standby"},
-      {"and the follower votes by hand", {leader(1), pinned(voter(2))}, "nothing"},
-      {"and the leader votes by hand", {voter(1), pinned(leader(2))}, "nothing"},
-      {"and the follower is silent", {leader(1), silent(voter(2))}, "nothing"},
+      {"C1: two voters are left", {leader(1), voter(2)}, "nothing"},
+      {"and one of them stops", {leader(1), leaving(voter(2))}, "nothing"},
+      {"and one has a stale mark", {moving(leader(1)), voter(2)}, "nothing"},
+      {"the only vote is moving", {moving(leader(1)), moving(voter(2))}, "2 standby"},
+      {"and the second one leads", {moving(voter(1)), moving(leader(2))}, "1 standby"},
+      {"and the follower votes by hand", {moving(leader(1)), moving(pinned(voter(2)))}, "nothing"},
+      {"and the leader votes by hand", {moving(voter(1)), moving(pinned(leader(2)))}, "nothing"},
+      {"and the follower is silent", {moving(leader(1)), moving(silent(voter(2)))}, "nothing"},
+      {"and a third has joined", {moving(leader(1)), moving(voter(2)), standby(3)}, "3 voter"},
       {"three voters", {leader(1), voter(2), voter(3)}, "nothing"},
       {"three and a standby", {leader(1), voter(2), voter(3), standby(4)}, "nothing"},
       {"a place is free", {leader(1), voter(2), standby(4)}, "4 voter"},
@@ -183,7 +195,8 @@ TEST(RolePolicy, the_table) {
        {in("x", leader(1)), in("y", voter(2)), weighs(9, in("z", voter(3))), in("x", standby(4))},
        "nothing"},
       {"a replica replaces no voter", {leader(1), voter(2), silent(voter(3)), replica(4)}, "nothing"},
-      {"a replica is no third member", {leader(1), voter(2), replica(3)}, "2 standby"},
+      {"a replica is no third member", {leader(1), standby(2), replica(3)}, "nothing"},
+      {"and delays no move", {moving(leader(1)), moving(voter(2)), replica(3)}, "2 standby"},
       {"a replica is no surplus standby",
        {leader(1), voter(2), voter(3), standby(4), replica(5)},
        "nothing",
@@ -202,10 +215,16 @@ TEST(RolePolicy, the_table) {
   }
 }
 
-TEST(RolePolicy, C1_two_voters_stay_if_two_are_wanted_and_four_if_five_are) {
-  CHECK_FALSE(next_role_change({leader(1), voter(2)}, {.voters = 2}));
+TEST(RolePolicy, C1_two_members_change_their_roles_only_if_one_or_two_voters_are_wanted) {
+  for (size_t voters = 1; voters <= 5; voters++) {
+    STRCMP_EQUAL(voters == 1 ? "2 standby" : "nothing",
+                 said(next_role_change({leader(1), voter(2)}, {.voters = voters})).c_str());
+    STRCMP_EQUAL(voters == 2 ? "2 voter" : "nothing",
+                 said(next_role_change({leader(1), standby(2)}, {.voters = voters})).c_str());
+    CHECK_EQUAL(voters == 1, !vote_moves({leader(1), leaving(voter(2))}, {.voters = voters}).empty());
+  }
+  CHECK_FALSE(next_role_change({moving(leader(1)), moving(voter(2))}, {.voters = 2}));
   CHECK_FALSE(next_role_change({leader(1), voter(2), voter(3), voter(4)}, {.voters = 5}));
-  STRCMP_EQUAL("2 standby", said(next_role_change({leader(1), voter(2)}, {.voters = 5})).c_str());
 }
 
 TEST(RolePolicy, a_voter_that_comes_and_goes_is_replaced_once) {

@@ -133,17 +133,18 @@ TEST(NodeMembers, M8_a_leader_that_removes_itself_hands_over_first) {
   LONGS_EQUAL(2, next.node->status().members.size());
 }
 
-TEST(NodeMembers, C1_after_a_removal_the_follower_of_two_can_be_lost_and_removed) {
+TEST(NodeMembers, C1_two_voters_stay_after_a_removal_and_a_transfer) {
   found_three(a, b, c);
   done(a, removal_of(id_of(c)));
   TestNode& leader = leader_of({&a, &b});
   TestNode& follower = &leader == &a ? b : a;
-  const NodeId lost = id_of(follower);
-  follower.kill();
-  leader.write("without the follower");
-  LONGS_EQUAL(1, leader.voters());
-  LONGS_EQUAL(1, done(leader, removal_of(lost)).member_count);
-  leader.write("alone");
+  leader.write("with two");
+  LONGS_EQUAL(2, leader.voters());
+
+  done(leader, {MemberAction::kTransfer, id_of(follower), ""});
+  done(leader, {MemberAction::kTransfer, id_of(follower), ""});
+  write_somewhere({&a, &b}, "after the transfer");
+  LONGS_EQUAL(2, follower.voters());
 }
 
 TEST(NodeMembers, C1_leaders_are_removed_until_one_member_is_left) {
@@ -151,21 +152,13 @@ TEST(NodeMembers, C1_leaders_are_removed_until_one_member_is_left) {
   done(b, removal_of(id_of(a)));
   TestNode& second = leader_of({&b, &c});
   TestNode& last = &second == &b ? c : b;
-  CHECK(eventually([&] { return last.voters() == 1; }));
+  CHECK(eventually([&] { return last.voters() == 2; }));
   second.write("x");
   LONGS_EQUAL(1, done(last, removal_of(id_of(second))).member_count);
   CHECK(is_removed(second));
   write_somewhere({&last}, "alone");
   CHECK(last.state_machine->wait_event("applied x"));
   CHECK_FALSE(last.node->status().members.front().member.pinned);
-}
-
-TEST(NodeMembers, C1_a_vote_that_was_given_by_hand_stays_after_a_removal) {
-  found_three(a, b, c);
-  done(a, role_of(id_of(b), MemberRole::kVoter));
-  done(a, removal_of(id_of(c)));
-  write_somewhere({&a, &b}, "x");
-  LONGS_EQUAL(2, a.voters());
 }
 
 TEST(NodeMembers, M8_a_leader_gives_its_vote_back) {

@@ -71,7 +71,34 @@ TEST(Formation, a_listed_replica_is_not_awaited_as_a_voter) {
   lead({.voters = 1, .replicas = {"other:1"}});
   LONGS_EQUAL(0, node->commit_term());
   lead({.voters = 1, .replicas = {"c:1"}});
+  LONGS_EQUAL(2, node->awaited_voters());
+  lead({.voters = 1, .replicas = {"b:1", "c:1"}});
   LONGS_EQUAL(2, node->commit_term());
+}
+
+TEST(Formation, a_list_of_two_awaits_both_voters_also_after_a_restart) {
+  const raft::net::Addresses pair{{"a", 1}, {"b", 1}};
+  for (const Start& start :
+       {Start{.plan = {.action = StartPlan::Action::kJoin}, .voters = 3, .target = pair},
+        Start{.voters = 3, .awaited_machines = 2, .join = pair}, Start{.voters = 3, .awaited_machines = 2}}) {
+    node.emplace(start, checks);
+    lead({.voters = 1});
+    LONGS_EQUAL(0, node->commit_term());
+    LONGS_EQUAL(2, node->awaited_voters());
+    lead({.voters = 2});
+    LONGS_EQUAL(2, node->commit_term());
+    LONGS_EQUAL(0, node->awaited_voters());
+  }
+}
+
+TEST(Formation, a_server_that_has_worked_alone_awaits_a_list_of_two_only_if_two_voters_are_wanted) {
+  for (const size_t voters : {1U, 2U, 3U}) {
+    node.emplace(Start{.voters = voters, .awaited_machines = 1, .join = {{"a", 1}, {"b", 1}}}, checks);
+    lead({.voters = 1, .is_alone = true, .has_asked_listed = true});
+    LONGS_EQUAL(voters == 2 ? 0 : 2, node->commit_term());
+    lead({.voters = 1});
+    LONGS_EQUAL(voters == 2 ? 2 : 0, node->awaited_machines());
+  }
 }
 
 TEST(Formation, the_only_member_commits_nothing_while_join_leads_to_another_cluster) {

@@ -2,6 +2,7 @@
 
 #include <CppUTest/TestHarness.h>
 
+#include <algorithm>
 #include <string>
 
 #include "extension/node/health/node_condition.h"
@@ -177,6 +178,31 @@ TEST(Health, the_only_member_of_a_join_list_is_told_of_its_one_disk_without_a_wa
   STRCMP_CONTAINS("commits are on one disk", health.advice.at(0).text.c_str());
 }
 
+TEST(Health, two_members_with_one_voter_are_a_failure_until_that_is_chosen) {
+  for (const NodeState state : {kLeader, kFollower}) {
+    HealthFacts facts = healthy_member(state);
+    facts.status.members.pop_back();
+    const auto fails = [&facts] {
+      return std::ranges::any_of(assess_health(facts).advice, &dqlite::extension::Advice::is_failure);
+    };
+    CHECK_FALSE(fails());
+
+    dqlite::raft::MemberStatus& standby = facts.status.members[state == kLeader ? 1 : 0];
+    standby.member.role = MemberRole::kStandby;
+    for (const uint32_t voters : {1U, 2U, 5U, 3U}) {
+      facts.status.identity.voters = voters;
+      CHECK_EQUAL(state == kLeader && voters > 2, fails());
+      CHECK(assess_health(facts).is_ready);
+    }
+
+    standby.member.pinned = true;
+    facts.is_empty = true;
+    CHECK_EQUAL(state == kLeader, fails());
+    standby.replica.is_standby = true;
+    CHECK_FALSE(fails());
+  }
+}
+
 TEST(Health, found_is_advised_only_if_a_machine_is_missing_or_its_copy_has_stalled) {
   HealthFacts facts = healthy_member(kLeader);
   facts.missing_voters = "waiting for voters";
@@ -191,6 +217,9 @@ TEST(Health, found_is_advised_only_if_a_machine_is_missing_or_its_copy_has_stall
   members[1].copy.obstacle.clear();
   members.pop_back();
   CHECK_EQUAL(std::string("found"), assess_health(facts).advice.back().command);
+
+  facts.awaited_voters = 2;
+  CHECK_EQUAL(std::string(""), assess_health(facts).advice.back().command);
 }
 
 TEST(Health, recovery_is_not_advised_while_a_responding_member_has_a_leader) {
