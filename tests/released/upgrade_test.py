@@ -1,11 +1,13 @@
 """A cluster of the previous release becomes one of the present version, node by node, and goes back: nothing is lost."""
 
 import shutil
+import subprocess
 import threading
 import time
 
 from campaign import GuestCampaignTest
 from cluster import Cluster
+from controlling import CTL
 from processes import EXTENSION, IS_LONG, ScratchTest, WritersTest, wait_until
 from releases import PREVIOUS, released
 
@@ -174,6 +176,58 @@ class UpgradeTest(WritersTest):
               end="", flush=True)
         if IS_LONG:  # only the long run has the machine to itself
             self.assertLess(max(upgrade, back), 10 * max(restarts, 0.5))
+
+
+class TwoMembersTest(WritersTest):
+    """The previous release gives two members one vote. An upgrade under writes changes no role, and loses no row."""
+
+    def setUp(self):
+        super().setUp()
+        self.extension = released(PREVIOUS)
+        self.join = f"&join={self.address('n1')},{self.address('n2')}"
+        self.found("n1")
+        for name in ("n1", "n2"):
+            self.begin(name, self.join)
+        self.wait_for_progress(50)
+
+    def upgrade(self, name):
+        self.assertEqual(0, self.workers[name].quit(), name)
+        self.extension = EXTENSION
+        self.begin(name, self.join)
+        self.wait_for_progress(50)
+
+    def ctl(self, name, *words):
+        return subprocess.run([CTL, *words, "--database", self.directory / name, "--timeout", "60s"], capture_output=True, text=True)
+
+    def move_vote(self, name):
+        moved = self.ctl("n2", "transfer", self.address(name))
+        self.assertEqual(0, moved.returncode, moved.stderr)
+        self.assert_only_voter(name)
+
+    def assert_only_voter(self, name):
+        self.assertEqual([self.address(name)], self.workers[name].sql("SELECT address FROM dqlite_cluster WHERE role = 'voter'"))
+
+    def test_the_roles_stay_and_status_fails_until_both_vote(self):
+        for name in ("n1", "n2"):
+            self.upgrade(name)
+            self.assert_only_voter("n1")
+        self.check()
+
+        wait_until(lambda: (status := self.ctl("n2", "status")).returncode == 1 and "one disk" in status.stdout, "the failure of status")
+        self.assertEqual(0, self.ctl("n1", "role", self.address("n2"), "voter").returncode)
+        wait_until(lambda: self.ctl("n1", "status").returncode == 0, "a healthy cluster")
+
+    def test_the_only_vote_moves_between_the_versions_so_that_writes_continue(self):
+        self.upgrade("n2")
+        for name in ("n2", "n1", "n2"):
+            self.move_vote(name)
+        self.assertEqual(0, self.workers["n1"].quit())
+        self.wait_for_progress(50)
+
+        self.begin("n1", self.join)
+        self.wait_for_progress(50)
+        self.move_vote("n1")
+        self.check()
 
 
 class ProposalsTest(GuestCampaignTest):
