@@ -190,4 +190,17 @@ void MemberClient::fail_all(const Status& reason) {
   asks_.clear();
 }
 
+void MemberClient::handle_own_removal(const Status& refusal) {
+  const auto is_other = [this](const Member& member) { return member.id != core_.self(); };
+  const auto count = static_cast<uint32_t>(std::ranges::count_if(core_.configuration().members, is_other));
+  std::erase_if(asks_, [&](const auto& each) {
+    const Ask& ask = each.second;
+    if (ask.change.action != MemberAction::kRemove || ask.change.id != core_.self()) return false;
+
+    ask.completion->complete(MemberAnswer{0, 0, "", count});
+    return true;
+  });
+  fail_all(refusal);
+}
+
 }  // namespace dqlite::raft

@@ -45,6 +45,9 @@ class MemberClient {
   // Repeats the requests that wait, and ends those that are past their deadline. Called once per tick.
   void tick();
   void fail_all(const Status& reason);
+  // Called when this node learns that it was removed, which may be before the leader's reply. Requests for that removal succeed,
+  // and all others fail with `refusal`.
+  void handle_own_removal(const Status& refusal);
   // True if a user of this process has asked to remove this node under its present id.
   [[nodiscard]] bool has_asked_to_leave() const { return leaving_id_ == core_.self(); }
 

@@ -518,7 +518,7 @@ void MemberRuntime::rejoin_as(NodeId id) {
 void MemberRuntime::become_removed() {
   removed_ = true;
   core_.set_may_campaign(false);
-  member_client_.fail_all(refusal_of_removed());
+  member_client_.handle_own_removal(refusal_of_removed());
   lock_client_.fail_all(refusal_of_removed());
   services_.removed();
 }

@@ -65,3 +65,14 @@ TEST(MemberClient, a_leader_that_kept_its_office_is_asked_again) {
   client.tick();
   LONGS_EQUAL(2, asked_here.size());
 }
+
+TEST(MemberClient, a_node_that_learns_of_its_removal_before_the_reply_has_removed_itself) {
+  const MemberCompletion removal = std::make_shared<Completion<Result<MemberAnswer>>>();
+  client.begin({MemberAction::kRemove, 1, ""}, loop.now() + std::chrono::hours(1), removal);
+  client.handle_own_removal({Code::kRefused, "this node was removed"});
+
+  const auto answer = removal->wait(loop.now());
+  CHECK(answer.has_value() && answer->is_ok());
+  LONGS_EQUAL(2, (*answer)->member_count);
+  CHECK(completion->wait(loop.now())->status().code() == Code::kRefused);
+}
