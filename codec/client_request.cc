@@ -114,6 +114,7 @@ Bytes encode(const ClientRequest& request) {
     write_text(out, "");
   }
   if (shape == Shape::kAssign && request.role) writer.u64(*request.role);
+  if (request.allows_stale) writer.u64(1);
   if (has_parameters(shape)) write_parameters(out, request.parameters, layout_of(request.schema));
   end_message(out, begin);
   return out;
@@ -147,6 +148,7 @@ Result<ClientRequest> decode_request(const MessageHeader& header, ByteView body)
     request.text = text;
   }
   if (shape == Shape::kAssign && reader.remaining() >= 8) request.role = reader.u64();
+  if (request.type == RequestType::kDump && reader.remaining() >= 8) request.allows_stale = reader.u64() == 1;
   if (has_parameters(shape)) {
     DQLITE_TRY_VALUE(std::vector<Value> parameters, read_parameters(reader, layout_of(header.schema)));
     request.parameters = std::move(parameters);

@@ -71,6 +71,7 @@ struct ClientRequest {
   std::string_view text{};         // SQL, an address or a database's name; not owned
   std::optional<uint64_t> role{};  // kAssign; unset: a voter
   std::vector<Value> parameters{};
+  bool allows_stale = false;  // kDump; an optional word after the name, which Canonical's clients never send
 };
 
 Bytes encode(const ClientRequest& request);

@@ -59,20 +59,6 @@ Result<uint64_t> write_guest_backup(vfs::StateAccess& state, const BackupTarget&
 
 const char kNodeDirectory[] = "dqlite-node";
 
-Status maybe_read_barrier(const ConnectionNode& node, vfs::NodeAccess& access) {
-  if (!node.connection->options().linearizable) return Status::ok();
-  const std::chrono::milliseconds timeout(node.connection->options().timeout_ms);
-  return access.read_barrier(Clock::now() + timeout).in("read=linearizable");
-}
-
-// Waits as a read on this connection would: after a start until the node shows what it had acknowledged
-// before, and with read=linearizable until it has applied all that is committed.
-Status wait_to_read(const ConnectionNode& node, const vfs::DatabaseAccess& database) {
-  (void)database.state->wait_timed_out({});
-  DQLITE_TRY(database.state->has_state());
-  return maybe_read_barrier(node, *database.node);
-}
-
 // Writes the pages of `listing.databases[number]` to `file`.
 Status write_exported(const ConnectionNode& node, const vfs::ExportListing& listing, size_t number,
                       vfs::BackupFile& file, const Cancel& is_cancelled) {
@@ -185,8 +171,9 @@ Result<uint64_t> fetch_backup(const std::string& location, const raft::tls::Secu
   DQLITE_TRY_VALUE(RemoteNode node,
                    RemoteNode::connect(location.substr(0, slash), security, kConnectTimeout, is_cancelled));
   node.set_timeout(kFirstByteTimeout);
-  const Result<uint64_t> body =
-      node.ask_for_parts({.type = codec::RequestType::kDump, .text = name}, codec::ResponseType::kFiles);
+  const Result<uint64_t> body = node.ask_for_parts(
+      {.type = codec::RequestType::kDump, .text = name, .allows_stale = target.allows_stale},
+      codec::ResponseType::kFiles);
   if (!body) return body.status().in(location);
   FilesAnswer answer(node, *body);
   // Only the first file counts. Others may follow, such as an empty WAL.
@@ -212,10 +199,24 @@ Result<uint64_t> fetch_backup(const std::string& location, const raft::tls::Secu
 Result<BackupTarget> resolve_target(const BackupTarget& given) {
   if (given.unnamed != nullptr) return given;
   DQLITE_TRY_VALUE(std::string path, check_backup_target(given.path));
-  return BackupTarget{std::move(path)};
+  return BackupTarget{.path = std::move(path), .allows_stale = given.allows_stale};
 }
 
 }  // namespace
+
+Result<bool> read_stale_argument(const SqlRow& arguments, size_t index) {
+  if (arguments.size() <= index) return false;
+  if (text_at(arguments, index) == "stale") return true;
+  return Status(
+      Code::kInvalid,
+      "invalid last argument of a backup: expected 'stale', which accepts a copy that may lack recent "
+      "transactions");
+}
+
+Status check_newest(const ConnectionNode& node, const Cancel& is_cancelled) {
+  const std::chrono::milliseconds timeout(node.connection->options().timeout_ms);
+  return await_newest_data(node.connection->node(), timeout, is_cancelled);
+}
 
 Result<std::string> check_backup_target(const std::string& path) {
   const size_t slash = path.rfind('/');
@@ -267,7 +268,14 @@ Result<uint64_t> back_up(sqlite3* handle, const BackupTarget& given, const std::
   DQLITE_TRY_VALUE(const vfs::DatabaseAccess access,
                    connection->node().access_id(connection->name(), connection->database_id(),
                                                 connection->options().timeout_ms));
-  DQLITE_TRY(wait_to_read(node, access));
+  // As any read after a start, this waits until the node shows what it had acknowledged before.
+  (void)access.state->wait_timed_out({});
+  DQLITE_TRY(access.state->has_state());
+  if (!target.allows_stale) {
+    const std::chrono::milliseconds timeout(connection->options().timeout_ms);
+    DQLITE_TRY(await_newest_data(*access.node, timeout, is_cancelled));
+  }
+
   if (access.state->committed().mark.page_count == 0 && access.state->availability())
     return refuse_unwritten(connection->node().directory(), connection->name());
   // A process that has just become the host reads as a guest until its node has caught up.
@@ -291,7 +299,9 @@ Result<SqlRows> back_up_all(const ConnectionNode& node, const CommandCall& call)
                   "dqlite_backup_all('/backup/monday')");
   }
   DQLITE_TRY_VALUE(const std::string target, check_backup_target(path));
-  DQLITE_TRY(maybe_read_barrier(node, node.connection->node()));
+  DQLITE_TRY_VALUE(const bool allows_stale, read_stale_argument(call.arguments, 1));
+  if (!allows_stale) DQLITE_TRY(check_newest(node, call.is_cancelled));
+
   for (int attempt = 1;; attempt++) {
     Result<SqlRows> result = write_all_databases(node, target, call.is_cancelled);
     if (result.status().code() != Code::kBusy || attempt == kBackupAttempts || call.is_cancelled())

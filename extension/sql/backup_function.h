@@ -1,4 +1,4 @@
-// The work of the SQL functions dqlite_backup() and dqlite_backup_all(). Each waits as a read on its connection would,
+// The work of the SQL functions dqlite_backup() and dqlite_backup_all(). Each waits until its node has the newest data,
 // checks the target path, and has the backup written (vfs/database/backup.h). Called on application threads,
 // inside a call of SQLite.
 #pragma once
@@ -21,11 +21,15 @@ inline bool is_file_path(const std::string& path) {
 // Returns the absolute path of the file that is to be written. Its directory must exist, and belong to no node.
 Result<std::string> check_backup_target(const std::string& path);
 
-// The arguments of vfs::BackupFile.
+// The first two are the arguments of vfs::BackupFile.
 struct BackupTarget {
   std::string path;
   std::shared_ptr<vfs::DataFile> unnamed{};
+  bool allows_stale = false;  // true if the node need not confirm that it has all committed transactions
 };
+
+// Reads the optional last argument of a backup, which is at `index`. Returns true for 'stale', and fails for any other value.
+Result<bool> read_stale_argument(const SqlRow& arguments, size_t index);
 
 // Returns the log index of the state that was written. A backup that is cancelled leaves no file.
 Result<uint64_t> back_up(sqlite3* handle, const BackupTarget& given, const std::string& schema,
@@ -37,6 +41,9 @@ Result<uint64_t> back_up_remote(sqlite3* handle, const BackupTarget& given, cons
 
 // Writes all databases of the node, at one position, to the new directory that the call names. Returns a JSON object.
 Result<SqlRows> back_up_all(const ConnectionNode& node, const CommandCall& call);
+
+// Fails as a backup would unless the connection's node has all that the cluster has committed.
+Status check_newest(const ConnectionNode& node, const Cancel& is_cancelled);
 
 // Returns true for 'host:port/name' and 'host/name'.
 bool is_remote_database(const std::string& text);

@@ -111,18 +111,27 @@ Result<SqlRows> client_key_in_directory(sqlite3*, const SqlRow& arguments) {
 }
 
 Result<SqlRows> back_up_for_ctl(sqlite3* handle, const SqlRow& arguments) {
+  DQLITE_TRY_VALUE(const bool allows_stale, read_stale_argument(arguments, 3));
   const auto* descriptor = value_at<int64_t>(arguments, 2);
   const int copy =
       ::fcntl(descriptor == nullptr ? -1 : static_cast<int>(*descriptor), F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
   if (copy < 0) return vfs::failed_call("dup", "the temporary file", errno);
   constexpr bool kMayBeUnlinked = true;
   const BackupTarget target{text_at(arguments, 0),
-                            std::make_shared<vfs::PosixFile>("the temporary file", copy, kMayBeUnlinked)};
+                            std::make_shared<vfs::PosixFile>("the temporary file", copy, kMayBeUnlinked),
+                            allows_stale};
 
   InterruptProbe probe(handle);
   const std::string database = text_at(arguments, 1);
   const auto write = is_remote_database(database) ? back_up_remote : back_up;
   DQLITE_TRY(write(handle, target, database, [&probe] { return probe.is_interrupted(); }));
+  return SqlRows();
+}
+
+Result<SqlRows> check_newest_for_ctl(sqlite3* handle, const SqlRow&) {
+  DQLITE_TRY_VALUE(const ConnectionNode node, node_of_connection(handle));
+  InterruptProbe probe(handle);
+  DQLITE_TRY(check_newest(node, [&probe] { return probe.is_interrupted(); }));
   return SqlRows();
 }
 
@@ -175,6 +184,7 @@ int register_ctl_functions(sqlite3* handle) {
   add("dqlite_ctl_locks", ctl_function<locks_of_node>);
   add("dqlite_ctl_import", ctl_function<import_for_ctl>);
   add("dqlite_ctl_backup", ctl_function<back_up_for_ctl>);
+  add("dqlite_ctl_newest", ctl_function<check_newest_for_ctl>);
   add("dqlite_ctl_check", ctl_function<check_for_ctl>);
   add("dqlite_ctl_restore", ctl_function<restore_for_ctl>);
   add("dqlite_ctl_client_key", ctl_function<client_key_in_directory>);

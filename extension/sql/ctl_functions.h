@@ -10,8 +10,9 @@
 //                                        as dqlite_client_key(), on a node that need not have a database
 //   dqlite_ctl_import(directory, scope, name)
 //                                        see import_functions.h
-//   dqlite_ctl_backup(description, database, descriptor)
+//   dqlite_ctl_backup(description, database, descriptor[, 'stale'])
 //                                        as dqlite_backup(), but writes to an open temporary file
+//   dqlite_ctl_newest()                  fails as dqlite_backup() does if the node may lack recent transactions
 //   dqlite_ctl_check()                   fails if the connection's database would fail the check of an import
 //   dqlite_ctl_restore(path, version)    see restore_file.h
 //   dqlite_ctl_locks(node, ms)           the rows of dqlite_single as JSON, on a node that need not have a database or a leader

@@ -235,10 +235,13 @@ Status interruptible(sqlite3_context* context, ConnectionNode& node, Arguments a
 
 // Runs a function of backup_function.h, and cancels it when the connection is interrupted.
 Status run_backup(sqlite3_context* context, const SqlRow& row, decltype(back_up)* write) {
+  DQLITE_TRY_VALUE(const bool allows_stale, read_stale_argument(row, 2));
+  const BackupTarget target{.path = text_at(row, 0), .allows_stale = allows_stale};
+
   sqlite3* handle = sqlite3_context_db_handle(context);
   InterruptProbe probe(handle);
   bool was_interrupted = false;
-  const Result<uint64_t> written = write(handle, {text_at(row, 0)}, text_at(row, 1), [&] {
+  const Result<uint64_t> written = write(handle, target, text_at(row, 1), [&] {
     was_interrupted = was_interrupted || probe.is_interrupted();
     return was_interrupted;
   });
@@ -425,7 +428,9 @@ constexpr Function kFunctions[] = {
     {"dqlite_drop", 1, SQLITE_DIRECTONLY, kWithNode<drop_by_name>},
     {"dqlite_backup", 1, SQLITE_DIRECTONLY, guarded<backup>},
     {"dqlite_backup", 2, SQLITE_DIRECTONLY, guarded<backup>},
+    {"dqlite_backup", 3, SQLITE_DIRECTONLY, guarded<backup>},
     {"dqlite_backup_all", 1, SQLITE_DIRECTONLY, kWithNode<interruptible<back_up_all>>},
+    {"dqlite_backup_all", 2, SQLITE_DIRECTONLY, kWithNode<interruptible<back_up_all>>},
     {"dqlite_restore", 2, SQLITE_DIRECTONLY, guarded<on_archive<restore_from_archive>>},
     {"dqlite_restore", 3, SQLITE_DIRECTONLY, guarded<on_archive<restore_from_archive>>},
     {"dqlite_restore", 4, SQLITE_DIRECTONLY, guarded<on_archive<restore_from_archive>>},

@@ -15,8 +15,17 @@
 namespace dqlite::ctl {
 namespace {
 
-void warn_if_stale(const Result<std::string>& why_stale) {
-  if (why_stale && !why_stale->empty())
+// Returns the last argument of the functions that write a backup, with its comma.
+std::string stale_argument(Staleness staleness) {
+  return staleness == Staleness::kAllowed ? ", 'stale'" : "";
+}
+
+// A remote node may have an earlier version, which sends its copy without asking the leader.
+void warn_if_stale(Target& target, Staleness staleness) {
+  if (staleness == Staleness::kRefused && target.location().is_local()) return;
+
+  const Result<std::string> why_stale = target.why_stale();
+  if (why_stale.is_ok() && !why_stale->empty())
     std::cerr << "warning: the backup may lack recent transactions: " << one_line(*why_stale) << "\n";
 }
 
@@ -51,18 +60,19 @@ Status back_up_all(const Invocation& invocation) {
     const bool is_empty = opened.code() == Code::kNotFound && target.has_no_database();
     return is_empty ? Status(Code::kNotFound, "backup not written: the node has no database") : opened;
   }
-  const Result<std::string> why_stale = target.why_stale();
   DQLITE_TRY(check_not_stopped());
+  const std::string sql =
+      "SELECT dqlite_backup_all(?" + stale_argument(staleness_of(invocation)) + ") AS json";
   const Result<Table> json = with_progress(
       "writing " + one_line(path), [&target] { target.interrupt(); },
-      [&] { return target.connection().query("SELECT dqlite_backup_all(?) AS json", {path}); });
+      [&] { return target.connection().query(sql, {path}); });
   DQLITE_TRY(json);
   DQLITE_TRY_VALUE(const Table result,
                    target.connection().query(
                        "SELECT ?1 AS directory, json_extract(?2, '$.position') AS position, "
                        "json_extract(?2, '$.databases') AS databases, json_extract(?2, '$.bytes') AS bytes",
                        {path, json->at(0, "json").text}));
-  warn_if_stale(why_stale);
+  warn_if_stale(target, staleness_of(invocation));
   DQLITE_TRY(check_backup_not_stale(path));
   const std::string count = result.at(0, "databases").text;
   invocation.report(result, "wrote " + path + " (" + count + (count == "1" ? " database, " : " databases, ") +
@@ -75,13 +85,12 @@ Status back_up_all(const Invocation& invocation) {
 Status write_any_backup(const Invocation& invocation, const std::string& path) {
   Target& target = invocation.target;
   const std::string store = target.store_of_paged_database();
-  if (store.empty()) return write_backup(target, path);
+  if (store.empty()) return write_backup(target, path, staleness_of(invocation));
 
   const Location location = target.location();
-  const Result<std::string> why_stale = target.why_stale();
   DQLITE_TRY(extract_database(invocation, store, path));
   target.set_database(location.database);
-  warn_if_stale(why_stale);
+  warn_if_stale(target, staleness_of(invocation));
   return Status::ok();
 }
 
@@ -93,8 +102,8 @@ Status back_up_to_output(const Invocation& invocation) {
   SpoolFile spool;
   if (invocation.target.store_of_paged_database().empty()) {
     DQLITE_TRY(spool.open_unnamed());
-    DQLITE_TRY(
-        write_backup(invocation.target, "in " + spool.parent() + " (TMPDIR chooses the directory)", &spool));
+    DQLITE_TRY(write_backup(invocation.target, "in " + spool.parent() + " (TMPDIR chooses the directory)",
+                            staleness_of(invocation), &spool));
   } else {
     DQLITE_TRY(spool.prepare());
     DQLITE_TRY(write_any_backup(invocation, spool.path()));
@@ -113,21 +122,25 @@ Status back_up_to_output(const Invocation& invocation) {
 
 }  // namespace
 
-Status write_backup(Target& target, const std::string& path, const SpoolFile* spool) {
+Staleness staleness_of(const Invocation& invocation) {
+  return invocation.line.flags.contains("allow_stale") ? Staleness::kAllowed : Staleness::kRefused;
+}
+
+Status write_backup(Target& target, const std::string& path, Staleness staleness, const SpoolFile* spool) {
   const std::string activity = "writing " + (spool != nullptr ? "the backup" : one_line(path));
   DQLITE_TRY(
       with_progress(activity, {}, [&target] { return target.open_database(Target::Database::kOnly); }));
-  const Result<std::string> why_stale = target.why_stale();  // a node before 0.3.0 cannot tell
   DQLITE_TRY(check_not_stopped());
   {
     const Progress progress(
         activity, [&target] { target.interrupt(); },
         [&] { return size_text(spool != nullptr ? spool->size_bytes() : size_of_file(path + ".part")); });
-    std::string sql = "SELECT dqlite_backup(?, ?)";
-    if (spool != nullptr) sql = "SELECT dqlite_ctl_backup(?, ?, " + std::to_string(spool->descriptor()) + ")";
-    DQLITE_TRY(target.connection().query(sql, {path, target.backup_source()}));
+    std::string call = "SELECT dqlite_backup(?, ?";
+    if (spool != nullptr) call = "SELECT dqlite_ctl_backup(?, ?, " + std::to_string(spool->descriptor());
+    call += stale_argument(staleness) + ")";
+    DQLITE_TRY(target.connection().query(call, {path, target.backup_source()}));
   }
-  warn_if_stale(why_stale);
+  warn_if_stale(target, staleness);
   return Status::ok();
 }
 

@@ -35,7 +35,7 @@ Status no_stored_files(const std::string& where) {
 
 // `spool` keeps a copy of a store that is not on this machine.
 Result<files::SqlDatabase> open_store(const Invocation& invocation, const std::string& name,
-                                      SpoolFile& spool) {
+                                      Staleness staleness, SpoolFile& spool) {
   Target& target = invocation.target;
   std::error_code ignored;
   if (std::string backup = vfs::with_home(invocation.option("backup")); !backup.empty()) {
@@ -52,12 +52,13 @@ Result<files::SqlDatabase> open_store(const Invocation& invocation, const std::s
   }
   if (!is_past && target.location().is_local()) {
     DQLITE_TRY(target.open_database(Target::Database::kOnly));
+    if (staleness == Staleness::kRefused) DQLITE_TRY(target.connection().query("SELECT dqlite_ctl_newest()"));
     return files::SqlDatabase::open(target.location().directory / name, "vfs=dqlite&may_host=0&mode=ro");
   }
 
   DQLITE_TRY(spool.prepare());
   DQLITE_TRY(is_past ? write_past_state(target, invocation.option("at", "latest"), spool.path()).status()
-                     : write_backup(target, spool.path()));
+                     : write_backup(target, spool.path(), staleness));
   return files::SqlDatabase::open(spool.path(), "vfs=unix&mode=ro&immutable=1");
 }
 
@@ -208,7 +209,8 @@ Status extract_database(const Invocation& invocation, const std::string& store_n
   DQLITE_TRY_VALUE(const files::Place place, directory.locate(file.name));
 
   SpoolFile unused;
-  DQLITE_TRY_VALUE(files::SqlDatabase database, open_store(invocation, store_name, unused));
+  DQLITE_TRY_VALUE(files::SqlDatabase database,
+                   open_store(invocation, store_name, staleness_of(invocation), unused));
   files::Store store(database);
   DQLITE_TRY(database.read([&] {
     DQLITE_TRY(check_not_stale(store, is_chosen, "back it up on that machine with sqlite3")
@@ -254,7 +256,9 @@ Status run_files(const Invocation& invocation) {
   if (action == "unprotected") return list_unprotected_paths(invocation, lock);
 
   SpoolFile spool;
-  DQLITE_TRY_VALUE(files::SqlDatabase database, open_store(invocation, codec::file_store_name(lock), spool));
+  const Staleness staleness = action == "extract" ? staleness_of(invocation) : Staleness::kAllowed;
+  DQLITE_TRY_VALUE(files::SqlDatabase database,
+                   open_store(invocation, codec::file_store_name(lock), staleness, spool));
   files::Store store(database);
   return database.read([&] {
     const size_t path_index = action == "extract" ? 2 : 1;

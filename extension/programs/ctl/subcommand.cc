@@ -67,6 +67,7 @@ constexpr Subcommand kSubcommands[] = {
          "lacks. The exit status is 0 if every voter and standby is ready, even with warnings, and otherwise 1.\n"
          "It is also 1 if the network drops large packets on the way to a voter, or if a problem with --files\n"
          "makes COMMITs fail or keeps the program from starting.\n"
+         "It is 1 if the archive fails or is five minutes behind, or ten seconds behind with a store that has not worked yet.\n"
          "A member that runs but cannot report, because it accepts no clients, counts as ready.\n"
          "The locks of dqlite-run --single follow the members. The exit status is 1 if a program does not serve. The line\n"
          "'failover:' says whether the cluster would survive the loss of the active machine, and does not affect it.\n"
@@ -155,11 +156,11 @@ constexpr Subcommand kSubcommands[] = {
      .arguments =
          "[list [PATH] | extract DIRECTORY [PATH] | choose | deleted | unprotected | accept-loss PATH...]",
      .most_arguments = std::numeric_limits<size_t>::max(),
-     .options = {"single", "backup", "archive", "at", "force"},
+     .options = {"single", "backup", "archive", "at", "force", "allow_stale"},
      .summary = "list or extract the files of dqlite-run --files",
      .details =
          "  list (the default)        show the stored files, or those below PATH\n"
-         "  extract                   write them to the new DIRECTORY\n"
+         "  extract                   write them to the new DIRECTORY; needs a majority or --allow-stale\n"
          "  choose                    let the cluster store this machine's files, if it has none yet or has other --files\n"
          "                            options; asks for confirmation; needs --force if another machine has changes that\n"
          "                            could not be stored\n"
@@ -194,11 +195,12 @@ constexpr Subcommand kSubcommands[] = {
      .arguments = "FILE | --all DIRECTORY",
      .least_arguments = 1,
      .most_arguments = 1,
-     .options = {"all"},
+     .options = {"all", "allow_stale"},
      .summary = "copy one database, or all at one position, to plain SQLite files",
      .details =
          "Reads and writes continue meanwhile. FILE must not exist. After a failure or Ctrl-C no file is left.\n"
-         "Needs no leader, and warns if the node may lack recent transactions.\n\n"
+         "The copy has all transactions that were committed before. Without a majority the command fails, unless\n"
+         "--allow-stale accepts the data that the node has.\n\n"
          "If FILE is -, the database goes to standard output and the result to standard error. The copy is first made\n"
          "in TMPDIR or /var/tmp, which must have room for it, or in dqlite-node if no such directory is writable.\n\n"
          "With --all it copies every database to the new DIRECTORY, as of one position of the Raft log, and prints\n"
@@ -293,8 +295,9 @@ constexpr Subcommand kSubcommands[] = {
          "Foreign keys are enforced, except in DROP TABLE and RENAME TO, which change no rows of other tables.\n"
          "PRAGMA foreign_keys = OFF, or ON outside a transaction, overrides this for all later statements.\n\n"
          "NULL is printed as -, and in the shell as NULL. A blob, or a text that contains NUL, is printed in hexadecimal.\n"
-         "--json prints one array for each statement that returns rows, or [] if none does. The whole result is held in\n"
-         "memory.\n\n"
+         "--json prints one array for each statement that returns rows, or [] if none does. A large result is printed as it\n"
+         "arrives, so check the exit status. Standard input is read to its end first. A statement may have up to 100 MB,\n"
+         "or 64 MB with --node, and a script up to a third of the machine's memory.\n\n"
          "With --node, ATTACH, VACUUM INTO and the functions that write files do not work, a client key cannot use\n"
          "PRAGMA writable_schema, and an integer in a column of the type BOOLEAN is printed as 0 or 1.",
      .example = "'SELECT count(*) FROM orders' --database /var/lib/app/app.db",

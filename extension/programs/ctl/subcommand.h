@@ -85,8 +85,12 @@ Result<Table> write_past_state(Target& target, const std::string& moment, const 
 uint64_t size_of_file(const std::string& path);  // 0 if there is no such file
 Table file_result(const std::string& path);
 Status back_up(const Invocation& invocation);
+// Says whether a copy may come from a node that cannot confirm that it has all committed transactions.
+enum class Staleness : uint8_t { kRefused, kAllowed };
+Staleness staleness_of(const Invocation& invocation);
 // With a `spool`, the backup is written to that file, and `path` only describes it in messages.
-Status write_backup(Target& target, const std::string& path, const SpoolFile* spool = nullptr);
+Status write_backup(Target& target, const std::string& path, Staleness staleness,
+                    const SpoolFile* spool = nullptr);
 // restore_command.cc
 Status restore(const Invocation& invocation);
 

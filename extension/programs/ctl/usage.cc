@@ -33,6 +33,7 @@ constexpr Option kOptions[] = {
     {"archive", "LOCATION", "read this archive without a node; --database is then a name (DQLITE_ARCHIVE)",
      "bucket store"},
     {"all", "", "copy every database to the new DIRECTORY", "a"},
+    {"allow_stale", "", "accept a copy that may lack recent transactions, as without a majority", "stale"},
     {"at", "MOMENT", "the past state that is written", "time timestamp position"},
     {"backup", "PATH", "read the directory of 'backup --all', without a node"},
     {"to", "FILE", "the new file for that state", "o out output"},

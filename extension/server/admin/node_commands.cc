@@ -150,7 +150,7 @@ Result<std::string> describe_damage(LocalNode& node, const CommandCall& call) {
 
   return "Missing or corrupt on this node: " + base::name_list(names, kMaxDamagedNames) +
          ". Another member may have the last intact copy, so keep its directory until 'dqlite-ctl verify' succeeds here. "
-         "Save each such database there with 'dqlite-ctl backup FILE', and load it here after the recovery with "
+         "Save each such database there with 'dqlite-ctl backup FILE --allow-stale', and load it here after the recovery with "
          "'dqlite-ctl restore FILE'.";
 }
 

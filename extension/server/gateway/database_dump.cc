@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <atomic>
 #include <chrono>
 #include <filesystem>
@@ -22,6 +23,8 @@ constexpr char kDumpPrefix[] = "dump-";
 constexpr size_t kDumpPart = 256 << 10;
 constexpr uint64_t kMostBytes = (32ULL << 30) - (1 << 20);
 constexpr uint64_t kUnknownDatabase = 1002;  // as in Canonical's dqlite
+// The node's own timeout may be an hour, and the request has none.
+constexpr std::chrono::milliseconds kLongestDumpWait{10000};
 
 uint64_t size_of(vfs::Database& database) {
   const vfs::DatabaseView view = database.committed();
@@ -56,11 +59,28 @@ void remove_old_dumps(const std::string& node_directory) {
   }
 }
 
-Failure send_dump(LocalNode& node, ClientSocket& socket, std::string_view name) {
+Status await_newest_data(vfs::NodeAccess& node, std::chrono::milliseconds timeout,
+                         const Cancel& is_cancelled) {
+  const Status confirmed = node.read_barrier(Clock::now() + timeout, is_cancelled);
+  if (confirmed.is_ok()) return Status::ok();
+  return {
+      Code::kRefused,
+      "the copy might lack recent transactions, and was not written: " + confirmed.message() +
+          "; use a member that reaches a majority, or accept an old copy with dqlite-ctl's --allow-stale, "
+          "dqlite_backup(path, 'main', 'stale') or dqlite_backup_all(path, 'stale')"};
+}
+
+Failure send_dump(LocalNode& node, ClientSocket& socket, const codec::ClientRequest& request) {
   static std::atomic<uint64_t> count{0};
+  const std::string_view name = request.text;
+  const std::chrono::milliseconds timeout(node.settings().timeout_ms);
   // As any read after a start, this waits until the node shows what it had acknowledged before.
-  (void)node.storage().replication().leadership().wait_timed_out(
-      std::chrono::milliseconds(node.settings().timeout_ms));
+  (void)node.storage().replication().leadership().wait_timed_out(timeout);
+  if (!request.allows_stale) {
+    const Status newest = await_newest_data(node.access(), std::min(timeout, kLongestDumpWait), {});
+    if (!newest.is_ok()) return failure_of(newest);
+  }
+
   const vfs::SharedDatabase database = node.databases().find_name(std::string(name));
   if (Status there = database == nullptr ? Status::ok() : node.storage().replication().has_state(); !there)
     return failure_of(there);

@@ -3,12 +3,14 @@
 // The file is first written into the node's own directory, as dqlite_backup() does it
 // (vfs/database/backup.h), and is unlinked before it is sent. So it is whole and checked before its first
 // byte leaves, needs no memory whatever its size, and a slow client delays neither commits nor checkpoints.
-// Runs on the client's thread; any member answers.
+// Runs on the client's thread. Any member answers, once it has all that the cluster has committed.
 #pragma once
 
+#include <chrono>
 #include <string>
 
 #include "codec/base/status.h"
+#include "codec/client_request.h"
 #include "extension/node/local_node.h"
 #include "extension/server/gateway/client_socket.h"
 #include "extension/server/gateway/failure.h"
@@ -18,7 +20,11 @@ namespace dqlite::extension {
 // Deletes files that a killed process left behind.
 void remove_old_dumps(const std::string& node_directory);
 
-Failure send_dump(LocalNode& node, ClientSocket& socket, std::string_view name);
+Failure send_dump(LocalNode& node, ClientSocket& socket, const codec::ClientRequest& request);
+
+// Waits until `node` has applied all that the cluster has committed. The failure says how to accept a stale backup. Any thread.
+Status await_newest_data(vfs::NodeAccess& node, std::chrono::milliseconds timeout,
+                         const Cancel& is_cancelled);
 
 // The refusal to back up a database that was never written. An empty backup would hide a misspelt name.
 

@@ -169,7 +169,7 @@ Failure ClientSession::handle(const ClientRequest& request) {
     case RequestType::kQuerySql:
       return database_.handle(request);
     case RequestType::kDump:
-      return send_dump(node_, socket_, request.text);
+      return send_dump(node_, socket_, request);
     case RequestType::kCluster:
       return cluster_.members(request);
     case RequestType::kDescribe:

@@ -375,7 +375,7 @@ class DegradedTest(ControllingTest):
             self.expect_voters(self.nodes["n1"], min(voters, 2))
             wait_until(lambda: self.ctl_json("status", *self.here("n1"), code=None)["healthy"], f"a healthy cluster with voters={voters}")
 
-    def test_without_a_majority_status_and_backup_work_and_changes_fail_until_recover(self):
+    def test_without_a_majority_status_and_a_stale_backup_work_and_changes_fail_until_recover(self):
         self.form()
         self.nodes["n1"].insert(1)
         self.ctl("backup", "before.db", *self.here("n1"))
@@ -386,7 +386,7 @@ class DegradedTest(ControllingTest):
             said = self.ctl("status", *where, code=1)
             self.assertRegex(said, r"leaderless(.|\n)*no leader is known(.|\n)*dqlite-ctl recover --database")
             self.assertNotIn("dqlite-ctl remove", said)
-        self.assertIn("may lack recent transactions", self.ctl("backup", "b.db", *self.there("n1")))
+        self.assertIn("may lack recent transactions", self.ctl("backup", "b.db", "--allow-stale", *self.there("n1")))
         self.assertEqual(["1"], self.stock("b.db", "SELECT x FROM t"))
         self.assertEqual([{"x": 1}], self.ctl_json("sql", "SELECT x FROM t", *self.here("n1")))
         self.ctl("key", "c.pem", "--client", "web", *self.here("n1"))

@@ -128,12 +128,12 @@ class GuestCallsTest(Guests):
         self.assertEqual("10000 100\n", said)
 
     def test_G40_a_guest_writes_its_backup_itself(self):
-        """The host is stopped meanwhile, so it cannot have written the file."""
+        """The host is stopped meanwhile, so it cannot have written the file. It cannot confirm the newest data either."""
         guest = self.enter("guest")
         guest.run(f"{ROWS} SELECT dqlite_checkpoint(); DELETE FROM t WHERE rowid % 3 = 0; {ROWS} SELECT dqlite_backup('first.db');")
         index = self.host.run("SELECT dqlite_checkpoint() IS NULL, dqlite_backup('by_host.db');")
         self.host.hold()
-        self.assertEqual(index, guest.run("SELECT 0, dqlite_backup('second.db');"))
+        self.assertEqual(index, guest.run("SELECT 0, dqlite_backup('second.db', 'main', 'stale');"))
         for name in ("first.db", "second.db"):
             self.assertEqual((self.directory / "by_host.db").read_bytes(), (self.directory / name).read_bytes(), name)
 
