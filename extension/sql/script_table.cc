@@ -5,7 +5,6 @@
 #include <optional>
 #include <string>
 #include <utility>
-#include <vector>
 
 #include "extension/server/gateway/client_rights.h"
 #include "extension/server/gateway/sql_text.h"
@@ -170,8 +169,9 @@ class ShellCursor : public sqlite3_vtab_cursor {
     const auto* text = reinterpret_cast<const char*>(sqlite3_value_text(values[1]));
     if (action == nullptr || text == nullptr) return SQLITE_MISUSE;
 
-    messages_.clear();
-    next_part_ = 0;
+    // The rest of an answer that was not read would be taken for the next one.
+    if (table().leader.has_more_rows()) table().leader.close();
+
     const std::chrono::milliseconds timeout(sqlite3_value_int64(values[2]));
     const std::optional<RemoteFailure> failure = act(action, text, timeout);
     return failure ? table().fail(failure->code, failure->message) : take_message();
@@ -201,7 +201,7 @@ class ShellCursor : public sqlite3_vtab_cursor {
                                    std::chrono::milliseconds timeout) {
     ShellConnection& leader = table().leader;
     if (action == "connect") return leader.connect(table().handle, text, timeout);
-    if (action == "query") return leader.query(text, timeout, messages_);
+    if (action == "query") return leader.query(text, timeout);
     if (action == "execute") return leader.execute(text);
     leader.close();
     return std::nullopt;
@@ -210,17 +210,18 @@ class ShellCursor : public sqlite3_vtab_cursor {
   int take_message() {
     rows_ = {};
     row_ = column_ = 0;
-    if (next_part_ == messages_.size()) return SQLITE_OK;
+    if (!table().leader.has_more_rows()) return SQLITE_OK;
+    if (const std::optional<RemoteFailure> failure = table().leader.receive(message_))
+      return table().fail(failure->code, failure->message);
 
-    Result<codec::ClientRows> decoded = codec::decode_rows(messages_[next_part_++]);
+    Result<codec::ClientRows> decoded = codec::decode_rows(message_);
     if (!decoded.is_ok()) return table().fail(SQLITE_ERROR, decoded.status().message());
     rows_ = std::move(*decoded);
     return SQLITE_OK;
   }
 
-  std::vector<Bytes> messages_;
-  size_t next_part_ = 0;    // the index of the next message to decode
-  codec::ClientRows rows_;  // points into `messages_`
+  Bytes message_;
+  codec::ClientRows rows_;  // points into `message_`
   size_t row_ = 0;
   size_t column_ = 0;
 };

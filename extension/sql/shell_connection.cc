@@ -64,13 +64,28 @@ std::optional<RemoteFailure> ShellConnection::execute(const std::string& sql) {
   return failure_of(done.status());
 }
 
-std::optional<RemoteFailure> ShellConnection::query(const std::string& sql, std::chrono::milliseconds limit,
-                                                    std::vector<Bytes>& messages) {
+std::optional<RemoteFailure> ShellConnection::query(const std::string& sql, std::chrono::milliseconds limit) {
   if (node_ == nullptr) return not_connected();
 
-  Status answered = node_->send_request({.type = codec::RequestType::kQuerySql, .schema = 1, .text = sql});
-  if (answered.is_ok()) answered = receive_rows(limit, messages);
-  if (answered.code() == Code::kBusy) return failure_after_interrupt(sql, !messages.empty());
+  const Statement statement{may_write(sql), limit};
+  const Status sent = node_->send_request({.type = codec::RequestType::kQuerySql, .schema = 1, .text = sql});
+  if (sent.code() == Code::kBusy) return failure_after_interrupt(statement);
+  if (!sent.is_ok()) return failure_of(sent);
+
+  running_ = statement;
+  return std::nullopt;
+}
+
+std::optional<RemoteFailure> ShellConnection::receive(Bytes& message) {
+  const Result<bool> is_last = receive_rows(running_->limit, message);
+  if (is_last.is_ok() && !*is_last) {
+    running_->has_rows = true;
+    return std::nullopt;
+  }
+
+  const Statement statement = *std::exchange(running_, std::nullopt);
+  const Status answered = is_last.status();
+  if (answered.code() == Code::kBusy) return failure_after_interrupt(statement);
 
   std::optional<RemoteFailure> failure;
   if (!answered.is_ok()) failure = failure_of(answered);
@@ -83,15 +98,13 @@ std::optional<RemoteFailure> ShellConnection::query(const std::string& sql, std:
   return failure;
 }
 
-// kBusy: the leader has confirmed an interrupt. kRefused: it has sent an error.
-Status ShellConnection::receive_rows(std::chrono::milliseconds limit, std::vector<Bytes>& messages) {
-  while (true) {
-    DQLITE_TRY(await_message(limit));
-    DQLITE_TRY_VALUE(const ByteView message, node_->receive(codec::ResponseType::kRows));
-    DQLITE_TRY_VALUE(const codec::ClientRows rows, codec::decode_rows(message));
-    messages.emplace_back(message.begin(), message.end());
-    if (rows.is_last) return Status::ok();
-  }
+// Returns true for the last message. kBusy: the leader has confirmed an interrupt. kRefused: it has sent an error.
+Result<bool> ShellConnection::receive_rows(std::chrono::milliseconds limit, Bytes& message) {
+  DQLITE_TRY(await_message(limit));
+  DQLITE_TRY_VALUE(const ByteView received, node_->receive(codec::ResponseType::kRows));
+  DQLITE_TRY_VALUE(const codec::ClientRows rows, codec::decode_rows(received));
+  message.assign(received.begin(), received.end());
+  return rows.is_last;
 }
 
 Status ShellConnection::await_message(std::chrono::milliseconds limit) {
@@ -115,11 +128,11 @@ RemoteFailure ShellConnection::failure_of(const Status& status) {
   return {vfs::kNotLeader, leader + " cannot serve as the leader any more: " + status.message()};
 }
 
-RemoteFailure ShellConnection::failure_after_interrupt(const std::string& sql, bool has_rows) {
-  if (!may_write(sql)) return {SQLITE_INTERRUPT, "interrupted"};
+RemoteFailure ShellConnection::failure_after_interrupt(const Statement& statement) {
+  if (!statement.may_write) return {SQLITE_INTERRUPT, "interrupted"};
 
   // The leader completes a statement whose RETURNING clause has produced rows.
-  if (has_rows) {
+  if (statement.has_rows) {
     close();
     return {vfs::kLeadershipLost, "interrupted while the rows were arriving"};
   }

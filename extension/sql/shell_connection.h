@@ -15,7 +15,6 @@
 #include <memory>
 #include <optional>
 #include <string>
-#include <vector>
 
 #include "extension/sql/leader_database.h"
 
@@ -30,24 +29,37 @@ class ShellConnection {
   // `timeout` also limits later waits for the write lock, and for the confirmation of an interrupt.
   std::optional<RemoteFailure> connect(sqlite3* handle, std::string location,
                                        std::chrono::milliseconds timeout);
-  // Runs one statement, and stores the messages that have its rows. `limit` applies to the wait for each message.
-  std::optional<RemoteFailure> query(const std::string& sql, std::chrono::milliseconds limit,
-                                     std::vector<Bytes>& messages);
+  // Begins one statement. `limit` applies to the wait for each message.
+  std::optional<RemoteFailure> query(const std::string& sql, std::chrono::milliseconds limit);
+  // True from `query` until `receive` has failed or has returned the last message.
+  [[nodiscard]] bool has_more_rows() const { return running_.has_value(); }
+  // Waits for the next message with rows of that statement.
+  std::optional<RemoteFailure> receive(Bytes& message);
   // Runs statements that return no rows and take no time. They cannot be cancelled.
   std::optional<RemoteFailure> execute(const std::string& sql);
-  void close() { node_.reset(); }
+  void close() {
+    node_.reset();
+    running_.reset();
+  }
 
  private:
+  struct Statement {
+    bool may_write = false;
+    std::chrono::milliseconds limit{0};
+    bool has_rows = false;
+  };
+
   Status open(const std::string& member, const raft::tls::Security& security, const std::string& database);
-  Status receive_rows(std::chrono::milliseconds limit, std::vector<Bytes>& messages);
+  Result<bool> receive_rows(std::chrono::milliseconds limit, Bytes& message);
   Status await_message(std::chrono::milliseconds limit);
   RemoteFailure failure_of(const Status& status);
-  RemoteFailure failure_after_interrupt(const std::string& sql, bool has_rows);
+  RemoteFailure failure_after_interrupt(const Statement& statement);
 
   const Cancel is_cancelled_;
   std::chrono::milliseconds timeout_{0};
   bool is_connecting_ = false;
   std::unique_ptr<RemoteNode> node_;  // null if the connection is closed
+  std::optional<Statement> running_;
 };
 
 }  // namespace dqlite::extension

@@ -12,6 +12,7 @@
 #include "codec/base/quoting.h"
 #include "codec/base/sql_words.h"
 #include "extension/programs/ctl/line_input.h"
+#include "extension/programs/ctl/result_text.h"
 #include "extension/programs/ctl/shell_session.h"
 #include "extension/programs/ctl/standard_streams.h"
 #include "extension/programs/ctl/terminal.h"
@@ -72,23 +73,6 @@ Table with_visible_nulls(Table table) {
     }
   }
   return table;
-}
-
-// Writes in small parts, so that Ctrl-C ends a long output.
-Status write_rows(std::string_view text) {
-  constexpr size_t kPartBytes = 4096;
-  while (!text.empty()) {
-    const ssize_t count = ::write(STDOUT_FILENO, text.data(), std::min(text.size(), kPartBytes));
-    if (count < 0 && errno != EINTR)
-      return {Code::kIo, "the statement has succeeded, but its rows cannot be written to standard output"};
-
-    if (count > 0) text.remove_prefix(static_cast<size_t>(count));
-    if (!text.empty() && !wait_until_writable(STDOUT_FILENO)) {
-      std::cerr << "\n";
-      return {Code::kBusy, "interrupted; the statement has succeeded, but not all of its rows were printed"};
-    }
-  }
-  return Status::ok();
 }
 
 // A script may reach the terminal by a paste or through `ssh -tt`. It must stop at an error, like one from a pipe. So the shell
@@ -218,15 +202,24 @@ class Shell {
   }
 
   Status run_statement(const std::string& sql) {
-    DQLITE_TRY_VALUE(const ShellSession::Answer answer, session_.run(sql));
+    const bool shows_nulls = !invocation_.wants_json() && ::isatty(STDOUT_FILENO) == 1;
+    const auto shown = [shows_nulls](const Table& part) {
+      return shows_nulls ? with_visible_nulls(part) : part;
+    };
+    ResultText text(invocation_.wants_json());
+
+    // After Ctrl-C the rows are dropped, until the statement is cancelled and its outcome is known.
+    const auto print_part = [&](const Table& part) -> Status {
+      const Status written = stop_signal() == 0 ? write_rows(text.of_part(shown(part))) : Status::ok();
+      if (written.code() != Code::kIo) return Status::ok();
+      return {Code::kIo, "cannot write the rows to standard output; the statement may have taken effect"};
+    };
+    DQLITE_TRY_VALUE(const ShellSession::Answer answer, session_.run(sql, print_part));
     if (answer.table.rows.empty()) {
       std::cerr << answer.summary << "\n";
       return Status::ok();
     }
-
-    if (invocation_.wants_json()) return write_rows(json_array(answer.table) + "\n");
-    if (::isatty(STDOUT_FILENO) == 1) return write_rows(aligned_text(with_visible_nulls(answer.table)));
-    return write_rows(aligned_text(answer.table));
+    return write_rows(text.of_last_part(shown(answer.table)));
   }
 
   Status run_command(const std::string& name, const std::string& line) {

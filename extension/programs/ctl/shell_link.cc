@@ -30,10 +30,10 @@ class LocalLink : public ShellLink {
 
   Result<bool> reconnect_if_lost() override { return false; }
 
-  Result<Table> run(const std::string& sql) override {
-    Result<Table> result = connection_.query(sql);
-    if (!result.is_ok()) return with_link_code(result.status(), connection_);
-    return result;
+  Result<Table> run(const std::string& sql, const TakeRows& take_part) override {
+    Result<Table> result = connection_.query(sql, {}, take_part);
+    if (result.is_ok() || result.status().code() == Code::kIo) return result;  // a failure of `take_part`
+    return with_link_code(result.status(), connection_);
   }
 
   Result<bool> has_transaction() override { return connection_.has_open_transaction(); }
@@ -93,8 +93,8 @@ class RemoteLink : public ShellLink {
     return true;
   }
 
-  Result<Table> run(const std::string& sql) override {
-    return call("query", sql, std::chrono::milliseconds(target_.long_answer_ms()));
+  Result<Table> run(const std::string& sql, const TakeRows& take_part) override {
+    return call("query", sql, std::chrono::milliseconds(target_.long_answer_ms()), take_part);
   }
 
   // The protocol does not report a transaction, but BEGIN fails within one. The SELECT comes first, because the leader fails it
@@ -128,14 +128,16 @@ class RemoteLink : public ShellLink {
     return std::max<Clock::duration>(std::chrono::milliseconds(target_.wait_ms()), kShortestAttempt);
   }
 
-  Result<Table> call(const std::string& action, const std::string& text, Clock::duration limit = {}) {
-    Table table;
+  Result<Table> call(const std::string& action, const std::string& text, Clock::duration limit = {},
+                     const TakeRows& take_part = {}) {
+    RowCollector rows(take_part);
     SqlConnection& connection = target_.connection();
     const Status done = connection.for_each_row(
         "SELECT number, name, value FROM dqlite_ctl_shell(?, ?, ?)",
         {action, text, std::to_string(limit / std::chrono::milliseconds(1))},
-        [&table](std::vector<Cell> value) { add_remote_value(table, std::move(value)); });
-    if (done.is_ok()) return table;
+        [&rows](std::vector<Cell> value) { return rows.add_remote(std::move(value)); });
+    if (done.is_ok()) return rows.finish();
+    if (done.code() == Code::kIo) return done;  // a failure of `take_part`
 
     if (connection.last_code() == vfs::kNotLeader) return Status(Code::kNotLeader, done.message());
     return with_link_code(done, connection);

@@ -22,8 +22,8 @@ class ShellLink {
 
   // Replaces a lost connection, and then returns true. Must not be called within a transaction.
   virtual Result<bool> reconnect_if_lost() = 0;
-  // Runs one statement.
-  virtual Result<Table> run(const std::string& sql) = 0;
+  // Runs one statement. If `take_part` is set, it returns only the last part of a large result. Its failures must be kIo.
+  virtual Result<Table> run(const std::string& sql, const TakeRows& take_part) = 0;
   // True if a transaction is open. A failure says why the leader has ended it.
   virtual Result<bool> has_transaction() = 0;
   // Ends any open transaction.

@@ -1,5 +1,6 @@
 #include "extension/programs/ctl/shell_session.h"
 
+#include <optional>
 #include <thread>
 #include <utility>
 
@@ -36,7 +37,7 @@ std::string words_of_statement(const std::string& sql) {
 
 ShellSession::ShellSession(ShellLink& link, int timeout_ms)
     : link_(link), timeout_ms_(timeout_ms), foreign_keys_([&link](const std::string& sql) -> Result<bool> {
-        DQLITE_TRY_VALUE(const Table result, link.run(sql));
+        DQLITE_TRY_VALUE(const Table result, link.run(sql, {}));
         return !result.rows.empty() && result.rows[0][0].text == "1";
       }) {}
 
@@ -60,13 +61,13 @@ ShellSession::Kind ShellSession::kind_of(const std::string& sql) {
   return Kind::kRollback;
 }
 
-Result<ShellSession::Answer> ShellSession::run(const std::string& sql) {
+Result<ShellSession::Answer> ShellSession::run(const std::string& sql, const TakeRows& take_part) {
   const Kind kind = kind_of(sql);
   if (transaction_ != Transaction::kOpen) has_error_ = false;
   if (transaction_ == Transaction::kFailed) return run_in_failed_transaction(kind);
   DQLITE_TRY(confirm_commit(sql, kind));
 
-  Result<Table> result = run_with_retries(sql, kind);
+  Result<Table> result = run_with_retries(sql, kind, take_part);
   if (!result.is_ok()) return after_failure(sql, kind, result.status());
 
   tried_commit_.clear();
@@ -129,23 +130,31 @@ Status ShellSession::confirm_commit(const std::string& sql, Kind kind) {
 
 // --- running ---
 
-Result<Table> ShellSession::run_with_retries(const std::string& sql, Kind kind) {
+Result<Table> ShellSession::run_with_retries(const std::string& sql, Kind kind, const TakeRows& take_part) {
   constexpr std::chrono::milliseconds kRetryInterval{100};
   const Deadline deadline = Clock::now() + std::chrono::milliseconds(timeout_ms_);
+  bool has_passed_rows = false;
   const auto attempt = [&]() -> Result<Table> {
     const Status ready = prepare(sql, kind);
     // Only the outcome of the preparation is unknown, because the statement was not sent.
     if (ready.code() == Code::kUnknown) return Status(Code::kNotLeader, ready.message());
     DQLITE_TRY(ready);
 
-    const Progress progress("running", [this] { link_.interrupt(); });
-    return link_.run(sql);
+    const auto interrupt = [this] { link_.interrupt(); };
+    std::optional<Progress> progress(std::in_place, "running", interrupt);
+    if (!take_part) return link_.run(sql, {});
+
+    return link_.run(sql, [&](const Table& part) {
+      // The progress line would end up between the rows.
+      if (!std::exchange(has_passed_rows, true)) progress.emplace("", interrupt);
+      return take_part(part);
+    });
   };
 
   while (true) {
     Result<Table> result = attempt();
     const bool may_retry = result.status().code() == Code::kNotLeader && transaction_ == Transaction::kNone;
-    if (!may_retry || stop_signal() != 0 || Clock::now() >= deadline) return result;
+    if (!may_retry || has_passed_rows || stop_signal() != 0 || Clock::now() >= deadline) return result;
     std::this_thread::sleep_for(kRetryInterval);
   }
 }
@@ -181,7 +190,7 @@ Status ShellSession::ensure_connection() {
   DQLITE_TRY(foreign_keys_.after_reconnect());
   if (!foreign_key_setting_.empty()) {
     // SQLite may have refused the setting the first time, too.
-    Status repeated = link_.run(foreign_key_setting_).status();
+    Status repeated = link_.run(foreign_key_setting_, {}).status();
     if (!repeated.is_ok() && repeated.code() != Code::kRefused) return repeated;
   }
   lacks_settings_ = false;
@@ -232,7 +241,7 @@ std::string ShellSession::summary_of(Kind kind) {
 }
 
 std::string ShellSession::value_of(const std::string& sql) {
-  const Result<Table> result = link_.run(sql);
+  const Result<Table> result = link_.run(sql, {});
   return result.is_ok() && !result->rows.empty() ? result->rows[0][0].text : "";
 }
 

@@ -30,8 +30,8 @@ class ShellSession {
   ShellSession(const ShellSession&) = delete;
   ShellSession& operator=(const ShellSession&) = delete;
 
-  // Runs one statement. The message of a failure also says what became of the transaction.
-  Result<Answer> run(const std::string& sql);
+  // Runs one statement. The message of a failure also says what became of the transaction. See ShellLink::run for `take_part`.
+  Result<Answer> run(const std::string& sql, const TakeRows& take_part = {});
   // Called for a statement that is not run, because an earlier one of the same input has failed.
   void skip(const std::string& sql);
   // Called for a statement of a script that has stopped. Its transaction is rolled back.
@@ -65,7 +65,7 @@ class ShellSession {
 
   Result<Answer> run_in_failed_transaction(Kind kind);
   Status confirm_commit(const std::string& sql, Kind kind);
-  Result<Table> run_with_retries(const std::string& sql, Kind kind);
+  Result<Table> run_with_retries(const std::string& sql, Kind kind, const TakeRows& take_part);
   Status prepare(const std::string& sql, Kind kind);
   Status ensure_connection();
   Result<Answer> after_success(Kind kind, Table table);

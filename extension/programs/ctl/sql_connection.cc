@@ -115,7 +115,7 @@ Status SqlConnection::failure(int code) {
 }
 
 Status SqlConnection::step_through(const char*& sql, const Parameters& parameters,
-                                   const std::function<void(sqlite3_stmt*)>& take) {
+                                   const std::function<Status(sqlite3_stmt*)>& take) {
   sqlite3_stmt* prepared = nullptr;
   int code = DQLITE_SQLITE(prepare_v2)(handle_.get(), sql, -1, &prepared, &sql);
   const std::unique_ptr<sqlite3_stmt, int (*)(sqlite3_stmt*)> statement(prepared, DQLITE_SQLITE(finalize));
@@ -125,31 +125,36 @@ Status SqlConnection::step_through(const char*& sql, const Parameters& parameter
   }
   if (code != SQLITE_OK) return failure(code);
   if (prepared == nullptr) return Status::ok();
-  while ((code = DQLITE_SQLITE(step)(prepared)) == SQLITE_ROW) take(prepared);
+  while ((code = DQLITE_SQLITE(step)(prepared)) == SQLITE_ROW) DQLITE_TRY(take(prepared));
   return code == SQLITE_DONE ? Status::ok() : failure(code);
 }
 
-Result<Table> SqlConnection::run_first(const char*& sql, const Parameters& parameters) {
-  Table table;
-  const auto add_row = [&table](sqlite3_stmt* statement) {
-    const size_t count = table.rows.emplace_back(cells_of(statement)).size();
-    while (table.columns.size() < count)
-      table.columns.emplace_back(
-          DQLITE_SQLITE(column_name)(statement, static_cast<int>(table.columns.size())));
+Result<Table> SqlConnection::run_first(const char*& sql, const Parameters& parameters,
+                                       const TakeRows& take_part) {
+  RowCollector rows(take_part);
+  const auto add_row = [&rows](sqlite3_stmt* statement) -> Status {
+    const int count = DQLITE_SQLITE(column_count)(statement);
+    for (int column = 0; column < count; column++) {
+      const auto name = [=]() -> std::string { return DQLITE_SQLITE(column_name)(statement, column); };
+      DQLITE_TRY(rows.add(static_cast<size_t>(column), name, cell_of(statement, column)));
+    }
+    return Status::ok();
   };
   DQLITE_TRY(step_through(sql, parameters, add_row));
-  return table;
+  return rows.finish();
 }
 
 Status SqlConnection::for_each_row(const std::string& sql, const Parameters& parameters,
-                                   const std::function<void(std::vector<Cell>)>& take) {
+                                   const std::function<Status(std::vector<Cell>)>& take) {
   const char* text = sql.c_str();
-  return step_through(text, parameters, [&take](sqlite3_stmt* statement) { take(cells_of(statement)); });
+  return step_through(text, parameters,
+                      [&take](sqlite3_stmt* statement) { return take(cells_of(statement)); });
 }
 
-Result<Table> SqlConnection::query(const std::string& sql, const Parameters& parameters) {
+Result<Table> SqlConnection::query(const std::string& sql, const Parameters& parameters,
+                                   const TakeRows& take_part) {
   const char* text = sql.c_str();
-  return run_first(text, parameters);
+  return run_first(text, parameters, take_part);
 }
 
 Result<Table> SqlConnection::query_with_progress(const std::string& sql, const Parameters& parameters,
@@ -167,7 +172,8 @@ Result<Table> SqlConnection::query_with_progress(const std::string& sql, const P
   return result;
 }
 
-Status SqlConnection::run_script(const std::string& sql, const std::function<void(const Table&)>& take) {
+Status SqlConnection::run_script(const std::string& sql, const TakeRows& take_part,
+                                 const TakeRows& take_last) {
   extension::ScriptForeignKeys foreign_keys([this](const std::string& statement) -> Result<bool> {
     DQLITE_TRY_VALUE(const Table result, query(statement));
     return !result.rows.empty() && result.rows[0][0].text == "1";
@@ -179,10 +185,10 @@ Status SqlConnection::run_script(const std::string& sql, const std::function<voi
     // SQLite forgets an interrupt between two statements.
     if (ready.is_ok()) ready = check_not_stopped();
 
-    const Result<Table> table = ready.is_ok() ? run_first(rest, {}) : ready;
+    const Result<Table> table = ready.is_ok() ? run_first(rest, {}, take_part) : ready;
     if (!table.is_ok())
       return {table.status().code(), table.status().message() + base::statement_location(sql, offset)};
-    take(*table);
+    DQLITE_TRY(take_last(*table));
   }
   return Status::ok();
 }

@@ -13,6 +13,7 @@
 #include "codec/base/clock.h"
 #include "codec/base/status.h"
 #include "extension/programs/common/installed_files.h"
+#include "extension/programs/ctl/result_text.h"
 #include "extension/programs/ctl/table.h"
 
 struct sqlite3;
@@ -34,16 +35,18 @@ class SqlConnection {
 
   static Result<SqlConnection> open(const std::string& uri, bool may_create = false);
 
-  // Runs one statement. Its parameters are texts.
-  Result<Table> query(const std::string& sql, const Parameters& parameters = {});
+  // Runs one statement. Its parameters are texts. With `take_part`, it returns only the last part of a large result.
+  Result<Table> query(const std::string& sql, const Parameters& parameters = {},
+                      const TakeRows& take_part = {});
   // As `query`, but passes each row to `take` as soon as it is read.
   Status for_each_row(const std::string& sql, const Parameters& parameters,
-                      const std::function<void(std::vector<Cell>)>& take);
+                      const std::function<Status(std::vector<Cell>)>& take);
   // As `query`. `percent` follows the calls of dqlite_progress(), which fail after a stop signal.
   Result<Table> query_with_progress(const std::string& sql, const Parameters& parameters,
                                     std::atomic<int>& percent);
-  // Runs the statements of `sql` until one fails or a stop signal arrives, and passes the result of each to `take`.
-  Status run_script(const std::string& sql, const std::function<void(const Table&)>& take);
+  // Runs the statements of `sql` until one fails or a stop signal arrives. Passes the last part of each result to
+  // `take_last`, and any earlier ones to `take_part`.
+  Status run_script(const std::string& sql, const TakeRows& take_part, const TakeRows& take_last);
   [[nodiscard]] bool has_open_transaction() const;
   void interrupt();
   // Returns the extended result code of the last failure.
@@ -68,10 +71,10 @@ class SqlConnection {
   explicit SqlConnection(Handle handle) : handle_(std::move(handle)) {}
 
   // Runs the first statement of `sql`, and advances `sql` past it.
-  Result<Table> run_first(const char*& sql, const Parameters& parameters);
+  Result<Table> run_first(const char*& sql, const Parameters& parameters, const TakeRows& take_part);
   // As `run_first`, but calls `take` for each row.
   Status step_through(const char*& sql, const Parameters& parameters,
-                      const std::function<void(sqlite3_stmt*)>& take);
+                      const std::function<Status(sqlite3_stmt*)>& take);
   // Returns the reason for the result code `code` of the last call. SQLITE_BUSY is kTimeout, and all others are kRefused.
   Status failure(int code);
   // Returns what the VFS says about the last failure, if anything.

@@ -5,8 +5,10 @@
 #include <termios.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstring>
+#include <iostream>
 
 #include "codec/base/descriptors.h"
 #include "extension/programs/ctl/terminal.h"
@@ -23,19 +25,6 @@ int open_input() {
 
   const int terminal = base::above_standard_streams(::open("/dev/tty", O_RDONLY | O_NONBLOCK | O_CLOEXEC));
   return terminal >= 0 ? terminal : STDIN_FILENO;
-}
-
-// Reads parts of up to `part_bytes`, until one contains `last` or the input ends.
-Result<std::string> read_input_until(char last, size_t part_bytes) {
-  std::string text;
-  while (true) {
-    const Result<std::string> part = poll_input(part_bytes);
-    if (part.status().code() == Code::kNotFound) return text;
-    DQLITE_TRY(part);
-
-    text += *part;
-    if (part->find(last) != std::string::npos) return text;
-  }
 }
 
 }  // namespace
@@ -65,12 +54,14 @@ bool wait_for_input(std::chrono::milliseconds limit) {
 
 // Reads single bytes, so that the next line stays for the next question.
 Result<std::string> read_input_line() {
-  return read_input_until('\n', 1);
-}
-
-Result<std::string> read_input_text() {
-  constexpr size_t kPartBytes = 64 << 10;
-  return read_input_until('\0', kPartBytes);
+  std::string line;
+  while (!line.ends_with('\n')) {
+    const Result<std::string> byte = poll_input(1);
+    if (byte.status().code() == Code::kNotFound) break;
+    DQLITE_TRY(byte);
+    line += *byte;
+  }
+  return line;
 }
 
 bool wait_until_writable(int descriptor) {
@@ -79,6 +70,23 @@ bool wait_until_writable(int descriptor) {
     if (::poll(&output, 1, kSignalCheckMs) > 0) return true;
   }
   return false;
+}
+
+// Writes in small parts, so that Ctrl-C ends a long output.
+Status write_rows(std::string_view text) {
+  constexpr size_t kPartBytes = 4096;
+  while (!text.empty()) {
+    const ssize_t count = ::write(STDOUT_FILENO, text.data(), std::min(text.size(), kPartBytes));
+    if (count < 0 && errno != EINTR)
+      return {Code::kIo, "the statement has succeeded, but its rows cannot be written to standard output"};
+
+    if (count > 0) text.remove_prefix(static_cast<size_t>(count));
+    if (!text.empty() && !wait_until_writable(STDOUT_FILENO)) {
+      std::cerr << "\n";
+      return {Code::kBusy, "interrupted; the statement has succeeded, but not all of its rows were printed"};
+    }
+  }
+  return Status::ok();
 }
 
 }  // namespace dqlite::ctl

@@ -7,6 +7,7 @@
 #include <chrono>
 #include <cstddef>
 #include <string>
+#include <string_view>
 
 #include "codec/base/status.h"
 
@@ -21,10 +22,10 @@ bool wait_for_input(std::chrono::milliseconds limit);
 
 // Returns a line of standard input, with its line feed unless the input ends before one. Fails with kBusy or kInvalid.
 Result<std::string> read_input_line();
-// Returns all of standard input, but stops reading once the text contains a NUL byte. Fails in the same ways.
-Result<std::string> read_input_text();
 
 // Waits until `descriptor` accepts PIPE_BUF bytes. Returns false after a stop signal.
 bool wait_until_writable(int descriptor);
+// Writes the result of a statement to standard output. Fails with kIo, or with kBusy after a stop signal.
+Status write_rows(std::string_view text);
 
 }  // namespace dqlite::ctl

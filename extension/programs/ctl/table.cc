@@ -34,12 +34,6 @@ Cell Table::at(size_t row, const std::string& column) const {
   return rows[row][static_cast<size_t>(found - columns.begin())];
 }
 
-void add_remote_value(Table& table, std::vector<Cell> value) {
-  if (value[0].text == "0") table.rows.emplace_back();
-  if (table.rows.size() == 1) table.columns.push_back(std::move(value[1].text));
-  table.rows.back().push_back(std::move(value[2]));
-}
-
 std::string size_text(uint64_t bytes) {
   if (bytes < 1024) return std::to_string(bytes) + " bytes";
   return bytes < (10 << 20) ? std::to_string(bytes >> 10) + " KB" : std::to_string(bytes >> 20) + " MB";
@@ -61,13 +55,21 @@ std::string error_text(std::string_view message) {
 
 std::string aligned_text(const Table& table) {
   if (table.rows.empty()) return "";
-  std::vector<std::vector<std::string>> lines(1);
-  for (const std::string& column : table.columns) lines[0].push_back(one_line(column));
+  std::vector<size_t> widths;
+  return aligned_rows(table, true, widths);
+}
+
+std::string aligned_rows(const Table& table, bool has_heading, std::vector<size_t>& widths) {
+  std::vector<std::vector<std::string>> lines;
+  if (has_heading) {
+    std::vector<std::string>& heading = lines.emplace_back();
+    for (const std::string& column : table.columns) heading.push_back(one_line(column));
+  }
   for (const std::vector<Cell>& row : table.rows) {
     std::vector<std::string>& line = lines.emplace_back();
     for (const Cell& cell : row) line.push_back(cell.type == Cell::Type::kNull ? "-" : one_line(cell.text));
   }
-  std::vector<size_t> widths(table.columns.size());
+  widths.resize(table.columns.size());
   for (const std::vector<std::string>& line : lines) {
     for (size_t i = 0; i < line.size(); i++)
       widths[i] = std::max(widths[i], std::min(width_of(line[i]), kWidestColumn));
@@ -90,11 +92,15 @@ std::string json_object(const Table& table, size_t row) {
   return json + "}";
 }
 
-std::string json_array(const Table& table) {
-  std::string json = "[";
+std::string json_objects(const Table& table) {
+  std::string json;
   for (size_t row = 0; row < table.rows.size(); row++)
     json += (row == 0 ? "" : ",\n ") + json_object(table, row);
-  return json + "]";
+  return json;
+}
+
+std::string json_array(const Table& table) {
+  return "[" + json_objects(table) + "]";
 }
 
 }  // namespace dqlite::ctl

@@ -24,13 +24,14 @@ struct Table {
   [[nodiscard]] Cell at(size_t row, const std::string& column) const;
 };
 
-// Adds a row of dqlite_ctl_script or dqlite_ctl_shell (extension/sql/script_table.h), which is one value, to its result.
-void add_remote_value(Table& table, std::vector<Cell> value);
-
 // Returns a heading and aligned rows, or an empty text if there are no rows. NULL is printed as `-`.
 std::string aligned_text(const Table& table);
+// As `aligned_text`, for a part of a table. `widths` are those of the columns in the earlier parts, and grow if necessary.
+std::string aligned_rows(const Table& table, bool has_heading, std::vector<size_t>& widths);
 // Returns one row as a JSON object.
 std::string json_object(const Table& table, size_t row);
+// Returns all rows as JSON objects with commas between them.
+std::string json_objects(const Table& table);
 // Returns all rows as an array of JSON objects.
 std::string json_array(const Table& table);
 // Returns a size in bytes, KB or MB.

@@ -97,16 +97,23 @@ std::string remote_location(const std::string& address, const std::string& datab
   return address + (database.empty() ? "" : "/" + database) + "?tls=" + (key.empty() ? "off" : key);
 }
 
-// Runs statements on the leader of `location`, and passes the result of each to `take`.
+// Runs statements on the leader of `location`, and passes their results on as SqlConnection::run_script does.
 Status run_remotely(SqlConnection& memory, const std::string& location, const std::string& sql,
-                    int timeout_ms, const std::function<void(const Table&)>& take) {
-  Table table;
+                    int timeout_ms, const TakeRows& take_part, const TakeRows& take_last) {
+  RowCollector rows(take_part);
   const auto add_value = [&](std::vector<Cell> value) {
-    if (value[0].type == Cell::Type::kNull) return take(std::exchange(table, {}));
-    add_remote_value(table, std::move(value));
+    if (value[0].type == Cell::Type::kNull) return take_last(rows.finish());
+    return rows.add_remote(std::move(value));
   };
   return memory.for_each_row("SELECT number, name, value FROM dqlite_ctl_script(?, ?, ?)",
                              {location, sql, std::to_string(timeout_ms)}, add_value);
+}
+
+TakeRows keep_in(Table& result) {
+  return [&result](const Table& table) {
+    result = table;
+    return Status::ok();
+  };
 }
 
 }  // namespace
@@ -443,17 +450,17 @@ Result<Table> Target::query_any_database(const std::string& sql, const std::stri
 Result<Table> Target::query(const std::string& sql, Duration duration) {
   if (location_.is_local()) return connection().query(sql);
   Table result;
-  DQLITE_TRY(run_on_leader(sql, duration, [&result](const Table& table) { result = table; }));
+  DQLITE_TRY(run_on_leader(sql, duration, {}, keep_in(result)));
   return result;
 }
 
-Status Target::run_on_leader(const std::string& sql, Duration duration,
-                             const std::function<void(const Table&)>& take) {
+Status Target::run_on_leader(const std::string& sql, Duration duration, const TakeRows& take_part,
+                             const TakeRows& take_last) {
   // On a connection without a node, the busy timeout extends the wait for the leader's answer.
   const int answer_ms = duration == Duration::kLong && !timeout_ms_ ? kLongAnswerMs : kShortestAnswerMs;
   DQLITE_TRY(memory_.query("PRAGMA busy_timeout = " + std::to_string(answer_ms)));
   DQLITE_TRY(check_not_stopped());
-  return run_remotely(memory_, remote_name(location_.database), sql, wait_ms(), take);
+  return run_remotely(memory_, remote_name(location_.database), sql, wait_ms(), take_part, take_last);
 }
 
 Result<Table> Target::query_aside(const std::string& sql) const {
@@ -466,17 +473,17 @@ Result<Table> Target::query_aside(const std::string& sql) const {
 
   DQLITE_TRY_VALUE(SqlConnection memory, SqlConnection::open(":memory:"));
   Table result;
-  DQLITE_TRY(run_remotely(memory, remote_name(location_.database), sql, kShortestContactMs,
-                          [&result](const Table& table) { result = table; }));
+  DQLITE_TRY(
+      run_remotely(memory, remote_name(location_.database), sql, kShortestContactMs, {}, keep_in(result)));
   return result;
 }
 
-Status Target::run_script(const std::string& sql, const std::function<void(const Table&)>& take) {
-  if (!location_.is_local()) return run_on_leader(sql, Duration::kLong, take);
+Status Target::run_script(const std::string& sql, const TakeRows& take_part, const TakeRows& take_last) {
+  if (!location_.is_local()) return run_on_leader(sql, Duration::kLong, take_part, take_last);
   // A connection on the leader has the same settings.
   DQLITE_TRY(connection().query("PRAGMA foreign_keys = ON"));
   DQLITE_TRY(connection().query("PRAGMA busy_timeout = " + std::to_string(wait_ms())));
-  Status done = connection().run_script(sql, take);
+  Status done = connection().run_script(sql, take_part, take_last);
   if (!done || !connection().has_open_transaction()) return done;
   return {Code::kRefused, extension::kScriptLacksCommit};
 }

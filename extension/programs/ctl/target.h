@@ -91,9 +91,9 @@ class Target {
                                    const std::function<std::string()>& detail = {});
   // Runs a short query on a new connection to the open database. Another thread may call this while a statement runs.
   [[nodiscard]] Result<Table> query_aside(const std::string& sql) const;
-  // Runs the operator's statements and passes the result of each to `take`. Foreign keys are enforced as
+  // Runs the operator's statements as SqlConnection::run_script does. Foreign keys are enforced as
   // extension/sql/script_foreign_keys.h describes.
-  Status run_script(const std::string& sql, const std::function<void(const Table&)>& take);
+  Status run_script(const std::string& sql, const TakeRows& take_part, const TakeRows& take_last);
 
   // The database's connection for a local node, and a connection to `:memory:` for a remote one.
   SqlConnection& connection() { return database_ ? *database_ : memory_; }
@@ -133,8 +133,8 @@ class Target {
   Status open_chosen(bool is_new);
   [[nodiscard]] bool may_go_without_names(const Status& failure) const;
   Result<Table> query(const std::string& sql, Duration duration);
-  Status run_on_leader(const std::string& sql, Duration duration,
-                       const std::function<void(const Table&)>& take);
+  Status run_on_leader(const std::string& sql, Duration duration, const TakeRows& take_part,
+                       const TakeRows& take_last);
   [[nodiscard]] std::string remote_name(const std::string& database) const;
 
   Location location_;

@@ -37,6 +37,19 @@ class InputTest(ControllingTest):
     def connected_sockets(self):
         return tuple(map(self.enterContext, socket.socketpair()))
 
+    def test_an_endless_statement_is_refused_at_its_limit(self):
+        for beginning, line in (("SELECT 1", "+ 1"), ("SELECT '", "a; b;"), ("/*", ";")):
+            script = 'ulimit -v 2000000; { echo "DELETE FROM t; $1"; yes "$2"; } | "$0" sql --database n1/app.db'
+            done = subprocess.run(["sh", "-c", script, CTL, beginning, line], cwd=self.directory, capture_output=True, text=True)
+            self.assertEqual(2, done.returncode, done.stderr)
+            self.assertIn("a statement exceeds the limit of 100 MB", done.stderr)
+        self.assertEqual([1, 2], self.host.rows())
+
+    def test_a_script_may_be_longer_than_a_statement(self):
+        script = f"SELECT 1 WHERE 'x' = '{';' * (1 << 20)}';\n" * 110 + "DELETE FROM t"
+        self.ctl("sql", *self.here("n1"), input=script)
+        self.assertEqual([], self.host.rows())
+
     def test_ctrl_c_just_before_the_read_ends_a_question(self):
         with Terminal(self.directory, "drop", "app.db", *self.here("n1"), **self.ctrl_c_before_read()) as terminal:
             terminal.type("y\n")

@@ -1,0 +1,14 @@
+// Reads an SQL script from standard input. Main thread.
+#pragma once
+
+#include <string>
+
+#include "codec/base/status.h"
+
+namespace dqlite::ctl {
+
+// Returns the whole input, so that no statement runs if its end is invalid or never arrives. Fails with kInvalid for a NUL byte,
+// for a statement above 100 MB and for a script that does not fit in memory, and with kBusy after a stop signal.
+Result<std::string> read_script();
+
+}  // namespace dqlite::ctl
