@@ -6,6 +6,8 @@ namespace dqlite::extension::archive {
 namespace {
 
 constexpr std::chrono::minutes kToleratedLag{5};  // beyond `every`
+// A store that has never worked is more likely misconfigured than briefly unavailable.
+constexpr std::chrono::seconds kToleratedFirstLag{10};
 constexpr std::chrono::days kToleratedBaseDelay{1};
 constexpr std::chrono::days kIncidentShown{1};
 // With this many samples, the newest one is extended instead of adding another. That can only overstate the lag.
@@ -42,6 +44,7 @@ ArchiveState ArchiveMonitor::sample(raft::Index newest_change, UtcTime now) {
   if (!unarchived_.empty()) state.lag = time_between(now, unarchived_.front().time);
   state.warnings = warnings(state, now);
   state.has_fork = status_.has_fork;
+  if (!status_.has_fork) state.overlap = status_.rivalry;
   state.problem = settings_problem_.empty() ? status_.failure : settings_problem_;
   if (state.problem.empty() && !state.warnings.empty()) state.problem = state.warnings.front();
   return state;
@@ -52,7 +55,9 @@ std::vector<std::string> ArchiveMonitor::warnings(const ArchiveState& state, Utc
   const std::string cause =
       ": " + (status_.failure.empty() ? "the store is slow or does not answer" : status_.failure);
   std::vector<std::string> warnings{settings_problem_};
-  if (state.lag > status_.every + kToleratedLag && !unarchived_.empty())
+  const bool is_overdue =
+      status_.has_store_worked ? state.lag > status_.every + kToleratedLag : state.lag >= kToleratedFirstLag;
+  if (is_overdue && !unarchived_.empty())
     warnings.push_back("transactions since " + time_text(unarchived_.front().time) + " UTC are not archived" +
                        cause);
   if (status_.base_due_since && time_between(now, *status_.base_due_since) > kToleratedBaseDelay)

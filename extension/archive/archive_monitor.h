@@ -29,11 +29,16 @@ struct ArchiveState {
   std::string problem{};
   // The problems that need attention. A store that fails is among them only when the lag or a base is overdue.
   std::vector<std::string> warnings{};
+  // The one of them that reports transactions that overlap=successor has discarded, as the user has chosen. It is the only one
+  // that does not make `dqlite-ctl status` fail.
+  std::string overlap{};
   bool has_fork = false;  // true if one of them is about a fork that an operator must end
 };
 
 struct WriterStatus {
   bool has_data = true;
+  // True if the store has done what this member needs of it, at least once since the start of the node.
+  bool has_store_worked = false;
   std::chrono::milliseconds every{0};
   raft::Index hold_after = 0;  // the entries after it may still be needed
   raft::Index restorable = 0;  // the last entry that is known to be in the store, after a base

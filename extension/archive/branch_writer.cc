@@ -159,6 +159,7 @@ void BranchWriter::forget_store() {
   restorable_.reset();
   base_writer_.reset();
   had_base_ = false;
+  has_stored_ = false;
   links_.forget();
   require_inspection();
 }
@@ -176,6 +177,10 @@ void BranchWriter::publish() {
   const std::optional<Object>& origin = facts_.descent.origin;
   status_.inherited = origin && links_.lacks_origin() ? std::optional(origin->target()) : std::nullopt;
   status_.has_data = facts_.role >= LogFacts::Role::kFollower;
+  if (base_) has_stored_ = true;
+  // A follower writes nothing while the leader does, so until the first base it learns only that it can list the store.
+  const bool has_listed = inspection_.time != UtcTime() && status_.failure.empty();
+  status_.has_store_worked = has_stored_ || (!is_leader() && has_listed);
   status_.hold_after = progress_ ? progress_->tip.index : 0;
   status_.restorable = restorable_ ? restorable_->tip : 0;
   status_.base_time = base_ ? std::optional(base_->head.time) : std::nullopt;
@@ -423,7 +428,10 @@ Result<bool> BranchWriter::continue_base() {
       is_last ? write_pieces(std::max(facts_.applied, head.last.index)) : base_writer_->write_part(*objects_);
   if (!base_writer_) return Status(Code::kBusy, "the Raft log was compacted while a base was written");
   DQLITE_TRY(written);
-  if (!is_last) return false;
+  if (!is_last) {
+    has_stored_ = true;
+    return false;
+  }
   DQLITE_TRY(base_writer_->write_head(*objects_));
 
   base_ = Base{facts_.cluster,         head, head.last.index, base_writer_->head().size_bytes, {},

@@ -130,6 +130,7 @@ class BranchWriter {
   std::optional<Base> base_;              // set only with `progress_`
   std::optional<Restorable> restorable_;  // when the branch last had a base
   bool had_base_ = false;                 // the store has held some base of this cluster
+  bool has_stored_ = false;               // the store has had a base, or has accepted a part of one
   UtcTime drill_at_;
 
   UtcTime piece_at_;

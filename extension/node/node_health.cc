@@ -77,7 +77,9 @@ HealthFacts NodeHealth::facts(Use use) {
 
   if (archiver != nullptr) {
     archive::ArchiveState archived = archiver->state();
-    std::ranges::move(archived.warnings, std::back_inserter(facts.warnings));
+    std::erase(archived.warnings, archived.overlap);
+    facts.archive_failures = std::move(archived.warnings);
+    facts.warnings.push_back(archived.overlap);
     facts.has_archive_fork = archived.has_fork;
     facts.notices.push_back(archived.problem);
   }

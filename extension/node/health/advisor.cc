@@ -249,7 +249,8 @@ void advise_on_archive(const HealthFacts& facts, AdviceList& all) {
 
   all.push_back({.text = "archiving has stopped: no member with the archive receives transactions, and " +
                          cause + remedy,
-                 .may_be_transient = true});
+                 .may_be_transient = true,
+                 .is_failure = true});
 }
 
 void advise_on_data(const HealthFacts& facts, AdviceList& all) {

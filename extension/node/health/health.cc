@@ -201,6 +201,8 @@ Health assess_health(const HealthFacts& facts) {
   add_findings(all, faults);
   for (const Messages& messages : {facts.database_faults, Messages{write_fault}, facts.warnings})
     add_faults(all, messages);
+  for (const std::string& message : facts.archive_failures)
+    add_findings(all, {{.text = message, .is_failure = true}});
   add_faults(all, {facts.expired_certificate, slow_leader_warning(status)});
   // add_findings() would omit a path with which another path ends.
   all.insert(all.end(), facts.files_warnings.begin(), facts.files_warnings.end());

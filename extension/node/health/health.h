@@ -42,6 +42,8 @@ struct HealthFacts {
   std::vector<std::string> problems;
   // Conditions that need attention although the node serves.
   std::vector<std::string> warnings;
+  // The warnings that say that the archive lacks data, or may not restore it. They make `dqlite-ctl status` fail.
+  std::vector<std::string> archive_failures;
   // The warnings of `dqlite-run --files`. They never affect readiness.
   std::vector<Advice> files_warnings;
   // Conditions that are shown, but are no warnings, because each has a row of its own in dqlite_status.

@@ -44,7 +44,7 @@ class ArchiveGrowthTest(ArchiveTest):
         self.restart_new_members(None)
         self.expect_status(1, names)
         self.nodes["n2"].insist("SELECT dqlite_remove(?)", self.addresses["n1"])
-        self.expect_status(0, "archiving has stopped")
+        self.expect_status(1, "archiving has stopped")
 
         self.restart_new_members("off")
         self.assertEqual("", self.nodes[self.leader()].warning())

@@ -266,7 +266,7 @@ class RollbackTest(ContainerTest):
                 self.sql("green", "INSERT INTO t VALUES(2)")
                 if options:
                     os.kill(first, signal.SIGKILL)
-                    wait_until(lambda: self.execute(CTL, "status", "--database", disk).returncode == 0, "the restart of the node")
+                    self.output(CTL, "wait", "--database", disk)
                 self.assertNotEqual(first, host())
 
     def test_a_moved_directory_continues_its_archive(self):
