@@ -179,6 +179,7 @@ class OpenPlan {
 
   Status plan() {
     DQLITE_TRY(read_request());
+    DQLITE_TRY(extension::check_node_values(given()));
     if (!recorded_databases(node_directory_).contains(path_.name))
       DQLITE_TRY(vfs::check_not_paged(path_.directory, path_.name));
     if (!vfs::has_node(path_.directory)) DQLITE_TRY(codec::check_no_separate_node(path_.directory));

@@ -253,7 +253,9 @@ Status LocalNode::start_consensus(std::unique_ptr<raft::IdentityFile> file, cons
 Status LocalNode::check_parameters(const vfs::OpenParameters& parameters, vfs::Origin origin) {
   DQLITE_TRY(check_addresses(parameters));
   health_.note_parameter_error(file_delay_mismatch(parameters, settings_.file_delay_ms));
-  health_.note_parameter_error(archive_mismatch(parameters.archive, archive_ ? archiver()->location() : ""));
+  DQLITE_TRY_VALUE(const std::string other_archive,
+                   archive_mismatch(parameters.archive, archive_ ? archiver()->location() : ""));
+  health_.note_parameter_error(other_archive);
   health_.note_parameter_error(parameters.parameter_error);
 
   // The node would become a member that may vote.

@@ -1,6 +1,8 @@
 #include "extension/node/node_archive.h"
 
 #include <algorithm>
+#include <filesystem>
+#include <system_error>
 #include <utility>
 
 #include "codec/command.h"
@@ -38,8 +40,15 @@ void remember_archive(const std::string& location, RememberedParameters& remembe
   remembered.set(kArchiveParameter, location);
 }
 
-std::string archive_mismatch(const std::optional<std::string>& given, const std::string& running) {
-  if (!given || given == running) return "";
+Result<std::string> archive_mismatch(const std::optional<std::string>& given, const std::string& running) {
+  if (!given || given == running) return std::string();
+
+  std::error_code failure;
+  if (given->starts_with('/') && !std::filesystem::exists(*given, failure) && !failure)
+    return Status(Code::kInvalid,
+                  "invalid archive=" + *given +
+                      ": it does not exist; name an existing directory, or a file of settings");
+
   return "archive=" + (given->empty() ? "off" : *given) +
          " has no effect, because the node is already running " +
          (running.empty() ? "without an archive" : "with archive=" + running) +

@@ -56,6 +56,7 @@ HEADERS_FOR_PROGRAMS = {
     "vfs/options/amounts.h",
     "vfs/options/ctl_timeout.h",
     "vfs/options/parameter_names.h",
+    "vfs/options/parameter_values.h",
     "vfs/options/path_values.h",
     "vfs/options/settings.h",
     "vfs/options/similar_names.h",

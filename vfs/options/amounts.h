@@ -20,11 +20,12 @@ struct Unit {
 };
 
 // In milliseconds.
-constexpr Unit kTimeUnits[] = {{"", 1},      {"ms", 1},      {"s", 1000},    {"sec", 1000},
-                               {"m", 60000}, {"min", 60000}, {"h", 3600000}, {"d", 86400000}};
+inline constexpr Unit kTimeUnits[] = {{"", 1},      {"ms", 1},      {"s", 1000},    {"sec", 1000},
+                                      {"m", 60000}, {"min", 60000}, {"h", 3600000}, {"d", 86400000}};
 // In MiB.
-constexpr Unit kMegabytes[] = {{"", 1},      {"m", 1},      {"mb", 1},      {"mib", 1},     {"g", 1024},
-                               {"gb", 1024}, {"gib", 1024}, {"t", 1 << 20}, {"tb", 1 << 20}};
+inline constexpr Unit kMegabytes[] = {{"", 1},       {"m", 1},       {"mb", 1},
+                                      {"mib", 1},    {"g", 1024},    {"gb", 1024},
+                                      {"gib", 1024}, {"t", 1 << 20}, {"tb", 1 << 20}};
 
 // Returns the number times its unit's factor. Unset if the unit is unknown or the result is out of range.
 inline std::optional<int> amount_of(const std::string& typed, int lowest, int highest,

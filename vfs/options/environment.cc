@@ -140,7 +140,9 @@ Status read_environment() {
     return {Code::kRefused,
             "DQLITE_DATABASE cannot be used in a program that is setuid or has capabilities; use a URI"};
   }
-  if (const auto log = present->variables.find("log"); log != present->variables.end() && !base::is_logging())
+  // An invalid destination fails the opens.
+  const auto log = present->variables.find("log");
+  if (log != present->variables.end() && !base::is_logging() && mistake_in_log(log->second).empty())
     base::set_event_destination(log_destination_of(log->second));
   if (names_database) {
     const Result<std::string> path = absolute_database_path(present->typed_database);

@@ -143,44 +143,34 @@ inline Result<std::string> archive_location_of(const std::string& typed) {
 
 // --- `log=` ---
 
-// The next two take a value in lower case. Other programs use these words to configure their logs.
-inline bool asks_for_no_log(std::string_view word) {
-  constexpr std::string_view kWords[] = {"none", "null", "disable", "disabled", "quiet", "silent"};
-  return std::ranges::count(kWords, word) != 0;
-}
-
+// True if other programs use the word, which is in lower case, to configure their logs. It is not meant as the name of a file.
 inline bool is_log_setting(std::string_view word) {
-  constexpr std::string_view kWords[] = {"all",    "trace",   "debug",   "verbose", "info",     "notice",
-                                         "warn",   "warning", "err",     "error",   "critical", "fatal",
-                                         "enable", "enabled", "console", "journal", "journald", "json",
-                                         "text",   "file",    "-"};
+  constexpr std::string_view kWords[] = {
+      "none",    "null",    "disable", "disabled", "quiet",    "silent", "all",   "trace",    "debug",
+      "verbose", "info",    "notice",  "warn",     "warning",  "err",    "error", "critical", "fatal",
+      "enable",  "enabled", "console", "journal",  "journald", "json",   "text",  "file",     "-"};
   return std::ranges::count(kWords, word) != 0 || word.find_first_not_of("0123456789") == word.npos;
 }
 
-// Returns the cause and the remedy if `typed` is not meant as the path of a file; otherwise an empty text. Such a value
-// is not refused, because a URI that has opened before must still open.
+// Returns the cause and the remedy if `typed` is no destination, and otherwise an empty text.
 inline std::string mistake_in_log(const std::string& typed) {
   const std::string word = lower_case(typed);
   if (word.empty() || means_on(word) || means_off(word)) return "";
-  const std::string forms = "; use stderr, stdout, syslog, off, or the path of a file, such as ";
-  if (asks_for_no_log(word))
-    return "this is not a destination, so the event log is off" + forms + "./" + typed;
-  if (is_log_setting(word)) {
-    return "the event log takes a destination, not a level or a format, and now goes to standard error" +
-           forms + "./" + typed;
-  }
-  const char* mistake = typed.find('/') == std::string::npos || typed.find("://") != std::string::npos
-                            ? mistake_in_path(with_home(typed))
-                            : nullptr;
-  if (mistake == nullptr) return "";
-  return mistake + std::string(", so the event log goes to standard error") + forms + "./events.log";
+
+  const std::string forms = "; use stderr, stdout, syslog, off, or the path of a file, such as ./";
+  if (is_log_setting(word))
+    return "the event log takes a destination, not a level or a format" + forms + typed;
+
+  const bool has_directory = typed.find('/') != std::string::npos && typed.find("://") == std::string::npos;
+  const char* mistake = has_directory ? nullptr : mistake_in_path(with_home(typed));
+  return mistake == nullptr ? "" : mistake + forms + "events.log";
 }
 
-// Returns what base::set_event_destination takes.
+// Returns what base::set_event_destination takes. `typed` must be valid.
 inline std::string log_destination_of(const std::string& typed) {
   const std::string word = lower_case(typed);
-  if (word.empty() || means_off(word) || asks_for_no_log(word)) return "";
-  if (word == "stderr" || means_on(word) || !mistake_in_log(typed).empty()) return "stderr";
+  if (word.empty() || means_off(word)) return "";
+  if (word == "stderr" || means_on(word)) return "stderr";
   if (word == "syslog") return "syslog";
   if (word == "stdout") return "/dev/stdout";
   std::error_code ignored;

@@ -56,8 +56,9 @@ inline std::string with_home(const std::string& path) {
 // Values by the name of the parameter in lower case: `listen` for DQLITE_LISTEN, `database` for DQLITE_DATABASE.
 using Settings = std::map<std::string, std::string>;
 
-// Returns what the variables DQLITE_* say. An empty variable counts as none. A name that is written as in the
-// manual takes precedence over other spellings of it.
+// Returns what the variables DQLITE_* say. A name that is written as in the manual takes precedence over other spellings of it.
+// An empty variable counts as none. DQLITE_ARCHIVE_KEY is the exception, because a secret that a deployment has failed to fill in
+// must not turn encryption off.
 inline Settings settings_in(const char* const* environment) {
   constexpr std::string_view kExport = "export ";
   constexpr std::string_view kPrefix = "dqlite_";
@@ -78,7 +79,8 @@ inline Settings settings_in(const char* const* environment) {
     (variable.substr(0, equals) == variable_of(name) ? exact : others).emplace(name, clean_value(value));
   }
   exact.merge(others);
-  std::erase_if(exact, [](const auto& setting) { return setting.second.empty(); });
+  std::erase_if(exact,
+                [](const auto& setting) { return setting.second.empty() && setting.first != "archive_key"; });
   return exact;
 }
 

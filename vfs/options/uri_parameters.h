@@ -7,16 +7,13 @@
 // parameter and what was expected. Any thread.
 #pragma once
 
-#include <cstdint>
 #include <optional>
 #include <set>
-#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "codec/base/status.h"
-#include "vfs/options/amounts.h"
 #include "vfs/options/settings.h"
 
 namespace dqlite::vfs {
@@ -27,12 +24,6 @@ struct ParameterMistake {
   bool is_severe =
       false;  // it concerns `listen`, `join` or `tls`, without which a new node would be misconfigured
 };
-
-constexpr size_t kLongestUrl = 1000;
-constexpr int kLongestRemoveAfterMs = 21 * 86400000;
-
-// True for `listen`, `join` and `tls`.
-bool is_essential_parameter(std::string_view name);
 
 class UriParameters {
  public:
@@ -46,35 +37,20 @@ class UriParameters {
   // Returns kInvalid, with the message "<name>=<value> in the URI<problem>" or its form for a variable.
   [[nodiscard]] Status invalid(const std::string& name, const std::string& value,
                                const std::string& problem) const;
-  // Returns the names that are not spelt as in the manual, in lower case.
-  [[nodiscard]] std::vector<std::string> inexact_names() const;
-  // Drops the parameters of this name that are not spelt as in the manual.
-  void drop_inexact(std::string_view name);
-  // Drops the parameters that have one of our names but belong to the application, such as `on_delete=cascade`.
-  // Returns a warning that names them, or an empty text. Call it before `add`: a variable is always ours.
-  std::string drop_foreign();
-  // Returns a copy with the parameters of this name alone.
-  [[nodiscard]] UriParameters only(std::string_view name) const;
 
-  // Returns the value; nothing if the URI does not have the parameter, and kInvalid if it is empty. The next
-  // functions do so, too.
-  [[nodiscard]] Result<std::optional<std::string>> text(const std::string& name) const;
-  [[nodiscard]] Result<std::optional<int>> number(const std::string& name, int lowest, int highest) const;
-  // Takes `1`, `on`, `true` and `yes`, and their opposites.
-  [[nodiscard]] Result<std::optional<bool>> boolean(const std::string& name) const;
-  // Returns milliseconds, from `500`, `500ms`, `5s`, `2min` or `1h`.
-  [[nodiscard]] Result<std::optional<int>> duration_ms(const std::string& name, int lowest,
-                                                       int highest) const;
-  // Returns bytes, from `4096`, `4096B`, `4K` or `4KB`.
-  [[nodiscard]] Result<std::optional<int>> size_bytes(const std::string& name, int lowest, int highest) const;
-  // Returns megabytes, from `500`, `500MB`, `2G` or `2GB`.
-  [[nodiscard]] Result<std::optional<int>> size_mb(const std::string& name, int lowest, int highest) const;
+  // Fails for the first invalid value (parameter_values.h), and for a misspelled `archive` that has a location. The next
+  // three functions may be called only if it has succeeded.
+  [[nodiscard]] Status check_values() const;
+  // Returns a count, milliseconds, bytes for `page_size`, or megabytes for `max_transaction`.
+  [[nodiscard]] std::optional<int> amount(std::string_view name) const;
+  [[nodiscard]] std::optional<bool> boolean(std::string_view name) const;
+  // Returns the value in lower case.
+  [[nodiscard]] std::optional<std::string> keyword(std::string_view name) const;
   // Returns the value as it was typed, even if it is empty.
   [[nodiscard]] std::optional<std::string> find(std::string_view name) const;
 
   // Finds a name that differs in at most two letters from one that this VFS knows, a known name that occurs
-  // twice with different values, a wrong separator, or a `log=` that names no destination. Returns a severe mistake
-  // before any other.
+  // twice with different values, or a wrong separator. Returns a severe mistake before any other.
   [[nodiscard]] ParameterMistake find_mistake() const;
   // Says what shows that the URI was meant to have `vfs=dqlite`, although SQLite has not found that there and
   // opens a plain file. Empty if nothing does.
@@ -84,13 +60,11 @@ class UriParameters {
   struct Parameter {
     std::string name;  // in lower case
     std::string value;
-    bool is_exact = false;  // the name was typed in lower case and without spaces
   };
 
-  [[nodiscard]] bool is_foreign(const Parameter& parameter) const;
+  [[nodiscard]] Status check_value(const Parameter& parameter) const;
+  [[nodiscard]] std::string unknown_name(const std::string& name, std::string_view meant) const;
   [[nodiscard]] ParameterMistake parameter_error_of(const Parameter& parameter) const;
-  [[nodiscard]] Result<std::optional<int>> measure(const std::string& name, int lowest, int highest,
-                                                   std::span<const Unit> units, const char* examples) const;
 
   std::vector<Parameter> parameters_;
   std::set<std::string> variables_;

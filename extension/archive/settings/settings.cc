@@ -8,6 +8,7 @@
 #include "extension/archive/settings/variable_names.h"
 #include "vfs/options/amounts.h"
 #include "vfs/options/settings.h"
+#include "vfs/options/similar_names.h"
 
 namespace dqlite::extension::archive {
 namespace {
@@ -53,6 +54,9 @@ Status add_archive_key(const std::string& value, Settings& settings) {
   if (settings.given.insert("key").second) settings.keys.clear();
   Bytes& key = settings.keys.emplace_back();
   if (vfs::lower_case(value) == "none") return Status::ok();
+  if (value.empty())
+    return bad_setting(
+        "key= is empty; give a key from openssl rand -hex 32, or none for an archive without encryption");
   if (value.size() != 2 * kArchiveKeyBytes ||
       value.find_first_not_of("0123456789abcdefABCDEF") != std::string::npos)
     return bad_setting("key= must be 64 hexadecimal digits, or none; make a key with openssl rand -hex 32");
@@ -139,12 +143,19 @@ Status read_setting(std::string_view line, Settings& settings) {
 
 // A variable cannot be repeated, so its keys are separated by commas.
 Status add_archive_keys(std::string_view list, Settings& settings) {
-  while (!list.empty()) {
+  do {
     const std::string_view key = list.substr(0, list.find(','));
     DQLITE_TRY(add_archive_key(vfs::clean_value(key), settings));
     list.remove_prefix(std::min(key.size() + 1, list.size()));
-  }
+  } while (!list.empty());
   return Status::ok();
+}
+
+// True for names such as DQLITE_ARCHIVE_KYE and DQLITE_ARCHIVE_KEY_FILE.
+bool resembles_key_variable(const std::string& name) {
+  constexpr std::string_view kKeyVariable = "archive_key";
+  if (is_setting_variable(name)) return false;
+  return name.starts_with(kKeyVariable) || vfs::edit_distance(name, kKeyVariable) <= 2;
 }
 
 }  // namespace
@@ -186,6 +197,17 @@ Status add_variables(const vfs::Settings& variables, Settings& settings) {
   }
   settings.ca = vfs::with_home(settings.ca);
   return Status::ok();
+}
+
+Status check_variables(const vfs::Settings& variables) {
+  for (const auto& [name, value] : variables) {
+    if (!resembles_key_variable(name) || variables.contains("archive_key")) continue;
+    return bad_setting("unknown variable " + vfs::variable_of(name) +
+                       " would encrypt nothing; put the key into DQLITE_ARCHIVE_KEY, or remove the variable");
+  }
+
+  Settings unused;
+  return add_variables(variables, unused);
 }
 
 }  // namespace dqlite::extension::archive

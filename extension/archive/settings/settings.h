@@ -77,6 +77,8 @@ struct Settings {
 Result<Settings> parse_settings(std::string_view text, const std::string& folder);
 // Takes the settings that are not given yet from DQLITE_ARCHIVE_*. `variables` are vfs::Settings.
 Status add_variables(const std::map<std::string, std::string>& variables, Settings& settings);
+// Fails if one of DQLITE_ARCHIVE_* is invalid, or is a misspelled DQLITE_ARCHIVE_KEY. Called only if an archive is set.
+Status check_variables(const std::map<std::string, std::string>& variables);
 
 inline bool is_url(std::string_view store) {
   return store.find("://") != std::string_view::npos;

@@ -5,6 +5,8 @@
 #include "codec/base/event_log.h"
 #include "codec/base/log_queue.h"
 #include "codec/base/random.h"
+#include "extension/archive/restore_plan.h"
+#include "extension/archive/settings/settings.h"
 #include "extension/node/health/nested_nodes.h"
 #include "extension/node/start/descent_file.h"
 #include "extension/node/start/keyless_start.h"
@@ -13,6 +15,7 @@
 #include "raft/net/address.h"
 #include "raft/net/own_address.h"
 #include "vfs/file/directory_tree.h"
+#include "vfs/options/environment.h"
 #include "vfs/os/launcher.h"
 
 namespace dqlite::extension {
@@ -179,12 +182,28 @@ Status check_reachable(const std::string& join, const std::string& listen, Deadl
   return Status::ok();
 }
 
-Status check_archive_settings(const StartFacts& facts, const StartPlan& plan) {
-  if (facts.node > StartFacts::Node::kNew || plan.archive.empty()) return Status::ok();
+Status check_node_values(const vfs::OpenParameters& parameters) {
+  DQLITE_TRY(check_addresses(parameters));
 
-  const Status opened = archive::ObjectStore::open(plan.archive).status();
-  if (opened.is_ok()) return Status::ok();
-  return {Code::kInvalid, "cannot create a node with this archive=: " + opened.message()};
+  const std::string restore = parameters.restore.value_or("none");
+  if (restore == "none" || restore == "required") return Status::ok();
+  return archive::Planner::check_moment(restore).in("cannot apply restore=" + restore);
+}
+
+Status check_archive_settings(const StartFacts& facts, const StartPlan& plan) {
+  if (plan.archive.empty()) return Status::ok();
+
+  const bool is_new = facts.node <= StartFacts::Node::kNew;
+  // A refusal would leave the processes that use the node without a host.
+  if (!is_new && (facts.caller.kind == StartCaller::Kind::kTakeOver || facts.caller.has_guests))
+    return Status::ok();
+
+  Status checked = archive::check_variables(vfs::environment_variables());
+  if (checked.is_ok() && (is_new || plan.archive != facts.archive))
+    checked = archive::ObjectStore::open(plan.archive).status();
+  if (checked.is_ok()) return Status::ok();
+  return {Code::kInvalid, std::string(is_new ? "cannot create a node" : "cannot start the node") +
+                              " with this archive=: " + checked.message()};
 }
 
 }  // namespace dqlite::extension

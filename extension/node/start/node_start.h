@@ -29,7 +29,10 @@ Result<PreparedStart> prepare_start(const vfs::NodePaths& paths, const StartCall
 
 // Fails if a machine in `join` cannot connect to `listen`. Waits for the resolver during half of the remaining time.
 Status check_reachable(const std::string& join, const std::string& listen, Deadline deadline);
-// Checks the settings of the archive, without a request. A member starts even if they are invalid, and warns.
+// Checks the values that vfs cannot judge: the addresses, and the moment of `restore=`.
+Status check_node_values(const vfs::OpenParameters& parameters);
+// Checks the settings of the archive, without a request. A member that keeps its archive checks only the variables, because it must
+// start while the store is unavailable. It then reports invalid settings, and archives nothing.
 Status check_archive_settings(const StartFacts& facts, const StartPlan& plan);
 
 }  // namespace dqlite::extension

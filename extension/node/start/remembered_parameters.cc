@@ -174,14 +174,6 @@ Status ParameterWriter::store(const std::string& name, const std::string& value)
 }
 
 Status check_addresses(const vfs::OpenParameters& parameters) {
-  if (const std::string listen = parameters.listen.value_or("");
-      vfs::is_switch_word(vfs::lower_case(listen))) {
-    return {Code::kInvalid,
-            "invalid listen=" + listen +
-                " (--listen): expected an address, such as 127.0.0.1:9001; "
-                "if it is omitted, a new node uses no network, and an existing node keeps its address"};
-  }
-
   const auto check = [](const char* name, const std::optional<std::string>& typed, auto complete) {
     return typed ? complete(*typed).status().in(std::string(name) + "= in the URI") : Status::ok();
   };

@@ -11,8 +11,9 @@ std::string short_timeout_warning(const std::string& directory, const vfs::OpenP
   if (timeout_ms == 0 || timeout_ms >= kMinPlausibleMs || vfs::environment_of(directory)["timeout"] != number)
     return "";
 
-  return "--timeout " + number + " means " + number + " milliseconds, and the node remembers it; write " +
-         number + "s for seconds, or " + number + "ms to confirm";
+  return "DQLITE_TIMEOUT=" + number + " means " + number +
+         " milliseconds, and the node remembers it; write " + number + "s for seconds, or " + number +
+         "ms to confirm";
 }
 
 }  // namespace dqlite::extension

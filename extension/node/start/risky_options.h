@@ -7,7 +7,7 @@
 
 namespace dqlite::extension {
 
-// Returns an empty text unless `timeout` comes from an option or a variable, and looks like a number of seconds.
+// Returns an empty text unless `timeout` comes from a variable, and looks like a number of seconds.
 std::string short_timeout_warning(const std::string& directory, const vfs::OpenParameters& parameters);
 
 }  // namespace dqlite::extension

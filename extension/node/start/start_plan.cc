@@ -5,7 +5,6 @@
 
 #include "codec/base/name_list.h"
 #include "codec/base/quoting.h"
-#include "extension/archive/restore_plan.h"
 #include "extension/node/start/remembered_parameters.h"
 #include "raft/net/address.h"
 
@@ -371,11 +370,6 @@ class StartPlanner {
     if (restore.at.empty() && facts_.file == StartFacts::File::kUnrecorded) return adopt_beside_archive();
     if (!is_for(Kind::kFounder)) return restore.at.empty() ? found_without_archive() : found_from_archive();
 
-    if (!restore.at.empty() && restore.at != "required") {
-      const Status moment = archive::Planner::check_moment(restore.at);
-      if (!moment.is_ok())
-        return {Code::kRefused, "cannot apply restore=" + restore.at + ": " + moment.message()};
-    }
     if (plan_.archive.empty()) return plan_other_source();
 
     if (!facts_.archive_has_data) return ask(Question::kArchive);

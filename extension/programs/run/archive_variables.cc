@@ -141,8 +141,6 @@ std::vector<std::string> export_archive_variables() {
     settings["archive_ca"] = std::filesystem::absolute(vfs::with_home(settings["archive_ca"]));
 
   std::vector<std::string> warnings;
-  if (std::getenv("DQLITE_ARCHIVE_KEY") != nullptr && !settings.contains("archive_key"))
-    warnings.emplace_back("DQLITE_ARCHIVE_KEY is empty, and encrypts nothing; set it to a key, or remove it");
   for (const auto& [name, value] : settings) {
     if (archive::is_setting_variable(name)) {
       ::setenv(vfs::variable_of(name).c_str(), value.c_str(), 1);

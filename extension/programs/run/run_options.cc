@@ -7,10 +7,13 @@
 #include <string_view>
 
 #include "codec/base/quoting.h"
+#include "extension/archive/settings/settings.h"
 #include "extension/programs/common/command_line.h"
 #include "extension/programs/common/node_place.h"
+#include "extension/programs/common/parameter_options.h"
 #include "extension/programs/run/files/pattern_advice.h"
 #include "vfs/options/parameter_names.h"
+#include "vfs/options/parameter_values.h"
 #include "vfs/options/path_values.h"
 #include "vfs/options/similar_names.h"
 #include "vfs/os/database_path.h"
@@ -109,21 +112,6 @@ Status set_database(const std::string& typed, const char* origin, Options& optio
   return Status::ok();
 }
 
-// Refuses the values that the library would ignore.
-Status check_keywords(const CommandLine& line) {
-  if (const auto given = line.values.find("subdirectories"); given != line.values.end()) {
-    if (const std::string word = vfs::lower_case(given->second);
-        !vfs::means_on(word) && !vfs::means_off(word))
-      return Status(Code::kInvalid,
-                    "invalid --subdirectories '" + given->second + "': expected 1, 0 or no value");
-  }
-  if (const auto role = line.values.find("role");
-      role != line.values.end() && !role->second.empty() && vfs::lower_case(role->second) != "standby")
-    return Status(Code::kInvalid, "invalid --role '" + role->second +
-                                      "': expected standby; omit the option for a member that may vote");
-  return Status::ok();
-}
-
 Status make_paths_absolute(Options& options) {
   // The program may change its directory before it opens the database.
   if (const auto tls = options.variables.find("DQLITE_TLS"); tls != options.variables.end()) {
@@ -141,18 +129,17 @@ Status make_paths_absolute(Options& options) {
   return Status::ok();
 }
 
-// The library gets a valid destination, so that it does not repeat the warning in each process.
 void choose_log(const vfs::Settings& inherited, Options& options) {
   const bool is_option = options.variables.contains("DQLITE_LOG");
   if (!is_option && !inherited.contains("log")) return;
+
   const std::string typed = is_option ? options.variables["DQLITE_LOG"] : inherited.at("log");
-  const std::string origin = (is_option ? "--log " : "DQLITE_LOG=") + typed + ": ";
   const std::string destination = vfs::log_destination_of(typed);
-  const std::string mistake = vfs::mistake_in_log(typed);
-  if (is_option || !mistake.empty()) options.variables["DQLITE_LOG"] = destination;
+  if (is_option) options.variables["DQLITE_LOG"] = destination;
+
   const Status directory = destination.starts_with('/') ? vfs::check_directory_of(destination) : Status::ok();
-  if (!mistake.empty() || !directory)
-    options.warnings.push_back(origin + (directory ? mistake : directory.message()));
+  if (!directory.is_ok())
+    options.warnings.push_back((is_option ? "--log " : "DQLITE_LOG=") + typed + ": " + directory.message());
 }
 
 // Returns addresses without the scheme and the path of a URL, and with commas between them.
@@ -169,6 +156,39 @@ std::string tidy_addresses(std::string typed) {
   return list;
 }
 
+// The library would refuse these forms too, but only at an open, and without a suggestion.
+Status check_address_option(const std::string& name, const std::string& value) {
+  if (name != "listen" && name != "join" && name != "advertise" && name != "http") return Status::ok();
+
+  const std::string tidy = tidy_addresses(value);
+  const bool lacks_commas = name == "join" && std::ranges::count(tidy, ',') > std::ranges::count(value, ',');
+  if (!lacks_commas && value.find("://") == value.npos) return Status::ok();
+  return {Code::kInvalid, option_text(name) + " takes " + (name == "join" ? "HOST:PORT,..." : "HOST:PORT") +
+                              "; did you mean " + option_text(name) + " " + base::shell_word(tidy) + "?"};
+}
+
+Status check_variable(const std::string& name, const std::string& value) {
+  const std::string mistake = vfs::mistake_in_value(name, value);
+  if (mistake.empty()) return Status::ok();
+  return {Code::kInvalid, "invalid " + vfs::variable_of(name) + " '" + value + "': " + mistake};
+}
+
+// The program may not open its database for a long time, or may hide the error, so it is not started with an invalid value.
+Status check_values(const CommandLine& line, const vfs::Settings& inherited) {
+  for (const auto& [name, value] : line.values) {
+    DQLITE_TRY(check_parameter_option(name, value));
+    DQLITE_TRY(check_address_option(name, value));
+  }
+  for (const auto& [name, value] : inherited) {
+    if (!line.values.contains(name)) DQLITE_TRY(check_variable(name, value));
+  }
+
+  const vfs::Settings& source = line.values.contains("archive") ? line.values : inherited;
+  const auto archive = source.find("archive");
+  if (archive == source.end() || vfs::means_off(vfs::lower_case(archive->second))) return Status::ok();
+  return extension::archive::check_variables(inherited);
+}
+
 // A database has the name of its file, so a machine without the link would open another, empty database.
 void warn_of_renaming_link(Options& options) {
   const std::filesystem::path target = vfs::without_links(options.database);
@@ -181,23 +201,8 @@ void warn_of_renaming_link(Options& options) {
                              " is another database without it");
 }
 
-// The library refuses these values only at an open, and in the words of a URI. They are not refused here, because the
-// program may create the key, or override an option in its URI.
+// These values are not refused, because the program may create the key, or add a parameter in its URI.
 void warn_of_values(const CommandLine& line, const vfs::Settings& inherited, Options& options) {
-  for (const auto& [name, value] : line.values) {
-    if (name != "listen" && name != "join" && name != "advertise" && name != "http") continue;
-    if (name != "http" && vfs::is_switch_word(vfs::lower_case(value)))
-      options.warnings.push_back(option_text(name) + " takes HOST:PORT, not '" + value +
-                                 "'; give an address, or omit the option");
-
-    const std::string tidy = tidy_addresses(value);
-    const bool lacks_commas =
-        name == "join" && std::ranges::count(tidy, ',') > std::ranges::count(value, ',');
-    if (!lacks_commas && value.find("://") == value.npos) continue;
-    options.warnings.push_back(option_text(name) + " takes " +
-                               (name == "join" ? "HOST:PORT,..." : "HOST:PORT") + "; did you mean " +
-                               option_text(name) + " " + base::shell_word(tidy) + "?");
-  }
   std::error_code failure;
   const std::string key = line.values.contains("tls") ? options.variables.at("DQLITE_TLS") : "";
   if (key.starts_with('/') && !std::filesystem::exists(key, failure) && !failure) {
@@ -215,6 +220,8 @@ void warn_of_values(const CommandLine& line, const vfs::Settings& inherited, Opt
 
 // An option comes before the environment.
 Status set_variables(const CommandLine& line, const vfs::Settings& inherited, Options& options) {
+  DQLITE_TRY(check_values(line, inherited));
+
   std::string given;  // see vfs::source_of
   for (const auto& [name, value] : line.values) {
     if (std::ranges::count(vfs::kParameterNames, name) == 0) continue;
@@ -224,7 +231,6 @@ Status set_variables(const CommandLine& line, const vfs::Settings& inherited, Op
   options.variables.emplace("DQLITE_RUN_OPTIONS", given);
   if (line.flags.contains("subdirectories")) options.variables.emplace("DQLITE_SUBDIRECTORIES", "1");
   if (line.flags.contains("import")) options.variables.emplace("DQLITE_IMPORT", "1");
-  DQLITE_TRY(check_keywords(line));
   // The environment may have the parameter's other name.
   if (options.variables.contains("DQLITE_TIMEOUT")) options.variables.emplace("DQLITE_COMMIT_TIMEOUT", "");
   choose_log(inherited, options);

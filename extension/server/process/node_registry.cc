@@ -27,6 +27,7 @@
 #include "codec/base/thread.h"
 #include "codec/separate_node.h"
 #include "extension/node/start/backoff.h"
+#include "extension/node/start/node_start.h"
 #include "extension/node/start/start_inspection.h"
 #include "extension/server/gateway/guest_session.h"
 #include "extension/server/process/process_handlers.h"
@@ -186,6 +187,9 @@ bool may_replace(const NodeEntry& entry, bool has_users, const std::string& name
 
 // Repeats the open of an existing file that waits for its cluster (extension/node/database_opener.h).
 Result<vfs::OpenedNode> NodeRegistry::open(const vfs::OpenRequest& request, bool create) {
+  // A guest does not send all its values to the host, and would otherwise notice a mistake only when it takes over.
+  DQLITE_TRY(check_node_values(request.parameters));
+
   // An interpreter's handler only sets a flag, so Ctrl-C has no effect until the open returns.
   std::optional<SignalWatch> interrupt;
   const auto watch_interrupt = [&interrupt] {

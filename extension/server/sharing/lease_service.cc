@@ -35,13 +35,13 @@ struct OpenCall {
 
 // Returns why archive= or file_delay= has no effect, or an empty text. The call has no fields for them, but the host
 // remembers their values.
-std::string remembered_mismatch(const std::string& directory, const vfs::OpenParameters& parameters) {
-  if (!parameters.archive && !parameters.file_delay_ms) return "";
+Result<std::string> remembered_mismatch(const std::string& directory, const vfs::OpenParameters& parameters) {
+  if (!parameters.archive && !parameters.file_delay_ms) return std::string();
   const auto remembered = RememberedParameters::read(directory + "/dqlite-node");
-  if (!remembered) return "";
+  if (!remembered) return std::string();
 
-  std::string mismatch = archive_mismatch(parameters.archive, remembered->value(kArchiveParameter));
-  if (!mismatch.empty()) return mismatch;
+  Result<std::string> mismatch = archive_mismatch(parameters.archive, remembered->value(kArchiveParameter));
+  if (!mismatch.is_ok() || !mismatch->empty()) return mismatch;
   return file_delay_mismatch(parameters, remembered_file_delay_ms(*remembered));
 }
 
@@ -82,7 +82,8 @@ Result<HostSettings> open_at_host(vfs::GuestNode& guest, const vfs::OpenRequest&
                                   Deadline deadline, const Cancel& is_cancelled) {
   const vfs::OpenParameters& parameters = request.parameters;
   OpenCall call{request.path.name, create ? 1U : 0U, parameters.parameter_error};
-  if (call.parameter_error.empty()) call.parameter_error = remembered_mismatch(guest.directory(), parameters);
+  DQLITE_TRY_VALUE(const std::string mismatch, remembered_mismatch(guest.directory(), parameters));
+  if (call.parameter_error.empty()) call.parameter_error = mismatch;
   if (parameters.listen) call.listen.push_back(*parameters.listen);
   if (parameters.join) call.join.push_back(*parameters.join);
   if (parameters.timeout_ms) call.timeout_ms.push_back(static_cast<uint32_t>(*parameters.timeout_ms));

@@ -11,7 +11,7 @@ from calls import python_command
 from controlling import CTL
 from launching import RUN
 from manual import blocks
-from processes import ScratchTest
+from processes import EXTENSION, ScratchTest
 from s3_servers import ID, SECRET, MockServer
 
 KEY, NEW_KEY = "a1" * 32, "b2" * 32
@@ -98,14 +98,30 @@ class ArchiveVariablesTest(ScratchTest):
         self.assertEqual("3\n", self.write((*ARCHIVE, "--restore", "required"), disk="next", DQLITE_ARCHIVE_KEY=KEY).stdout)
 
     def test_mistakes_are_reported_without_the_key(self):
-        refused = self.write(status=1, DQLITE_ARCHIVE_KEY=KEY[1:]).stderr
+        refused = self.write(status=2, DQLITE_ARCHIVE_KEY=KEY[1:]).stderr
         self.assertIn("DQLITE_ARCHIVE_KEY: key= must be", refused)
+        misspelled = self.write(status=2, DQLITE_ARCHIVE_KYE=KEY).stderr
+        self.assertIn("unknown variable DQLITE_ARCHIVE_KYE", misspelled)
+        self.assertNotIn(KEY[1:], refused + misspelled)
         self.assertEqual({}, self.store.objects)
 
-        warned = self.write(DQLITE_ARCHIVE_KEY="", DQLITE_ARCHIVE_KYE=KEY).stderr
-        self.assertIn("DQLITE_ARCHIVE_KEY is empty", warned)
-        self.assertIn("unknown variable DQLITE_ARCHIVE_KYE", warned)
-        self.assertNotIn(KEY[1:], refused + warned)
+    def test_empty_key_fails_if_an_archive_is_set(self):
+        def opens(parameters):
+            script = f".load {EXTENSION}", f".open file:app.db?vfs=dqlite{parameters}", "SELECT dqlite_last_error()"
+            return self.execute("sqlite3", ":memory:", *script, DQLITE_ARCHIVE_KEY="").stdout
+
+        refusal = "DQLITE_ARCHIVE_KEY: key= is empty"
+        for empty in "", '""', " \r":
+            self.assertIn(refusal, self.write(status=2, DQLITE_ARCHIVE_KEY=empty).stderr)
+        self.assertIn(refusal, opens("&archive=s3://bucket/app"))
+        self.assertEqual({}, self.store.objects)
+
+        self.write()
+        objects = dict(self.store.objects)
+        self.assertIn(refusal, opens(""))  # the node remembers its archive
+        self.assertEqual(objects, self.store.objects)
+
+        self.execute(RUN, "--database", "app.db", "--archive", "off", "--", "sqlite3", "app.db", "DELETE FROM note", DQLITE_ARCHIVE_KEY="")
 
     def test_variables_of_the_program_are_ignored(self):
         self.write(own={"AWS_ENDPOINT_URL_S3": self.other.url, "AWS_ACCESS_KEY_ID": "uploads", "AWS_SESSION_TOKEN": "uploads"})

@@ -109,10 +109,12 @@ class FileUpdateTest(SharingTest):
 
         self.assertIsNone(self.enter(URI + "&file_delay=1s").enter(URI + "&file_delay=1s").status("warning"))
 
-    def test_an_invalid_file_delay_fails_the_open_only_in_a_variable(self):
+    def test_an_invalid_file_delay_fails_the_open(self):
         host = self.found(URI + "&idle_delay=1")
         self.assertIsNone(host.status("warning"))
-        for rest in "=", "=soon", "=30", "=1h", "=-1", "=a=b", "=2s;join=x", "=2s&file_delay=3s", "s=2s":
+        for rest in "=", "=soon", "=30", "=1h", "=-1", "=a=b", "=2s;join=x":
+            self.assertIn("file_delay", self.idle().fails(child.enter, f"{URI}&file_delay{rest}")[1])
+        for rest in "=2s&file_delay=3s", "s=2s":
             self.assertIn("file_delay", host.enter(f"{URI}&file_delay{rest}").status("warning"))
 
         _, message = self.idle(["env", "DQLITE_FILE_DELAY=soon"]).fails(child.enter, URI)

@@ -54,11 +54,6 @@ class SubdirectoriesTest(SharingTest):
         self.assertEqual([], create(self.enter(URI + "&subdirectories=0"), f"n1/{ACME}"))
         self.assertTrue((self.directory / "n1/acme/dqlite-node").exists())
 
-    def test_values_of_the_application_refuse_no_open(self):
-        host = self.found(URI + "&subdirectories=a,b&remove_after=30&role=admin")
-        self.assertIn("ignored subdirectories=, remove_after= in the URI", host.status("warning"))
-        self.assertFalse((self.node_directory / "subdirectories").exists())
-
     def test_a_new_node_adopts_a_file_in_a_subdirectory(self):
         make_plain(self.directory / "n1" / ACME)
         make_plain(self.directory / "n1/cut/off.db.dqlite-adopting")

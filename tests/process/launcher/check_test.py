@@ -65,8 +65,7 @@ class CheckTest(LaunchingTest):
     def test_it_refuses_what_an_open_refuses(self):
         own = f"127.0.0.1:{free_port()}"
         busy = self.enterContext(socket.create_server(("127.0.0.1", 0))).getsockname()[1]
-        for number, (phrase, *options) in enumerate(((r"\(--voters\): expected an integer", "--voters", "many"),
-                                                     (r"\(--listen\)", "--listen", f"http://{own}"),
+        for number, (phrase, *options) in enumerate(((r"\(--listen\): .*127.0.0.1:x", "--listen", "127.0.0.1:x"),
                                                      ("missing.key", "--tls", "missing.key"),
                                                      ("already in use", "--listen", f"127.0.0.1:{busy}"),
                                                      ("no network address", "--join", own),

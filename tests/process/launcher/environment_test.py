@@ -165,12 +165,12 @@ class EnvironmentTest(LaunchingTest):
             said = self.python(program, **{f"DQLITE_{name}": value})
             self.assertRegex(said, words)
 
-    def test_a_log_level_opens_with_a_warning_and_makes_no_file(self):
+    def test_a_log_level_fails_the_open_and_makes_no_file(self):
         for query, variable, said in (("&log=info", "", "log=info in the URI"), ("", "debug", "log=debug in the environment (DQLITE_LOG)")):
             done = self.execute("sqlite3", ":memory:", LOAD, f".open file:n1/app.db?vfs=dqlite{query}",
-                                "SELECT value FROM dqlite_status WHERE name = 'warning'", DQLITE_LOG=variable)
-            for output in (done.stdout, done.stderr):
-                self.assertIn(f"{said}: the event log takes a destination", output)
+                                "SELECT dqlite_last_error()", DQLITE_LOG=variable)
+            self.assertIn("unable to open", done.stderr)
+            self.assertIn(f"{said}: the event log takes a destination", done.stdout)
         self.assertEqual(["n1"], os.listdir(self.directory))
 
     def test_a_uri_that_has_lost_its_vfs_is_refused(self):

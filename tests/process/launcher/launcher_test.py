@@ -45,15 +45,22 @@ class CommandLineTest(LaunchingTest):
             self.assertEqual((code, said), (done.returncode, done.stderr))
 
     def test_a_wrong_value_is_named_by_option_and_by_variable(self):
-        for name in "listen join timeout commit-timeout read voters standbys grace clients idle page-size max-transaction weight plaintext".split():
-            parameter = name.replace("-", "_")
+        for name in "timeout commit-timeout read voters standbys grace clients idle page-size max-transaction weight plaintext".split():
+            variable = "DQLITE_" + name.replace("-", "_").upper()
+            by_option = self.execute(RUN, "--database", "n1/app.db", f"--{name}", "x")
+            by_variable = self.execute(RUN, DQLITE_DATABASE="n1/app.db", **{variable: "x"})
+            self.assertEqual((2, 2, by_option.stderr), (by_option.returncode, by_variable.returncode, by_variable.stderr.replace(variable, f"--{name}")))
+            self.assertRegex(by_option.stderr, f"^dqlite-run: invalid --{name} 'x': expected")
+
+    def test_a_wrong_address_is_named_by_option_and_by_variable(self):
+        for name in "listen", "join":
             by_option = self.execute(RUN, "--database", "n1/app.db", f"--{name}", "127.0.0.1:x", DQLITE_LISTEN="127.0.0.1:0")
-            by_variable = self.execute(RUN, DQLITE_DATABASE="n1/app.db", **{f"DQLITE_{parameter.upper()}": "127.0.0.1:x"})
-            source = f"in the environment (DQLITE_{parameter.upper()})"
+            by_variable = self.execute(RUN, DQLITE_DATABASE="n1/app.db", **{f"DQLITE_{name.upper()}": "127.0.0.1:x"})
+            source = f"in the environment (DQLITE_{name.upper()})"
             self.assertIn(source, by_variable.stderr)
             self.assertEqual((1, 1, by_option.stderr), (by_option.returncode, by_variable.returncode,
                                                         by_variable.stderr.replace(source, f"on the command line (--{name})")))
-            self.assertRegex(by_option.stderr, f"^dqlite-run: {parameter}=.*127.0.0.1:x")
+            self.assertRegex(by_option.stderr, f"^dqlite-run: {name}=.*127.0.0.1:x")
 
     def test_a_word_that_is_taken_for_the_program_gets_advice_and_starts_no_node(self):
         for words, advice in ((["--join", "db1,", "db2", "--", "true"], "write the list without spaces"),
@@ -83,11 +90,10 @@ class CommandLineTest(LaunchingTest):
         self.launched("true", options=["--listen", ":9001", "--join", "db1, db2", "--tls", "off"])
 
     def test_a_log_level_makes_no_file(self):
-        for options, variables, origin in ((["--log", "debug"], {}, "--log debug"), ([], {"DQLITE_LOG": "INFO"}, "DQLITE_LOG=INFO")):
+        for options, variables, origin in ((["--log", "debug"], {}, "--log 'debug'"), ([], {"DQLITE_LOG": "INFO"}, "DQLITE_LOG 'INFO'")):
             done = self.execute(RUN, "--database", "n1/app.db", *options, "sqlite3", "n1/app.db", STATE, **variables)
-            self.assertEqual("new\n", done.stdout)
-            self.assertRegex(done.stderr, f'(?s)^dqlite-run: warning: {origin}: the event log takes a destination.*"node started"')
-            self.assertEqual(1, done.stderr.count("takes a destination"))
+            self.assertEqual((2, ""), (done.returncode, done.stdout))
+            self.assertIn(f"invalid {origin}: the event log takes a destination", done.stderr)
         self.assertEqual(["n1"], os.listdir(self.directory))
         self.launched("sqlite3", "n1/app.db", STATE, options=["--log", "./debug"])
         self.assertIn("node started", (self.directory / "debug").read_text())
@@ -217,9 +223,9 @@ class ProgramsTest(LaunchingTest):
                 except sqlite3.Error:
                     print("refused")
 
-        done = self.execute(RUN, "--database", "n1/app.db", "--voters", "many", *python_command(program))
+        done = self.execute(RUN, "--database", "n1/app.db", "--listen", "127.0.0.1:x", *python_command(program))
         self.assertEqual("refused\n" * 3, done.stdout)
-        self.assertRegex(done.stderr, r"\Adqlite-run: .*voters=many on the command line \(--voters\): expected an integer.*\n\Z")
+        self.assertRegex(done.stderr, r"\Adqlite-run: .*listen= on the command line \(--listen\): .*\n\Z")
 
 
 class NodeAloneTest(LaunchingTest):

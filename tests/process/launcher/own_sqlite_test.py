@@ -181,9 +181,9 @@ class LinkedInTest(OwnSqliteTest):
         self.assertEqual("new\n", self.output(RUN, self.program(), f"{OPEN}\r", STATE, DQLITE_DATABASE="n1/app.db\r"))
 
     def test_the_reason_of_a_failed_open_is_printed(self):
-        _, output, errors = self.run_launcher("--voters", "many", self.program(), OPEN, OPEN)
+        _, output, errors = self.run_launcher("--listen", "127.0.0.1:x", self.program(), OPEN, OPEN)
         self.assertEqual(CANNOT_OPEN * 2, output)
-        self.assertRegex(errors, r"\Adqlite-run: cannot open a database .*voters=many.*\n\Z")
+        self.assertRegex(errors, r"\Adqlite-run: cannot open a database .*127.0.0.1:x.*\n\Z")
 
     def test_a_wrong_path_is_pointed_out_once(self):
         _, output, errors = self.run_launcher(self.program(), "open=n1/ap.db", "SELECT 1", "open=n1/ap.db")

@@ -11,8 +11,8 @@ class MistakeTest(LaunchingTest):
 
     def test_off_is_not_a_host_name(self):
         for word in ("off", "None", "true"):
-            self.assertIn(f"invalid listen={word}", self.create("app.db", "--listen", word))
-        self.assertIn("--join takes HOST:PORT, not 'off'", self.create("app.db", "--join", "off"))
+            self.assertIn(f"invalid --listen '{word}': expected an address", self.create("app.db", "--listen", word))
+        self.assertIn("invalid --join 'off': expected an address", self.create("app.db", "--join", "off"))
 
     def test_long_name_is_refused_with_the_limit(self):
         self.assertIn("at most 247 bytes", self.create("n" * 248))

@@ -37,11 +37,8 @@ TEST(Settings, an_empty_variable_counts_as_none) {
 }
 
 TEST(Settings, a_log_value_that_is_not_meant_as_a_path_names_no_file) {
-  for (const char* typed : {"debug", "INFO", "3", "json", "${LOG}", "udp://db1:514"}) {
-    STRCMP_EQUAL("stderr", log_destination_of(typed).c_str());
+  for (const char* typed : {"debug", "INFO", "3", "json", "${LOG}", "udp://db1:514"})
     STRCMP_CONTAINS("use stderr", mistake_in_log(typed).c_str());
-  }
-  STRCMP_EQUAL("", log_destination_of("none").c_str());
   STRCMP_CONTAINS("./none", mistake_in_log("none").c_str());
   for (const char* typed : {"", "1", "0", "true", "stderr", "syslog", "./debug", "events", "/var/log/$a.log"})
     STRCMP_EQUAL("", mistake_in_log(typed).c_str());

@@ -7,6 +7,7 @@
 #include "codec/cluster_lock.h"
 #include "extension/programs/common/node_place.h"
 #include "extension/programs/common/own_address.h"
+#include "extension/programs/common/parameter_options.h"
 #include "extension/programs/ctl/setup/token.h"
 #include "extension/programs/ctl/wording.h"
 #include "extension/programs/run/single/single_options.h"
@@ -85,6 +86,7 @@ Status add_run_option(const std::string& name, const std::string& typed, RunOpti
   if (name == "may_host")
     return {Code::kInvalid, invalid + ": the node gets a unit of its own; omit the option"};
   if (typed.empty()) return {Code::kInvalid, invalid + ": the value is empty"};
+  DQLITE_TRY(launcher::check_parameter_option(name, typed));
 
   const bool may_be_off = name == "files" || name == "forward";
   if (may_be_off && typed == launcher::kOffValue) {
