@@ -31,14 +31,14 @@ static sqlite3_api_routines* const sqlite3_api = &table.routines;
 /* tests/packages/link_test.py checks that this list has every routine that the extension uses. */
 static void fill_routines(void) {
   LINK(auto_extension); LINK(bind_blob64); LINK(bind_double); LINK(bind_int64); LINK(bind_null);
-  LINK(bind_parameter_count); LINK(bind_text64); LINK(busy_handler); LINK(busy_timeout); LINK(cancel_auto_extension);
+  LINK(bind_parameter_count); LINK(bind_text64); LINK(blob_close); LINK(busy_handler); LINK(busy_timeout); LINK(cancel_auto_extension);
   LINK(changes); LINK(clear_bindings); LINK(close); LINK(close_v2); LINK(collation_needed); LINK(column_blob);
   LINK(column_bytes); LINK(column_count); LINK(column_decltype); LINK(column_double); LINK(column_int);
   LINK(column_int64); LINK(column_name); LINK(column_text); LINK(column_type); LINK(commit_hook);
   LINK(compileoption_used); LINK(complete); LINK(context_db_handle); LINK(create_collation); LINK(create_filename);
   LINK(create_function); LINK(create_function_v2); LINK(create_module_v2); LINK(data_count); LINK(database_file_object);
-  LINK(db_config); LINK(db_filename); LINK(db_mutex); LINK(db_name); LINK(db_readonly); LINK(db_status);
-  LINK(declare_vtab); LINK(drop_modules); LINK(errmsg); LINK(errstr); LINK(exec); LINK(extended_errcode);
+  LINK(db_config); LINK(db_filename); LINK(db_mutex); LINK(db_name); LINK(db_readonly); LINK(db_release_memory); LINK(db_status);
+  LINK(declare_vtab); LINK(drop_modules); LINK(errmsg); LINK(errstr); LINK(exec); LINK(expired); LINK(extended_errcode);
   LINK(extended_result_codes); LINK(file_control); LINK(filename_journal); LINK(filename_wal); LINK(finalize);
   LINK(free); LINK(free_filename); LINK(get_autocommit); LINK(interrupt); LINK(last_insert_rowid); LINK(libversion);
   LINK(libversion_number); LINK(limit); LINK(log); LINK(mprintf); LINK(msize); LINK(mutex_alloc); LINK(mutex_enter);

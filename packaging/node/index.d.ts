@@ -18,6 +18,8 @@ export interface Parameters {
   remove_after?: string | number;
   /** How long the plain file can lag behind the last commit, from '1s' to '30s'. A longer delay saves disk writes. */
   file_delay?: string | number;
+  /** 'report': a failed commit that only the reset of a statement returns never kills this process. */
+  unchecked_commit?: 'exit' | 'report';
   read?: 'local' | 'linearizable';
   timeout?: string | number;
   [name: string]: string | number | readonly string[] | undefined;

@@ -7,7 +7,7 @@ by their text, because the sqlite3 shell prints no extended result codes.
 import re
 
 # SQLite's own messages. Only after these is dqlite_last_error() about this error, and not about an earlier one.
-_WITHOUT_CAUSE = re.compile("database is locked|disk I/O error|readonly database|unable to open database")
+_WITHOUT_CAUSE = re.compile("database is locked|disk I/O error|readonly database|unable to open database|out of memory")
 _FAILOVER = re.compile("|".join((
     "database is locked", "transaction not committed", "transaction outcome unknown", "read snapshot lost", "read=linearizable: ",
     "could not confirm its leadership", "has moved from this process to another",

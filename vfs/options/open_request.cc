@@ -76,6 +76,7 @@ Status read_parameters(const UriParameters& uri, OpenRequest& out) {
   out.page_size = static_cast<uint32_t>(uri.amount("page_size").value_or(0));
   out.max_transaction_mb = uri.amount("max_transaction");
   out.linearizable = uri.keyword("read") == "linearizable";
+  out.only_reports_unchecked_commit = uri.keyword("unchecked_commit") == "report";
   return read_node(uri, out.parameters);
 }
 

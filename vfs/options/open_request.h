@@ -57,6 +57,7 @@ struct OpenRequest {
   OpenParameters parameters;
   uint32_t page_size = 0;  // 0: any
   bool linearizable = false;
+  bool only_reports_unchecked_commit = false;  // `unchecked_commit=report`
   bool is_read_only = false;
   bool is_import = false;  // true if a busy file is refused at once, because other files are waiting
   bool may_call_sqlite =

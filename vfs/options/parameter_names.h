@@ -14,7 +14,7 @@ constexpr int kHighestTransactionMb = 1 << 20;  // of max_transaction: 1 TB
 constexpr int kDefaultFileDelayMs = 1000;       // of file_delay, and also its lowest value
 constexpr int kHighestFileDelayMs = 30000;      // of file_delay
 
-constexpr std::array<std::string_view, 29> kParameterNames = {"listen",
+constexpr std::array<std::string_view, 30> kParameterNames = {"listen",
                                                               "join",
                                                               "timeout",
                                                               "commit_timeout",
@@ -42,7 +42,11 @@ constexpr std::array<std::string_view, 29> kParameterNames = {"listen",
                                                               "subdirectories",
                                                               "role",
                                                               "remove_after",
-                                                              "file_delay"};
+                                                              "file_delay",
+                                                              "unchecked_commit"};
+
+// dqlite-run sets this variable for a program whose exit ends the node. It is no parameter.
+constexpr const char* kLauncherNodeSetting = "run_node";
 
 inline std::string lower_case(std::string text) {
   std::transform(text.begin(), text.end(), text.begin(),

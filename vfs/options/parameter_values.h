@@ -93,6 +93,7 @@ inline std::string mistake_in_value(std::string_view name, const std::string& ty
   if (is_boolean && !means_on(word) && !means_off(word)) return "expected 1 or 0";
   if (name == "read" && word != "local" && word != "linearizable") return "expected local or linearizable";
   if (name == "on_delete" && word != "restore" && word != "drop") return "expected restore or drop";
+  if (name == "unchecked_commit" && word != "exit" && word != "report") return "expected exit or report";
   if (name == "role" && word != "standby") return "expected standby; omit it for a member that may vote";
 
   if (name == "url" && (typed.size() > kLongestUrl || typed.find('\n') != std::string::npos))

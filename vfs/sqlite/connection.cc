@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstring>
+#include <exception>
 #include <memory>
 #include <new>
 #include <utility>
@@ -11,9 +12,11 @@
 #include "codec/page.h"
 #include "vfs/database/dropped_error.h"
 #include "vfs/options/environment.h"
+#include "vfs/sqlite/call_stack.h"
 #include "vfs/sqlite/commit_probe.h"
 #include "vfs/sqlite/connection_registry.h"
 #include "vfs/sqlite/error_codes.h"
+#include "vfs/sqlite/forced_error.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 #include "vfs/sqlite/start_wait.h"
 #include "vfs/sqlite/unchecked_commit.h"
@@ -140,6 +143,7 @@ int Connection::read(void* out, int amount, sqlite3_int64 offset) {
   const std::span<uint8_t> bytes(static_cast<uint8_t*>(out), static_cast<size_t>(amount));
   size_t done = 0;
   if (view_.has_read_lock()) write_.touch_lease();
+  if (const int refused = check_blob_lock(); refused != SQLITE_OK) return refused;
   const int rc = view_.read(bytes, offset, done);
   if (rc != SQLITE_OK || done == bytes.size()) return rc;
   std::fill(bytes.begin() + static_cast<ptrdiff_t>(done), bytes.end(), uint8_t{0});
@@ -268,7 +272,7 @@ int Connection::shm_lock(int offset, int count, int flags) {
   const bool is_checkpoint = offset == kCheckpointLock && exclusive && count == 1;
   // Refused: sqlite3_snapshot_open, which shares the checkpoint lock [V-D11], and WAL recovery.
   if (lock) return is_write ? lock_write() : is_checkpoint ? lock_checkpoint() : SQLITE_BUSY;
-  if (is_write) write_.unlock_write();
+  if (is_write) unlock_write();
   if (is_checkpoint && std::exchange(checkpoint_.is_locked, false)) view_.end_checkpoint();
   return SQLITE_OK;
 }
@@ -296,6 +300,7 @@ int Connection::move_snapshot() {
     return SQLITE_OK;
   }
   write_.lock_read();
+  has_forced_error_ = false;
   pass_on_log_lines();  // messages of the node's threads, for sqlite3_log
   if (access_.node->successor() != nullptr) {
     if (const Status moved = follow_node(); moved.reason() == Reason::kDropped)
@@ -388,10 +393,30 @@ int Connection::unlock_read() {
   // After a changed header, SQLite releases the lock without having read anything.
   if (!view_.header_has_changed()) schema_.unlock_read();
   // The application acts on what it has read, so that must be committed before SQLite returns [B15, V-A4].
-  if (!view_.header_has_changed() && !lock_.has_requested_write()) view_.wait_until_committed();
+  if (!view_.header_has_changed() && !lock_.has_requested_write()) write_.await_reads();
   view_.end();
   if (database_id_ == 0) database_id_ = access_.write->id();
+  if (write_.owes_error()) fail_unconfirmed();
   return SQLITE_OK;
+}
+
+// Fails the statement that ends a transaction without COMMIT, because its rows or its constraint error may come from a
+// transaction that is never committed [B15]. SQLite ignores the result of an unlock.
+void Connection::fail_unconfirmed() {
+  write_.note_answer();
+  // A reset or a close cannot be made to fail. Its handle may be closed already, and then runs no statement.
+  if (handle() == nullptr || next_running(handle()) == nullptr || is_inside_reset()) return;
+  // A write that has found another schema has read nothing else, and SQLite runs it again.
+  sqlite3_stmt* writer = running_statements(handle()).only_writer;
+  if (writer != nullptr && sqlite3_expired != nullptr && sqlite3_expired(writer) != 0) return;
+
+  // The error comes first, because the message needs memory.
+  force_step_error(handle());
+  has_forced_error_ = true;
+  handle_.fail(kNotCommitted,
+               "transaction not committed: it read changes to " + name() +
+                   " from an earlier transaction that failed or timed out, which SQLite reports as "
+                   "'out of memory'; discard its rows and constraint errors, and retry it");
 }
 
 // --- the WRITE lock ---
@@ -459,6 +484,29 @@ int Connection::write_after_reading(LockClient::Attempt& attempt) {
   return lock_.refuse_busy(attempt.grant.status());
 }
 
+// SQLite has not said yet whether a transaction without changes was committed or rolled back. A COMMIT returns its own
+// error, so `unlock_read` decides. But another running statement delays that call until it is too late.
+void Connection::unlock_write() {
+  write_.unlock_write();
+  if (!write_.owes_error() || handle() == nullptr) return;
+
+  const bool keeps_read_lock = next_running(handle(), next_running(handle())) != nullptr;
+  if (keeps_read_lock && !runs_statement(handle(), {"COMMIT", "END", "RELEASE"})) fail_unconfirmed();
+}
+
+// Outside a transaction a blob is committed by its close, whose result many drivers ignore. So its writes fail once the
+// lock is lost. Only a write to a page that SQLite has not cached gets here.
+int Connection::check_blob_lock() {
+  if (!write_.is_for_blob() || handle_.has_explicit_transaction() || !write_.has_lost_lock())
+    return SQLITE_OK;
+  // A failed statement would roll the blob back, whose close would then succeed. The close itself may still commit.
+  if (is_inside_step() || is_inside_reset()) return SQLITE_OK;
+
+  return handle_.fail(kNotCommitted,
+                      "transaction not committed: the write lock of " + name() +
+                          " was lost while a blob was open; close the blob, and write it again");
+}
+
 // True if SQLite reads exactly the tip.
 bool Connection::sees_tip() const {
   return view_.is_exact() && !schema_.shows_placeholder() && view_.is_tip();
@@ -490,6 +538,7 @@ int Connection::wal_read(void* out, int amount, sqlite3_int64 offset) {
   if (at.within < kFrameHeaderBytes && bytes.size() < at.page_size) return SQLITE_OK;
   if (view_.is_lost()) return view_.fail_lost_frame();
   write_.touch_lease();
+  if (const int refused = check_blob_lock(); refused != SQLITE_OK) return refused;
   if (at.frame > view_.last_frame()) return write_.read(at, bytes);
   if (view_.must_wait_for(at.frame))
     lock_.exclude_from_think_time(view_.wait_for_frame(at.frame, [this] { lock_.renew(); }));  // [P5]
@@ -570,14 +619,53 @@ int Connection::commit_phase_two() {
   return outcome;
 }
 
+void Connection::keep_error(int code) const noexcept {
+  // Other errors leave an explicit transaction open. A running COMMIT counts as outside of it.
+  const bool is_io_error = (code & 0xff) == SQLITE_IOERR && code != SQLITE_IOERR_NOMEM;
+  if (handle() == nullptr || (!is_io_error && handle_.has_explicit_transaction())) return;
+
+  try {
+    for (Connection* sibling : ConnectionRegistry::of(handle())) sibling->write_.note_answer();
+  } catch (const std::exception&) {
+    // Memory has run out, so SQLITE_NOMEM may as well replace the error.
+  }
+}
+
 void Connection::write_failed(int code) const noexcept {
-  if (!checks_resets_) report_unchecked_failure(handle(), request_.path, code);
+  keep_error(code);
+  if (checks_resets_ || !is_failure_unchecked(handle())) return;
+
+  bool ends_process = false;
+  try {
+    ends_process = may_end_process(code);
+  } catch (const std::exception&) {
+    // Memory has run out, so it is unknown whether the exit would stop a node.
+  }
+  report_unchecked_failure(handle(), request_.path, code, ends_process);
+}
+
+// True if an unchecked commit that has failed with `code` ends this process.
+bool Connection::may_end_process(int code) const {
+  // A program that ignores the errors of plain SQLite, such as a full disk, behaves as it does without replication.
+  const bool is_of_replication = code == kNotCommitted || code == kLeadershipLost || code == kNodeFailed ||
+                                 code == kSnapshotLost || code == SQLITE_BUSY_SNAPSHOT ||
+                                 (code == SQLITE_FULL && write_.is_too_large());
+  if (!is_of_replication || !is_inside_reset()) return false;
+
+  for (const Connection* sibling : ConnectionRegistry::of(handle())) {
+    if (sibling->request_.only_reports_unchecked_commit) return false;
+  }
+  return !exit_stops_node();
 }
 
 // Commits all databases of this node that the transaction has locked for writing, and sets their outcomes.
 void Connection::commit_transaction(sqlite3* writer) {
   CommitGroup group = commit_group(writer);
-  if (group.has_changes()) return write_.set_outcome(group.commit());
+  if (group.has_changes()) {
+    // The outcome also covers the databases that were only read.
+    for (Connection* sibling : ConnectionRegistry::of(writer)) sibling->write_.note_answer();
+    return write_.set_outcome(group.commit());
+  }
   if (!write_.was_locked() || write_.is_committed_early()) return write_.set_outcome(SQLITE_OK);
   // A transaction that has changed other databases is not refused, because these may be committed already.
   if (upgrade_.has_read_conflict() && !follows_foreign_database(writer, write_of, write_) &&

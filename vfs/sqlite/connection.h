@@ -77,8 +77,12 @@ class Connection {
   int wal_read(void* out, int amount, sqlite3_int64 offset);
   int wal_write(const void* data, int amount, sqlite3_int64 offset);
 
+  // Called when SQLite is about to get any error but that of a busy lock, so that `fail_unconfirmed` does not replace it.
+  void keep_error(int code) const noexcept;
   // Called when SQLite is about to get an error that ends the write transaction (unchecked_commit.h).
   void write_failed(int code) const noexcept;
+  // True if the SQLITE_NOMEM of the last transaction means that its reads are unconfirmed (`fail_unconfirmed`).
+  [[nodiscard]] bool has_forced_error() const { return has_forced_error_; }
 
   // Called once, when a handle has been opened with this connection as its main database, and before anything
   // else reads it. With a shared cache `handle()` may be another one, which another thread uses.
@@ -161,6 +165,10 @@ class Connection {
   Status follow_node();
   Status move_to(NodeAccess& node, uint64_t id);
   int unlock_read();
+  void unlock_write();
+  void fail_unconfirmed();
+  int check_blob_lock();
+  [[nodiscard]] bool may_end_process(int code) const;
   int lock_write();
   int acquire_write();
   int write_after_reading(LockClient::Attempt& attempt);
@@ -191,6 +199,7 @@ class Connection {
   uint32_t first_page_size_ = 0;  // from SQLite's WAL header, for a database without pages
   bool lacks_own_write_ = false;
   bool checks_resets_ = false;
+  bool has_forced_error_ = false;
   bool has_seen_content_ = false;
   std::atomic<bool> has_written_{false};
   CheckpointState checkpoint_;

@@ -82,7 +82,23 @@ int PendingWrite::begin(WriteGrant grant, std::optional<DatabaseView> tip) {
   watch();
   frames_.clear();
   view_.begin_write();
+
+  // The statement of sqlite3_blob_open is the newest. A write to a cached page would not call the VFS, and so could not fail.
+  sqlite3* handle = handle_.get();
+  transaction_.is_for_blob = handle != nullptr && !handle_.has_explicit_transaction() &&
+                             is_writable_blob(sqlite3_next_stmt(handle, nullptr));
+  if (transaction_.is_for_blob) sqlite3_db_release_memory(handle);
   return SQLITE_OK;
+}
+
+bool PendingWrite::has_lost_lock() const {
+  const std::shared_ptr<Lease>& lease = transaction_.grant.lease;
+  if (lease == nullptr) return !access_.write->write_lock().is_holder(&lock_);
+  if (lease->grant().lease == 0) return true;
+
+  // A guest is not told when its host loses the lock, but it sees the commits of the next writer. A proposal that this
+  // transaction builds on may have been replaced by its own log entry, which has the same content.
+  return !view_.is_tip() && !is_same_content(view_.snapshot().mark, access_.state->committed().mark);
 }
 
 // SQLite writes frames in three ways (wal.c, walFrames):
@@ -142,6 +158,7 @@ int PendingWrite::write_page(FramePage page, bool& is_complete) {
 int PendingWrite::append_frame(const FrameHeader& header, Bytes image, bool& is_complete) {
   if (const int rc = prepare_page(header.page_number, image); rc != SQLITE_OK) return rc;
   if ((uint64_t{header.slot} + 1) * image.size() > max_mb_ << 20) {
+    transaction_.is_too_large = true;
     return handle_.fail(SQLITE_FULL,
                         "transaction too large: it changes more than " + std::to_string(max_mb_) +
                             " MB of pages, the limit set by max_transaction; raise it in the URI, or set "
@@ -226,6 +243,8 @@ int PendingWrite::end_phase_two() {
   if (phase_ == Phase::kSealed) abandon();
 
   transaction_.was_locked = false;
+  // After a change of hosts, the snapshot never shows that its base was committed, although this transaction was.
+  note_answer();
   transaction_.early_mark.reset();
   return std::exchange(transaction_.outcome, std::nullopt).value_or(kNotCommitted);
 }
@@ -267,7 +286,7 @@ void PendingWrite::abandon() {
   }
   if (transaction_.grant.lease != nullptr) finish_lease();
   // The application acts on what the transaction has read, or on an error that it caused [B15, V-A4].
-  view_.wait_until_committed();
+  await_reads();
 }
 
 // SQLite has not said yet whether this is a ROLLBACK, or a COMMIT without changes, which is confirmed under the lease. So the

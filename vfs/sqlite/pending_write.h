@@ -114,6 +114,24 @@ class PendingWrite {
   // Makes the rollback that follows queue the connection's next transaction.
   void note_conflict() { transaction_.has_conflict = true; }
 
+  // --- the end of a transaction without COMMIT [B15] ---
+  // Waits until the transactions that this one has read from are committed, because the application acts on what it has read.
+  void await_reads() { transaction_.has_unconfirmed_reads = !view_.wait_until_committed(); }
+  // True if that wait has failed, and the application is not told the outcome of this transaction otherwise.
+  [[nodiscard]] bool owes_error() const {
+    return transaction_.has_unconfirmed_reads && !transaction_.is_answered;
+  }
+  // Notes that the application gets the result of a COMMIT, or an error that ends the transaction.
+  void note_answer() { transaction_.is_answered = true; }
+
+  // --- for errors that the application may not check ---
+  // True if sqlite3_blob_open has begun the open transaction.
+  [[nodiscard]] bool is_for_blob() const { return is_open() && transaction_.is_for_blob; }
+  // True if the open transaction is known to have lost its write lock or its lease.
+  [[nodiscard]] bool has_lost_lock() const;
+  // True if a frame was refused because of max_transaction.
+  [[nodiscard]] bool is_too_large() const { return transaction_.is_too_large; }
+
   // --- for CommitGroup ---
   // Returns an error unless SQLite has sealed exactly the frames that it wrote.
   [[nodiscard]] Status verify_frames() const;
@@ -155,6 +173,10 @@ class PendingWrite {
     bool has_conflict = false;
     bool is_committing = false;
     bool is_confirmed = false;
+    bool has_unconfirmed_reads = false;
+    bool is_answered = false;
+    bool is_for_blob = false;
+    bool is_too_large = false;
     bool is_page_first = false;  // true if SQLite writes the page of a new frame before its header
     std::optional<FrameHeader> held_header{};  // the last write, if its page may follow
     std::optional<FramePage> held_page{};      // the last write, if its header may follow

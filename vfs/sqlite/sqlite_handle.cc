@@ -84,6 +84,11 @@ RunningStatements running_statements(sqlite3* handle) {
   return running;
 }
 
+// Only the statement of a blob has no text.
+bool is_writable_blob(sqlite3_stmt* statement) {
+  return statement != nullptr && sqlite3_sql(statement) == nullptr && sqlite3_stmt_readonly(statement) == 0;
+}
+
 std::string first_word(const char* sql) {
   base::SqlWords words(sql == nullptr ? "" : sql);
   words.skip_empty_statements();

@@ -84,7 +84,11 @@ int guarded_io(sqlite3_file* file, Function&& function) noexcept {
   if (rc == SQLITE_OK || rc == SQLITE_IOERR_SHORT_READ) return rc;
 
   const Connection& failed = connection(file);
-  if (failed.is_writing(failed.handle())) failed.write_failed(rc);
+  if (failed.is_writing(failed.handle())) {
+    failed.write_failed(rc);
+  } else {
+    failed.keep_error(rc);
+  }
   return rc;
 }
 
@@ -208,7 +212,9 @@ int main_shm_lock(sqlite3_file* file, int offset, int count, int flags) {
     if (const int rc = reopen_or_report(connection(file).handle()); rc != SQLITE_OK)
       return rc == kDropped ? rc : SQLITE_IOERR_SHMLOCK;
   }
-  return guarded([&] { return connection(file).shm_lock(offset, count, flags); });
+  const int rc = guarded([&] { return connection(file).shm_lock(offset, count, flags); });
+  if (rc != SQLITE_OK && (rc & 0xff) != SQLITE_BUSY) connection(file).keep_error(rc);
+  return rc;
 }
 
 // No barrier is needed: only this connection uses the memory.
@@ -521,6 +527,10 @@ Result<OpenedNode> open_node(const std::string& directory) {
                    read_open_request(name.get(), located, node_provider->runs(located.directory)));
   Result<OpenedNode> node = node_provider->open(request, true);
   return node ? node : naming_variable(node.status(), request);
+}
+
+bool exit_stops_node() {
+  return environment_variables().contains(kLauncherNodeSetting) || node_provider->exit_stops_node();
 }
 
 bool is_replicated_here(const char* path) {

@@ -43,6 +43,8 @@ class NodeProvider {
   virtual bool runs(const std::string& directory) { return find(directory) != nullptr; }
   // True if `path` is a database of a node that this process has ended because it was unused.
   virtual bool has_ended_node_with(const std::string& /*path*/) { return false; }
+  // True if this process runs any node, or is about to.
+  virtual bool exit_stops_node() { return true; }
 };
 
 // Opens a database in the process that runs its node. `opened` joins the cluster that the URI names. A file with
@@ -60,6 +62,9 @@ int register_vfs(NodeProvider& provider);
 // The part of xFullPathname that follows the resolution of `name`, for a caller that has resolved it already. `resolved` has room
 // for `size` bytes. Returns a result code of SQLite.
 int accept_full_pathname(const char* name, int size, char* resolved);
+
+// True if a node may stop when this process exits: its own, or that of the dqlite-run which has started it.
+bool exit_stops_node();
 
 // True if a node of this process has the database file `path`.
 bool is_replicated_here(const char* path);

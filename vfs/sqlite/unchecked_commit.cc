@@ -3,16 +3,17 @@
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
-#include <unwind.h>
 
 #include <atomic>
 #include <cerrno>
+#include <csignal>
 #include <ctime>
 #include <exception>
 
 #include "codec/base/event_log.h"
 #include "codec/base/node_files.h"
 #include "codec/base/utf8.h"
+#include "vfs/sqlite/call_stack.h"
 #include "vfs/sqlite/error_codes.h"
 #include "vfs/sqlite/sqlite_handle.h"
 
@@ -20,33 +21,20 @@ namespace dqlite::vfs {
 namespace {
 
 constexpr const char* kUncheckedCommitNote = "/dqlite-node/unchecked-commit";
-constexpr const char* kReturningRemedy = "run such statements between BEGIN and COMMIT";
+constexpr const char* kReturningRemedy = "put such writes between BEGIN and COMMIT";
+constexpr const char* kExitNotice =
+    "; this process is killed so that it cannot act on that write; if the program checks the result of every reset, "
+    "finalize and blob close, set unchecked_commit=report";
+// The status that a shell reports after SIGKILL.
+constexpr int kKilledStatus = 128 + SIGKILL;
 // The text of the warning names this time.
 constexpr time_t kUncheckedWarningSeconds = 86400;
 // If this were shorter, a program that exits at once could lose the line on a busy machine.
 constexpr std::chrono::milliseconds kUncheckedPrintTime{500};
-// With fewer frames, sqlite3_step would not be found in a build without optimization.
-constexpr int kMaxStackFrames = 32;
 // A search of the stack takes microseconds. So after this many successful commits with RETURNING, only a sample is
 // examined. The interval is a prime, so that the sample reaches each statement of a loop.
 constexpr uint64_t kFullyExaminedCommits = 1000;
 constexpr uint64_t kExaminedCommitInterval = 61;
-
-struct StepSearch {
-  int frames = 0;
-  bool is_found = false;
-};
-
-_Unwind_Reason_Code examine_stack_frame(_Unwind_Context* frame, void* argument) {
-  StepSearch& search = *static_cast<StepSearch*>(argument);
-  const uintptr_t start = _Unwind_GetRegionStart(frame);
-  const auto belongs_to = [start](auto* function) { return start == reinterpret_cast<uintptr_t>(function); };
-
-  search.is_found = belongs_to(sqlite3_step);
-  if (search.is_found || belongs_to(sqlite3_reset) || belongs_to(sqlite3_finalize)) return _URC_END_OF_STACK;
-  if (++search.frames == kMaxStackFrames) return _URC_END_OF_STACK;
-  return _URC_NO_REASON;
-}
 
 // True if a statement with a row may be in its last step. Before version 3.41, a step begins by discarding the row.
 // Later versions discard it after the commit (vdbeapi.c, sqlite3Step), so only the stack tells a step from a reset.
@@ -63,25 +51,17 @@ bool commits_with_row(sqlite3* handle) {
   return false;
 }
 
-// True if the application has a row of a statement that writes, and no step of that statement will return the failure.
-bool is_failure_unchecked(sqlite3* handle) {
-  if (sqlite3_get_autocommit(handle) == 0) return false;
-
-  bool has_written_row = false;
-  bool steps_other_statement = false;  // as FTS5 does during a commit
-  for (sqlite3_stmt* each = next_running(handle); each != nullptr; each = next_running(handle, each)) {
-    const bool has_row = sqlite3_data_count(each) != 0;
-    has_written_row |= has_row && sqlite3_stmt_readonly(each) == 0;
-    steps_other_statement |= !has_row;
-  }
-  return has_written_row && (steps_other_statement || !steps_past_row());
-}
-
 std::string unchecked_failure_message(const std::string& details) {
   std::string message =
-      "commit failed after RETURNING had returned a row, so the program may have lost a write without an error";
+      "commit failed after RETURNING or a blob write, so the program may have lost a write without an error";
   if (!details.empty()) message += " (" + base::printable_utf8(details) + ")";
   return message + "; " + kReturningRemedy;
+}
+
+// No handler of the application may run, because it could act on the lost write, or finish the response.
+[[noreturn]] void kill_own_process() {
+  ::kill(::getpid(), SIGKILL);
+  ::_exit(kKilledStatus);  // process 1 cannot kill itself
 }
 
 void replace_unchecked_note(const std::string& path, const std::string& details) {
@@ -94,12 +74,6 @@ void replace_unchecked_note(const std::string& path, const std::string& details)
 }
 
 }  // namespace
-
-bool is_inside_step() {
-  StepSearch search;
-  _Unwind_Backtrace(examine_stack_frame, &search);
-  return search.is_found;
-}
 
 void log_first_unchecked_commit(sqlite3* handle, const Path& database) noexcept {
   static constinit std::atomic<bool> has_logged{false};
@@ -120,14 +94,29 @@ void log_first_unchecked_commit(sqlite3* handle, const Path& database) noexcept 
   }
 }
 
-void report_unchecked_failure(sqlite3* handle, const Path& database, int code) noexcept {
-  if (handle == nullptr || !is_failure_unchecked(handle)) return;
+bool is_failure_unchecked(sqlite3* handle) {
+  if (handle == nullptr || sqlite3_get_autocommit(handle) == 0) return false;
 
+  bool has_written_row = false;
+  bool has_written_blob = false;
+  bool steps_other_statement = false;  // as FTS5 does during a commit
+  for (sqlite3_stmt* each = next_running(handle); each != nullptr; each = next_running(handle, each)) {
+    const bool has_row = sqlite3_data_count(each) != 0;
+    has_written_row |= has_row && sqlite3_stmt_readonly(each) == 0;
+    has_written_blob |= is_writable_blob(each);
+    steps_other_statement |= !has_row;
+  }
+  // A write to a blob returns its error.
+  if (has_written_blob) return is_inside_reset();
+  return has_written_row && (steps_other_statement || !steps_past_row());
+}
+
+void report_unchecked_failure(sqlite3* handle, const Path& database, int code, bool ends_process) noexcept {
   const int saved_errno = errno;  // for sqlite3_system_errno()
   try {
     const std::string cause = code == SQLITE_IOERR_NOMEM ? "out of memory" : last_error(handle);
     const std::string details = database.name + ", process " + std::to_string(::getpid()) + ": " + cause;
-    const std::string message = unchecked_failure_message(details);
+    const std::string message = unchecked_failure_message(details) + (ends_process ? kExitNotice : "");
 
     const Deadline deadline = Clock::now() + kUncheckedPrintTime;
     base::log_event(base::Level::kError, message, {{"node", database.directory}});
@@ -137,6 +126,7 @@ void report_unchecked_failure(sqlite3* handle, const Path& database, int code) n
   } catch (const std::exception&) {
     // Memory has run out. SQLite must still get the original code.
   }
+  if (ends_process) kill_own_process();
   errno = saved_errno;
 }
 

@@ -55,7 +55,7 @@ std::vector<Cell> cells_of(sqlite3_stmt* statement) {
 bool may_come_from_vfs(int code) {
   const int primary = code & 0xff;
   return primary == SQLITE_CANTOPEN || primary == SQLITE_IOERR || primary == SQLITE_BUSY ||
-         primary == SQLITE_FULL || primary == SQLITE_READONLY;
+         primary == SQLITE_FULL || primary == SQLITE_READONLY || primary == SQLITE_NOMEM;
 }
 
 }  // namespace
@@ -97,8 +97,8 @@ std::optional<std::string> SqlConnection::vfs_text() {
   std::optional<std::string> text;
   DQLITE_SQLITE(exec)(handle_.get(), "SELECT dqlite_last_error()", take, &text, nullptr);
 
-  const bool may_come_from_sqlite =
-      last_code_ == SQLITE_READONLY || last_code_ == SQLITE_CANTOPEN || last_code_ == SQLITE_FULL;
+  const bool may_come_from_sqlite = last_code_ == SQLITE_READONLY || last_code_ == SQLITE_CANTOPEN ||
+                                    last_code_ == SQLITE_FULL || last_code_ == SQLITE_NOMEM;
   if (may_come_from_sqlite && text == last_vfs_text_ && last_code_ != last_vfs_code_) return std::nullopt;
 
   last_vfs_text_ = text;

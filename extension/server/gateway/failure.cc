@@ -4,6 +4,7 @@
 #include <iterator>
 
 #include "vfs/sqlite/error_codes.h"
+#include "vfs/sqlite/sqlite_vfs.h"
 
 namespace dqlite::extension {
 namespace {
@@ -26,6 +27,12 @@ bool is_of_this_vfs(int code) {
   return code == vfs::kLeadershipLost || code == vfs::kNodeFailed || code == vfs::kSnapshotLost ||
          code == vfs::kReadUnconfirmed || code == vfs::kDropped ||
          code_for_clients(code) != static_cast<uint64_t>(code);
+}
+
+// The VFS can fail a rollback only with SQLITE_NOMEM, but a client can be told the real cause.
+bool has_forced_error(sqlite3* handle) {
+  const vfs::Connection* connection = handle == nullptr ? nullptr : vfs::connection_of(handle, "main");
+  return connection != nullptr && connection->has_forced_error();
 }
 
 // Codes with which early versions of Canonical's dqlite said "not leader" and "leadership lost", and
@@ -68,7 +75,8 @@ int result_code(const Status& status) {
 }
 
 codec::ClientFailure failure_of(sqlite3* handle) {
-  const int code = sqlite3_extended_errcode(handle);
+  int code = sqlite3_extended_errcode(handle);
+  if (code == SQLITE_NOMEM && has_forced_error(handle)) code = vfs::kNotCommitted;
   // SQLite has no text for codes that it does not know.
   const std::string message = is_of_this_vfs(code) || code == SQLITE_CANTOPEN ? vfs::last_error(handle) : "";
   if (code == SQLITE_OK) return {SQLITE_INTERRUPT, "interrupted"};

@@ -441,6 +441,19 @@ bool NodeRegistry::runs(const std::string& directory) {
   return entry != nullptr && entry->is_in_place() && !entry->has_left();
 }
 
+bool NodeRegistry::exit_stops_node() {
+  Entries entries;
+  {
+    const MutexLock lock(mutex_);
+    entries = entries_;
+  }
+  // A watcher opens a file, which must not happen under the mutex.
+  return std::ranges::any_of(entries, [](const std::shared_ptr<NodeEntry>& entry) {
+    if (entry->is_guest()) return entry->watcher()->exit_stops_node();
+    return entry->server() != nullptr && !entry->has_left();
+  });
+}
+
 bool NodeRegistry::has_ended_node_with(const std::string& path) {
   const vfs::Path found = vfs::split_at_nearest(path, [&](const std::string& directory) {
     const MutexLock lock(mutex_);

@@ -31,6 +31,7 @@ class NodeRegistry : public vfs::NodeProvider {
   vfs::Path split_at_node(const std::string& path) override;
   bool runs(const std::string& directory) override;
   bool has_ended_node_with(const std::string& path) override;
+  bool exit_stops_node() override;
 
   // --- for a caller that keeps `access` alive, as a connection does ---
   NodeEntry& entry_of(const vfs::NodeAccess& access);

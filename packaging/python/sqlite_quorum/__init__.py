@@ -33,7 +33,7 @@ _HERE = pathlib.Path(__file__).resolve().parent
 # URI parameters that connect() finds among its options. `timeout` is left to sqlite3.connect().
 _PARAMETERS = ("commit_timeout", "read", "voters", "standbys", "grace", "failure_domain", "weight", "clients", "idle", "page_size",
                "max_transaction", "tls", "plaintext", "advertise", "url", "http", "log", "may_host", "on_delete", "archive",
-               "restore", "restore_from", "subdirectories", "role", "remove_after", "file_delay")
+               "restore", "restore_from", "subdirectories", "role", "remove_after", "file_delay", "unchecked_commit")
 _lock = threading.Lock()
 _loaded_with: Optional[Dict[str, Optional[str]]] = None  # the variables that the library has read
 _directories: Set[str] = set()  # in which connect() has opened a database with `join`

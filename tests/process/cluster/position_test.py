@@ -76,12 +76,15 @@ def stress(uri):
             tell(name, "unknown")
             time.sleep(random.choice([0, 0, 0, 0.001, 0.01]))
             end = random.choice(["COMMIT"] * 9 + ["ROLLBACK"])
-            node.execute(end)
+            if end == "COMMIT":
+                node.execute(end)
+            else:
+                child.roll_back(node)
             tell(name, "committed" if end == "COMMIT" else "not committed")
         except sqlite3.Error as error:
             if name and error.sqlite_errorcode == NOT_COMMITTED:
                 tell(name, "not committed")
-            node.rollback()
+            child.roll_back(node)
         time.sleep(0.01)
 
 

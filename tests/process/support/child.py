@@ -59,13 +59,20 @@ def last_error(connection=None):
     return (connection or connect(":memory:")).execute("SELECT dqlite_last_error()").fetchone()[0]
 
 
+def roll_back(connection):
+    """Ends an open transaction whose reads the caller does not use. The ROLLBACK fails if they are unconfirmed, but takes effect."""
+    try:
+        connection.rollback()
+    except MemoryError:
+        assert "earlier transaction" in last_error(connection) and not connection.in_transaction
+
+
 def refusal(connection, text):
     """Returns the extended error code and the message with which a statement fails. Rolls back any transaction."""
     try:
         connection.execute(text).fetchall()
     except sqlite3.Error as error:
-        if connection.in_transaction:
-            connection.execute("ROLLBACK")
+        roll_back(connection)
         return error.sqlite_errorcode, str(error)
     raise SystemExit(f"the statement did not fail: {text}")
 
@@ -103,6 +110,8 @@ def serve():
             outcome = 0, run_call(line)
         except sqlite3.Error as error:
             outcome = error.sqlite_errorcode, (str(error), last_error(db))
+        except MemoryError:  # Python's exception for SQLITE_NOMEM
+            outcome = sqlite3.SQLITE_NOMEM, ("out of memory", last_error(db))
         sys.stdout.write(f"{outcome!a}\n")
 
 

@@ -12,7 +12,7 @@ import math
 INSERT, TRANSFER, BOTH, ROWS, COUNT, UNDONE, REFUSED, READ_ONLY = range(8)
 WITHOUT_ROW = (UNDONE, REFUSED, READ_ONLY)
 
-BUSY, BUSY_SNAPSHOT, CONSTRAINT = 5, 5 | 2 << 8, 19
+BUSY, BUSY_SNAPSHOT, NOMEM, CONSTRAINT = 5, 5 | 2 << 8, 7, 19
 NOT_LEADER, NO_QUORUM = 8 | 40 << 8, 5 | 40 << 8
 LEADERSHIP_LOST, NOT_COMMITTED = 10 | 41 << 8, 10 | 42 << 8
 SNAPSHOT_LOST, READ_UNCONFIRMED = 10 | 44 << 8, 10 | 45 << 8
@@ -87,6 +87,7 @@ class Judge:
         for end in self.histories.ends.values():
             if end.kind in WITHOUT_ROW:
                 fitting = end.code & 0xff == CONSTRAINT if end.kind == REFUSED else end.code == 0
+                fitting |= end.code == NOMEM and end.kind != READ_ONLY  # a rollback after unconfirmed reads
                 self._check(fitting or end.code in REFUSALS, "an end that does not fit", end)
                 self._check(end.id not in ids, "without effect, and there:", end)
             elif end.code == 0:

@@ -58,8 +58,7 @@ def write(connection, row, is_unknown):
             record("ok", row)
             return None
         except sqlite3.OperationalError as error:
-            if connection.in_transaction:
-                connection.execute("ROLLBACK")
+            child.roll_back(connection)
             if error.sqlite_errorcode == LEADERSHIP_LOST:
                 return row
             if error.sqlite_errorcode not in RETRIED:

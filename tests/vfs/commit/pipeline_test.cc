@@ -252,7 +252,7 @@ TEST(Pipeline, B11_who_only_read_what_was_discarded_sees_what_came_in_its_place)
   STRCMP_EQUAL("lost", other.value("SELECT x FROM t WHERE id = 2").c_str());
   overwrite();
   LONGS_EQUAL(kNotCommitted, lost.get());
-  other.run("ROLLBACK");
+  LONGS_EQUAL(SQLITE_NOMEM, other.attempt("ROLLBACK"));
   one.run("INSERT INTO t(x) VALUES('kept')");  // has as many frames, so they get the same numbers
   STRCMP_EQUAL("kept", other.value("SELECT x FROM t WHERE id = 2").c_str());
 }
@@ -302,7 +302,7 @@ TEST(Pipeline, V_A2_a_doomed_transaction_reads_no_mixture_of_two_states) {
   node->checkpoint();
   const std::string found = other.value("SELECT x FROM big WHERE id = 40");
   STRCMP_EQUAL("old", found.c_str());
-  other.run("ROLLBACK");
+  LONGS_EQUAL(SQLITE_NOMEM, other.attempt("ROLLBACK"));
 }
 
 TEST(Pipeline, B1_a_deferred_transaction_waits_long_enough_for_a_majority_far_away) {

@@ -82,7 +82,8 @@ TEST(Deferred, P2_what_the_cache_has_of_a_transaction_that_could_see_it_is_not_s
   std::future<int> first = propose(one, "UPDATE t SET x = 'soon'");
   other.run("BEGIN IMMEDIATE");
   STRCMP_EQUAL("soon", other.value("SELECT x FROM t").c_str());
-  other.run("ROLLBACK; BEGIN");  // ROLLBACK waits for the commit until its timeout
+  LONGS_EQUAL(SQLITE_NOMEM, other.attempt("ROLLBACK"));  // it waits for the commit until its timeout
+  other.run("BEGIN");
   std::future<std::string> seen = read_async(other, "SELECT x FROM t");
   CHECK_TRUE(is_waiting(seen));
   overwrite();
@@ -126,7 +127,8 @@ TEST(Deferred, P18_the_frames_of_a_tip_that_was_shown_before_are_not_taken_for_i
   Sql other(*node, "app.db", "&timeout=50");
   node->cluster().pause();
   std::future<int> first = propose(one, "UPDATE t SET x = 'new'");
-  other.run("BEGIN IMMEDIATE; SELECT x FROM t; ROLLBACK; BEGIN");  // its wait has timed out
+  LONGS_EQUAL(SQLITE_NOMEM, other.attempt("BEGIN IMMEDIATE; SELECT x FROM t; ROLLBACK"));  // it has timed out
+  other.run("BEGIN");
   STRCMP_EQUAL("other", other.value("SELECT min(x) FROM u").c_str());
   node->cluster().resume();
   LONGS_EQUAL(SQLITE_OK, first.get());

@@ -1,10 +1,11 @@
-// Which failed commits become a warning, because they happen in sqlite3_reset or sqlite3_finalize.
+// Which failed commits become a warning, because they happen in sqlite3_reset, sqlite3_finalize or sqlite3_blob_close.
 #include "vfs/sqlite/unchecked_commit.h"
 
 #include <filesystem>
 #include <fstream>
 
 #include "tests/vfs/fixture.h"
+#include "vfs/sqlite/call_stack.h"
 
 using namespace dqlite;
 using namespace dqlite::vfs;
@@ -33,6 +34,14 @@ TEST_GROUP(UncheckedCommit) {
     CHECK_EQUAL(SQLITE_OK, sqlite3_prepare_v2(sql->handle(), text, -1, &statements.emplace_back(), nullptr));
     CHECK_EQUAL(SQLITE_ROW, sqlite3_step(statements.back()));
     return statements.back();
+  }
+  // Returns a blob of several pages, all of which the connection had in its cache. Its first bytes are written.
+  sqlite3_blob* start_blob() const {
+    sql->run("UPDATE t SET x = zeroblob(50000)");
+    sqlite3_blob* blob = nullptr;
+    CHECK_EQUAL(SQLITE_OK, sqlite3_blob_open(sql->handle(), "main", "t", "x", 1, 1, &blob));
+    CHECK_EQUAL(SQLITE_OK, sqlite3_blob_write(blob, "new", 3, 0));
+    return blob;
   }
   std::string warning() const {
     return unchecked_commit_warning(directory.path());
@@ -87,6 +96,26 @@ TEST(UncheckedCommit, a_failure_under_a_super_journal_is_reported) {
   check_reported(sqlite3_reset(insert));
 }
 
+TEST(UncheckedCommit, a_failure_in_the_close_of_a_blob_is_reported) {
+  sqlite3_blob* blob = start_blob();
+  node->cluster().fill_log(true);
+  check_reported(sqlite3_blob_close(blob));
+}
+
+TEST(UncheckedCommit, a_write_to_a_blob_fails_once_its_lock_is_lost) {
+  sqlite3_blob* blob = start_blob();
+  CHECK_EQUAL(SQLITE_OK, sqlite3_blob_write(blob, "new", 3, 20000));
+  node->cluster().lose_leadership(false);
+  node->cluster().gain_leadership();
+
+  CHECK_EQUAL(kNotCommitted, sqlite3_blob_write(blob, "new", 3, 40000));
+  STRCMP_CONTAINS("blob", sql->message().c_str());
+  CHECK_EQUAL(kNotCommitted, sqlite3_blob_close(blob));
+  STRCMP_EQUAL("", warning().c_str());
+  STRCMP_EQUAL("1", sql->value("SELECT x = zeroblob(50000) FROM t").c_str());
+  CHECK_EQUAL(SQLITE_OK, sqlite3_blob_close(start_blob()));
+}
+
 TEST(UncheckedCommit, a_caller_that_checks_its_resets_is_not_reported) {
   connection_of(sql->handle(), "main")->set_checks_resets();
   node->cluster().fill_log(true);
@@ -96,16 +125,23 @@ TEST(UncheckedCommit, a_caller_that_checks_its_resets_is_not_reported) {
 
 TEST(UncheckedCommit, the_stack_tells_a_step_from_a_reset) {
   static bool was_in_step = false;
+  static bool was_in_reset = false;
   const auto hook = [](void*) {
     was_in_step = is_inside_step();
+    was_in_reset = is_inside_reset();
     return 0;
   };
   sqlite3_commit_hook(sql->handle(), hook, nullptr);
 
   CHECK_EQUAL(SQLITE_DONE, sqlite3_step(start()));
-  CHECK_TRUE(was_in_step);
+  CHECK_TRUE(was_in_step && !was_in_reset);
   CHECK_EQUAL(SQLITE_OK, sqlite3_reset(start()));
-  CHECK_FALSE(was_in_step);
+  CHECK_TRUE(was_in_reset && !was_in_step);
+
+  sqlite3_blob* blob = start_blob();
+  CHECK_FALSE(was_in_reset);
+  CHECK_EQUAL(SQLITE_OK, sqlite3_blob_close(blob));
+  CHECK_TRUE(was_in_reset && !was_in_step);
 }
 
 TEST(UncheckedCommit, an_empty_note_is_a_warning_for_a_day) {

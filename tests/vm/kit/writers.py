@@ -56,7 +56,8 @@ class Writer:
         except sqlite3.OperationalError as error:
             if error.sqlite_errorcode not in ELECTION_ERRORS or "join=" not in self.parameters:
                 raise
-            self.main.rollback()
+            with contextlib.suppress(MemoryError):  # the transaction has read a commit that the election has lost
+                self.main.rollback()
             return False
 
     def check_plain_file(self):

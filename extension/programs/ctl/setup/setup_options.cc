@@ -23,9 +23,12 @@ constexpr std::string_view kSetupFlags[] = {"undo",    "token",        "yes",   
                                             "compare", "keep_journal", "print_token"};
 constexpr std::string_view kRunFlags[] = {"serve", "single", "subdirectories", "import",
                                           "allow_unreplicated"};
-constexpr std::string_view kConnectionOptions[] = {
-    "database",        "subdirectories",     "timeout",       "read", "commit_timeout", "idle", "page_size",
-    "max_transaction", "allow_unreplicated", "node_directory"};
+constexpr std::string_view kConnectionOptions[] = {"database",         "subdirectories",
+                                                   "timeout",          "read",
+                                                   "commit_timeout",   "idle",
+                                                   "page_size",        "max_transaction",
+                                                   "unchecked_commit", "allow_unreplicated",
+                                                   "node_directory"};
 constexpr std::string_view kMachineOptions[] = {"listen", "http",         "advertise",
                                                 "url",    "weight",       "failure_domain",
                                                 "role",   "remove_after", "node_directory"};

@@ -14,6 +14,8 @@
 #include "extension/programs/run/supervisor/service_program.h"
 #include "extension/programs/run/supervisor/supervisor_loop.h"
 #include "extension/sql/start_wait.h"
+#include "vfs/options/parameter_names.h"
+#include "vfs/options/settings.h"
 
 namespace dqlite::launcher {
 namespace {
@@ -84,8 +86,15 @@ Status start_supervisor(const NodeTask& task, const std::function<Status()>& pre
   send_byte(gate);
   if (receive_byte(gate) == 0) return program_not_started();
 
+  if (task.serves) export_launcher_node();
   if (task.delays_statements) ::setenv(extension::kStartLockVariable, std::to_string(::getpid()).c_str(), 1);
   return Status::ok();
+}
+
+void export_launcher_node() {
+  if (vfs::means_off(vfs::lower_case(vfs::settings_in(environ)["may_host"]))) return;
+
+  ::setenv(vfs::variable_of(vfs::kLauncherNodeSetting).c_str(), "1", 1);
 }
 
 void warn_if_hidden_behind_shell() {

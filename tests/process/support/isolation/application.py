@@ -60,8 +60,8 @@ def insist(attempt: Callable[[], Result], connection: sqlite3.Connection | None 
             return attempt()
         except sqlite3.OperationalError as error:
             check_retry(str(error), child.last_error(connection), "timed out|in time")
-            if connection and connection.in_transaction:
-                connection.execute("ROLLBACK")
+            if connection:
+                child.roll_back(connection)
             time.sleep(0.02)
 
 
@@ -117,8 +117,7 @@ class Client:
                 cause = child.last_error(self._connection)
                 raise AssertionError(f"unexpected error {code} ({error}; last error: {cause}) in {self._current}") from None
 
-        if self._connection.in_transaction:
-            self._connection.execute("ROLLBACK")
+        child.roll_back(self._connection)
         self._file.write(self._current._replace(end_ns=self._now(), code=code).encode())
         return code
 
