@@ -12,6 +12,7 @@
 #include <string>
 #include <vector>
 
+#include "codec/base/descriptor_table.h"
 #include "codec/base/name_list.h"
 #include "codec/base/node_files.h"
 #include "codec/file_store.h"
@@ -68,7 +69,7 @@ Status check_port(const std::string& typed, const std::string& parameter) {
   int error = 0;
   for (const sockaddr_storage& each : *found) {
     const int socket = raft::net::open_listening_socket(each, 1);
-    if (socket >= 0) return ::close(socket), Status::ok();
+    if (socket >= 0) return base::close_descriptor(socket), Status::ok();
     if (error != EADDRINUSE) error = errno;
   }
   return {Code::kInvalid, "cannot listen on " + typed + ": " + std::strerror(error) + "; give " + parameter +

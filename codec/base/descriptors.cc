@@ -8,6 +8,8 @@
 #include <atomic>
 #include <cerrno>
 
+#include "codec/base/descriptor_table.h"
+
 namespace dqlite::base {
 namespace {
 
@@ -77,38 +79,34 @@ void Descriptors::close_all() {
     slot->descriptor_.store(kClosedByFork);
     struct stat file {};
     if (slot->inode_ == 0 || (fstat(descriptor, &file) == 0 && file.st_ino == slot->inode_))
-      close(descriptor);
+      close_descriptor(descriptor);
   }
 }
 
 bool give_from_reserve() {
-  const int error = errno;
-  if (error != EMFILE && error != ENFILE) return false;
+  if (errno != EMFILE && errno != ENFILE) return false;
   for (int i = 1; i <= kReserve; i++) {
     const int kept = reserve_slots[i].exchange(0);
     if (kept == 0) continue;
-    ::close(kept - 1);
-    errno = error;
+    close_descriptor(kept - 1);
     return true;
   }
   return false;
 }
 
-int above_standard_streams(int descriptor) {
-  if (descriptor < 0 || descriptor > STDERR_FILENO) return descriptor;
-  const int high = open_with_reserve([&] { return ::fcntl(descriptor, F_DUPFD_CLOEXEC, STDERR_FILENO + 1); });
-  if (high < 0) return descriptor;
-  ::close(descriptor);
-  return high;
-}
-
 void close_file(int descriptor) {
+  const uint32_t epoch = known_descriptor_epoch();
+  if (!release_descriptor(descriptor)) return;
+
   const int null = reserve_slots[0].load() - 1;
   for (int i = 1; i <= kReserve && null >= 0; i++) {
     if (reserve_slots[i].load() != 0) continue;
     // dup3 closes the old file and takes its number in one step.
-    if (::dup3(null, descriptor, O_CLOEXEC) < 0) break;
-    if (put(reserve_slots[i], descriptor)) return;
+    if (::dup3(writable_descriptor(null), descriptor, O_CLOEXEC) < 0) break;
+
+    const int kept = keep_descriptor(descriptor, epoch);
+    if (kept >= 0 && !put(reserve_slots[i], kept)) close_descriptor(kept);
+    return;
   }
   ::close(descriptor);
 }
@@ -117,27 +115,30 @@ void fill_reserve() {
   const int error = errno;
   const bool has_spare_descriptors = can_open(3 * kReserve);
   for (std::atomic<int>& slot : reserve_slots) {
+    int held = slot.load();
+    const bool is_lost = held != 0 && readable_descriptor(held - 1) < 0;
+    if (is_lost && slot.compare_exchange_strong(held, 0)) close_descriptor(held - 1);
+
     if (slot.load() != 0 || !has_spare_descriptors) continue;
-    const int descriptor = open_null();
-    if (descriptor < 0) break;
-    if (!put(slot, descriptor)) ::close(descriptor);
+    const int descriptor = open_descriptor(open_null);
+    if (descriptor >= 0 && !put(slot, descriptor)) close_descriptor(descriptor);
   }
   errno = error;
 }
 
 bool can_open(int count) {
   if (count == 0) return true;
-  const int descriptor = open_null();
+  const int descriptor = open_descriptor(open_null);
   if (descriptor < 0) return false;
   const bool can = can_open(count - 1);
-  ::close(descriptor);
+  close_descriptor(descriptor);
   return can;
 }
 
 void close_reserve_after_fork() {
   for (std::atomic<int>& slot : reserve_slots) {
     const int kept = slot.exchange(0);
-    if (kept != 0) ::close(kept - 1);
+    if (kept != 0) close_descriptor(kept - 1);
   }
 }
 

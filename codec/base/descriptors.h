@@ -67,10 +67,6 @@ int open_with_reserve(Open&& open) {
   return descriptor;
 }
 
-// Moves a new descriptor away from 0, 1 and 2. A daemon closes those, and what it then prints would end up in the
-// file. Passes a failed open on, with its errno.
-int above_standard_streams(int descriptor);
-
 // Closes the file, and keeps its descriptor if the reserve has a gap.
 void close_file(int descriptor);
 

@@ -23,6 +23,7 @@
 #include <utility>
 #include <vector>
 
+#include "codec/base/descriptor_table.h"
 #include "codec/base/fork.h"
 #include "codec/base/journal.h"
 #include "codec/base/mutex.h"
@@ -99,7 +100,7 @@ int write_lines(int descriptor, std::span<const EventLine> lines) {
     text +=
         timestamp_of(line.time) + " " + kLevelNames[static_cast<size_t>(line.level)] + " " + line.text + "\n";
     for (std::string_view rest = text; !rest.empty();) {
-      const ssize_t written = ::write(descriptor, rest.data(), rest.size());
+      const ssize_t written = ::write(readable_descriptor(descriptor), rest.data(), rest.size());
       if (written < 0) return errno;
       rest.remove_prefix(static_cast<size_t>(written));
     }
@@ -113,7 +114,7 @@ int send_to_syslog(std::span<const EventLine> lines) {
   for (const EventLine& line : lines) {
     messages.push_back(priority_prefix(line.level, LOG_DAEMON) + "dqlite: " + line.text);
   }
-  const int socket = ::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+  const int socket = open_socket(AF_UNIX, SOCK_DGRAM);
   if (socket < 0) return errno;
   sockaddr_un address{AF_UNIX, {}};
   std::strncpy(address.sun_path, kSyslogSocket, sizeof(address.sun_path) - 1);
@@ -121,7 +122,7 @@ int send_to_syslog(std::span<const EventLine> lines) {
   for (const std::string& message : messages) {
     if (error == 0 && ::send(socket, message.data(), message.size(), MSG_NOSIGNAL) < 0) error = errno;
   }
-  ::close(socket);
+  close_descriptor(socket);
   return error;
 }
 
@@ -363,6 +364,9 @@ void flush_events(Deadline deadline, bool with_counts) noexcept {
 void print_error(const std::string& text, Deadline deadline) noexcept {
   try {
     if (const std::string* log = event_destination.load(); log != nullptr && *log == "stderr") return;
+    // A program that has closed all descriptors may have got this number for any file.
+    if (descriptor_epoch() != 0 && identity_of_stream(STDERR_FILENO) != kStreamsAtLoad[STDERR_FILENO]) return;
+
     const std::array lines{
         EventLine{std::chrono::system_clock::now(), Level::kError, "dqlite: " + one_line(text)}};
 

@@ -11,6 +11,7 @@
 #include <cstring>
 #include <new>
 
+#include "codec/base/descriptor_table.h"
 #include "codec/base/descriptors.h"
 #include "codec/base/node_files.h"
 #include "codec/base/unix_socket.h"
@@ -26,7 +27,7 @@ Status watcher_is_gone(const char* cause) {
 
 bool FileBarrier::Watcher::is_open() const {
   struct stat found {};
-  return ::fstat(events, &found) == 0 && found.st_dev == device && found.st_ino == inode;
+  return ::fstat(readable_descriptor(events), &found) == 0 && found.st_dev == device && found.st_ino == inode;
 }
 
 // The state must be read after the queue.
@@ -41,7 +42,7 @@ FileBarrier::~FileBarrier() {
   const Watcher* watcher = watcher_.load();
   if (watcher == nullptr) return;
 
-  ::close(watcher->events);
+  close_descriptor(watcher->events);
   ::munmap(const_cast<std::atomic<BarrierState>*>(watcher->state), sizeof(BarrierState));
   delete watcher;
 }
@@ -54,7 +55,7 @@ bool FileBarrier::is_clear() const {
 Status FileBarrier::wait(Clock::duration timeout) {
   if (is_clear()) return Status::ok();
 
-  const int socket = open_with_reserve([] { return ::socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0); });
+  const int socket = open_with_reserve([] { return open_socket(AF_UNIX, SOCK_SEQPACKET); });
   if (socket < 0) return watcher_is_gone(std::strerror(errno));
 
   Status outcome = close_unless_owned(socket, [&] {
@@ -68,17 +69,17 @@ Status FileBarrier::wait(Clock::duration timeout) {
 }
 
 Result<int> FileBarrier::begin_request() {
-  const int socket = ::socket(AF_UNIX, SOCK_SEQPACKET | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+  const int socket = open_socket(AF_UNIX, SOCK_SEQPACKET | SOCK_NONBLOCK);
   if (socket >= 0 && address_socket(socket, socket_path_, ::connect) == 0) return socket;
 
   Status failure = watcher_is_gone(std::strerror(errno));
-  if (socket >= 0) ::close(socket);
+  close_descriptor(socket);
   return failure;
 }
 
 Status FileBarrier::end_request(int socket) {
   const Status outcome = read_answer(socket);
-  ::close(socket);
+  close_descriptor(socket);
   return outcome.is_ok() || is_clear() ? Status::ok() : outcome;
 }
 
@@ -109,8 +110,7 @@ void FileBarrier::adopt(int events, int memory) {
   const bool is_wanted = memory >= 0 && (known == nullptr || !known->is_open());
   void* const state =
       is_wanted ? ::mmap(nullptr, sizeof(BarrierState), PROT_READ, MAP_SHARED, memory, 0) : MAP_FAILED;
-  if (memory >= 0) ::close(memory);
-  if (events >= 0) events = above_standard_streams(events);
+  if (memory >= 0) close_descriptor(memory);
 
   struct stat identity {};
   const Watcher* adopted = nullptr;
@@ -121,7 +121,7 @@ void FileBarrier::adopt(int events, int memory) {
 
   delete adopted;
   if (state != MAP_FAILED) ::munmap(state, sizeof(BarrierState));
-  if (events >= 0) ::close(events);
+  if (events >= 0) close_descriptor(events);
 }
 
 }  // namespace dqlite::base

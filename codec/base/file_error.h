@@ -7,6 +7,8 @@
 #include <cstring>
 #include <string>
 
+#include "codec/base/descriptor_table.h"
+
 namespace dqlite::base {
 
 // True if the file system of `path`, which need not exist, has space but can hold no further file. Preserves errno.
@@ -25,6 +27,7 @@ inline bool lacks_inodes(std::string path) {
 
 // Returns the text of an errno. Linux reports a lack of inodes as a lack of space, although `df` shows free space.
 inline std::string file_error_text(int error, const std::string& path) {
+  if (error == EBADF && descriptor_epoch() != 0) return kLostDescriptorsText;
   if (error != ENOSPC || !lacks_inodes(path)) return std::strerror(error);
   return "no free inodes: the file system has space, but too many files (see df -i); delete some files";
 }

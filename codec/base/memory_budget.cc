@@ -1,12 +1,12 @@
 #include "codec/base/memory_budget.h"
 
 #include <fcntl.h>
-#include <unistd.h>
 
 #include <array>
 #include <charconv>
 #include <string_view>
 
+#include "codec/base/descriptor_table.h"
 #include "codec/base/posix_io.h"
 
 namespace dqlite::base {
@@ -14,12 +14,12 @@ namespace {
 
 // Returns the beginning of a file, or an empty string if it cannot be read.
 std::string read_text(const std::string& path) {
-  const int descriptor = ::open(path.c_str(), O_RDONLY | O_CLOEXEC);
+  const int descriptor = open_descriptor([&] { return ::open(path.c_str(), O_RDONLY | O_CLOEXEC); });
   if (descriptor < 0) return "";
 
   std::array<uint8_t, 4096> buffer{};
   const size_t size = read_at(descriptor, 0, buffer).bytes;
-  ::close(descriptor);
+  close_descriptor(descriptor);
   return {buffer.begin(), buffer.begin() + size};
 }
 

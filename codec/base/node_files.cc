@@ -12,6 +12,7 @@
 #include <optional>
 #include <string_view>
 
+#include "codec/base/descriptor_table.h"
 #include "codec/base/file_access.h"
 #include "codec/base/mutex.h"
 #include "codec/base/posix_io.h"
@@ -38,14 +39,16 @@ struct KeptDirectories {
 // The list is leaked on purpose: the log is written until the process is gone.
 KeptDirectories& directory_cache = *new KeptDirectories;
 
-int open_retrying(int directory, const char* path, int flags, mode_t mode) {
-  return above_standard_streams(open_with_reserve([&] {
+int open_retrying(int directory, const char* path, int flags, mode_t mode,
+                  Placement placement = Placement::kHigh) {
+  const auto open = [&] {
     int descriptor = -1;
     do {
       descriptor = ::openat(directory, path, flags | O_CLOEXEC, mode);
     } while (descriptor < 0 && errno == EINTR);
     return descriptor;
-  }));
+  };
+  return open_descriptor([&] { return open_with_reserve(open); }, placement);
 }
 
 std::string parent_of(const std::string& path, std::string& name) {
@@ -142,6 +145,10 @@ bool grant_entries(int directory, const std::string& path, const Writers& writer
 
 int open_file(const std::string& path, int flags) {
   return open_retrying(AT_FDCWD, path.c_str(), flags, 0);
+}
+
+int open_database_file(const std::string& path) {
+  return open_retrying(AT_FDCWD, path.c_str(), O_RDWR, 0, Placement::kInPlace);
 }
 
 int create_file(const std::string& path, int flags, mode_t mode) {
@@ -261,7 +268,8 @@ std::shared_ptr<const OpenDirectory> open_directory(const std::string& path) {
   struct stat there {};
   if (::stat(path.c_str(), &there) != 0) return nullptr;
   const auto is_it = [&](const KeptDirectory& each) {
-    return each.path == path && each.device == there.st_dev && each.inode == there.st_ino;
+    return each.path == path && each.device == there.st_dev && each.inode == there.st_ino &&
+           each.open->descriptor() >= 0;
   };
   {
     const MutexLock lock(directory_cache.mutex);
@@ -293,6 +301,7 @@ void close_node_files_after_fork() {
     std::construct_at(&directory_cache);
   }
   close_reserve_after_fork();
+  forget_locked_directories_after_fork();
 }
 
 }  // namespace dqlite::base

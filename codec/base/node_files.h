@@ -6,8 +6,8 @@
 // that has just created it, never by its name: the owner of a directory can put a link there that leads to
 // any file of root's.
 //
-// Descriptors are close-on-exec. After a failure the functions return -1 or null, with errno; no call ends
-// with EINTR. Any thread may call them.
+// Descriptors are close-on-exec, and entered in codec/base/descriptor_table.h. After a failure the functions
+// return -1 or null, with errno; no call ends with EINTR. Any thread may call them.
 #pragma once
 
 #include <sys/types.h>
@@ -15,6 +15,7 @@
 #include <memory>
 #include <string>
 
+#include "codec/base/descriptor_table.h"
 #include "codec/base/descriptors.h"
 #include "codec/base/file_access.h"
 
@@ -22,6 +23,8 @@ namespace dqlite::base {
 
 // Opens a file that exists.
 int open_file(const std::string& path, int flags);
+// Opens a database file that exists, to read and write it. The descriptor may be a low one (Placement::kInPlace).
+int open_database_file(const std::string& path);
 // Creates a file. Fails with EEXIST if the name is taken, even by a link that leads nowhere. The umask takes
 // no permission from the owner. In a directory that a group shares, the group may write what it may read.
 int create_file(const std::string& path, int flags, mode_t mode);
@@ -60,7 +63,7 @@ class OpenDirectory {
   ~OpenDirectory();
   OpenDirectory(const OpenDirectory&) = delete;
   OpenDirectory& operator=(const OpenDirectory&) = delete;
-  [[nodiscard]] int descriptor() const { return descriptor_; }
+  [[nodiscard]] int descriptor() const { return readable_descriptor(descriptor_); }
 
  private:
   const int descriptor_;

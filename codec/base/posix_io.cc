@@ -1,18 +1,21 @@
 #include "codec/base/posix_io.h"
 
 #include <dirent.h>
+#include <fcntl.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
 #include <cerrno>
+
+#include "codec/base/descriptor_table.h"
 
 namespace dqlite::base {
 
 Transferred read_at(int descriptor, uint64_t offset, std::span<uint8_t> out) {
   size_t done = 0;
   while (done < out.size()) {
-    const ssize_t got =
-        ::pread(descriptor, out.data() + done, out.size() - done, static_cast<off_t>(offset + done));
+    const ssize_t got = ::pread(readable_descriptor(descriptor), out.data() + done, out.size() - done,
+                                static_cast<off_t>(offset + done));
     if (got < 0 && errno == EINTR) continue;
     if (got < 0) return {done, errno};
     if (got == 0) break;
@@ -24,8 +27,8 @@ Transferred read_at(int descriptor, uint64_t offset, std::span<uint8_t> out) {
 Transferred write_at(int descriptor, uint64_t offset, std::span<const uint8_t> bytes) {
   size_t done = 0;
   while (done < bytes.size()) {
-    const ssize_t put =
-        ::pwrite(descriptor, bytes.data() + done, bytes.size() - done, static_cast<off_t>(offset + done));
+    const ssize_t put = ::pwrite(writable_descriptor(descriptor), bytes.data() + done, bytes.size() - done,
+                                 static_cast<off_t>(offset + done));
     if (put < 0 && errno == EINTR) continue;
     if (put <= 0) return {done, put < 0 ? errno : EIO};
     done += static_cast<size_t>(put);
@@ -35,9 +38,15 @@ Transferred write_at(int descriptor, uint64_t offset, std::span<const uint8_t> b
 
 std::vector<std::string> names_in(const std::string& directory, int& error) {
   std::vector<std::string> names;
-  DIR* stream = ::opendir(directory.c_str());  // sets close-on-exec by itself
-  error = stream == nullptr ? errno : 0;
-  if (stream == nullptr) return names;
+  const int descriptor =
+      open_descriptor([&] { return ::open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC); });
+  DIR* stream = descriptor < 0 ? nullptr : ::fdopendir(descriptor);
+  if (stream == nullptr) {
+    error = errno;
+    close_descriptor(descriptor);
+    return names;
+  }
+
   errno = 0;
   while (const dirent* entry = ::readdir(stream)) {
     std::string name = entry->d_name;
@@ -45,7 +54,7 @@ std::vector<std::string> names_in(const std::string& directory, int& error) {
     errno = 0;
   }
   error = errno;
-  ::closedir(stream);
+  if (release_descriptor(descriptor)) ::closedir(stream);
   return names;
 }
 

@@ -7,6 +7,8 @@
 #include <cerrno>
 #include <cstring>
 
+#include "codec/base/descriptor_table.h"
+
 namespace dqlite::base {
 namespace {
 
@@ -18,7 +20,8 @@ constexpr size_t kReceivedAtOnce = 16 << 10;  // on the stack, which may be a sm
 
 int send_all(int socket, std::span<const uint8_t> bytes, const std::function<bool()>& wait) {
   while (!bytes.empty()) {
-    const ssize_t sent = ::send(socket, bytes.data(), bytes.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
+    const ssize_t sent =
+        ::send(writable_descriptor(socket), bytes.data(), bytes.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
     if (sent >= 0) {
       bytes = bytes.subspan(static_cast<size_t>(sent));
     } else if (errno != EAGAIN && errno != EINTR) {
@@ -34,14 +37,16 @@ int send_all(int socket, std::span<const uint8_t> bytes, const std::function<boo
 
 bool wait_for_socket(int socket, short events, Deadline deadline) {
   pollfd watched{socket, events, 0};
-  if (socket < 0) return true;
-  for (;;) {
+  while (readable_descriptor(socket) >= 0) {
     const Deadline now = Clock::now();
-    const int64_t left = std::chrono::nanoseconds(std::max(deadline, now) - now).count();
+    const Deadline step = std::clamp<Deadline>(deadline, now, now + kLostSocketInterval);
+    const int64_t left = std::chrono::nanoseconds(step - now).count();
     const timespec timeout{left / std::nano::den, left % std::nano::den};
-    const int ready = ::ppoll(&watched, 1, deadline == Deadline::max() ? nullptr : &timeout, nullptr);
-    if (ready >= 0 || errno != EINTR) return ready != 0;
+    const int ready = ::ppoll(&watched, 1, &timeout, nullptr);
+    if (ready > 0 || (ready < 0 && errno != EINTR)) return true;
+    if (ready == 0 && step >= deadline) return false;
   }
+  return true;
 }
 
 std::string SocketStream::reason_of(int error) const {
@@ -65,10 +70,10 @@ bool SocketStream::wait_for_input(int socket, Deadline deadline) {
 }
 
 ssize_t SocketStream::receive(int socket, std::span<uint8_t> out, int flags) {
-  if (cipher_ == nullptr) return ::recv(socket, out.data(), out.size(), flags);
+  if (cipher_ == nullptr) return ::recv(readable_descriptor(socket), out.data(), out.size(), flags);
   if (taken_ == plain_.size() && failure_.is_ok()) {
     uint8_t wire[kReceivedAtOnce];
-    const ssize_t size = ::recv(socket, wire, sizeof(wire), flags);
+    const ssize_t size = ::recv(readable_descriptor(socket), wire, sizeof(wire), flags);
     if (size <= 0) return size;
     plain_.clear();
     taken_ = 0;

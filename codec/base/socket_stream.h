@@ -5,6 +5,7 @@
 
 #include <sys/types.h>
 
+#include <chrono>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -16,6 +17,9 @@
 #include "codec/base/status.h"
 
 namespace dqlite::base {
+
+// How often a thread that waits for a socket checks whether the program has closed it, because that does not end the wait [G43].
+constexpr std::chrono::seconds kLostSocketInterval{1};
 
 // The encryption of one connection. raft/tls/secure_channel.h implements it. Every failure is final.
 class Cipher {

@@ -7,6 +7,7 @@
 #include <cerrno>
 #include <cstring>
 
+#include "codec/base/descriptor_table.h"
 #include "codec/base/descriptors.h"
 #include "codec/base/node_files.h"
 
@@ -59,20 +60,22 @@ ssize_t send_with_descriptors(int socket, std::span<const uint8_t> bytes, std::s
   head->cmsg_type = SCM_RIGHTS;
   head->cmsg_len = CMSG_LEN(descriptors.size_bytes());
   std::memcpy(CMSG_DATA(head), descriptors.data(), descriptors.size_bytes());
-  return ::sendmsg(socket, &message, MSG_NOSIGNAL | MSG_DONTWAIT);
+  return ::sendmsg(writable_descriptor(socket), &message, MSG_NOSIGNAL | MSG_DONTWAIT);
 }
 
 ssize_t receive_with_descriptors(int socket, std::span<uint8_t> out, PassedDescriptors& descriptors) {
   iovec data{out.data(), out.size()};
   ControlData control{};
   msghdr message = message_of(data, control, sizeof descriptors);
-  const ssize_t size = ::recvmsg(socket, &message, MSG_DONTWAIT | MSG_CMSG_CLOEXEC);
+  const uint32_t epoch = known_descriptor_epoch();
+  const ssize_t size = ::recvmsg(readable_descriptor(socket), &message, MSG_DONTWAIT | MSG_CMSG_CLOEXEC);
 
   descriptors.fill(-1);
   const cmsghdr* head = size > 0 ? CMSG_FIRSTHDR(&message) : nullptr;
   if (head != nullptr && head->cmsg_level == SOL_SOCKET && head->cmsg_type == SCM_RIGHTS)
     std::memcpy(descriptors.data(), CMSG_DATA(head),
                 std::min<size_t>(sizeof descriptors, head->cmsg_len - CMSG_LEN(0)));
+  for (int& descriptor : descriptors) descriptor = keep_descriptor(descriptor, epoch);
   return size;
 }
 

@@ -12,7 +12,7 @@
 #include <optional>
 #include <system_error>
 
-#include "codec/base/descriptors.h"
+#include "codec/base/descriptor_table.h"
 #include "codec/base/fork.h"
 #include "codec/base/socket_stream.h"
 #include "raft/net/address.h"
@@ -74,8 +74,7 @@ void Race::start_next() {
   next_at_ = Clock::now() + kHeadStart;
 
   const base::NoFork no_fork;
-  const int descriptor = base::above_standard_streams(
-      ::socket(address.ss_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+  const int descriptor = base::open_socket(address.ss_family, SOCK_STREAM | SOCK_NONBLOCK);
   if (descriptor < 0) {
     last_error_ = errno;
     return;

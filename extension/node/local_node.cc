@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "codec/base/clock.h"
+#include "codec/base/descriptor_table.h"
 #include "codec/base/event_log.h"
 #include "codec/base/log_queue.h"
 #include "codec/base/node_files.h"
@@ -93,7 +94,7 @@ archive::Archiver* LocalNode::archiver() {
 }
 
 bool LocalNode::has_original_directory() const {
-  return base::inode_at(node_directory()) == inode_;
+  return base::inode_at(node_directory()) == inode_ && base::descriptor_epoch() == descriptor_epoch_;
 }
 
 Status LocalNode::assemble(PreparedStart start, const vfs::OpenParameters& parameters,

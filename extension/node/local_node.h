@@ -10,6 +10,7 @@
 #include <optional>
 #include <string>
 
+#include "codec/base/descriptor_table.h"
 #include "extension/archive/archiver.h"
 #include "extension/node/database_opener.h"
 #include "extension/node/formation/formation_driver.h"
@@ -83,7 +84,8 @@ class LocalNode {
   [[nodiscard]] vfs::Members members();
   // True if guests of an earlier host were there at the start.
   [[nodiscard]] bool inherits_guests() const { return inherits_guests_; }
-  // False if the directory was removed. A directory of that name then belongs to another node [G33].
+  // False if the directory was removed. A directory of that name then belongs to another node [G33]. Also false if the
+  // program has closed the descriptor of the directory's lock [G43].
   [[nodiscard]] bool has_original_directory() const;
 
   // Checks that the URI of a further open, in this process or in a guest, fits the running node.
@@ -108,6 +110,7 @@ class LocalNode {
 
   // Constant after `start`.
   uint64_t inode_ = 0;  // of the node's directory
+  const uint32_t descriptor_epoch_ = base::known_descriptor_epoch();
   bool inherits_guests_ = false;
   NodeSettings settings_;
   std::optional<raft::Identity> previous_identity_;

@@ -6,6 +6,7 @@
 #include <cerrno>
 #include <system_error>
 
+#include "codec/base/descriptor_table.h"
 #include "codec/base/posix_io.h"
 #include "extension/sql/connection_node.h"
 #include "extension/sql/progress_function.h"
@@ -60,7 +61,7 @@ class SequentialFile {
 }  // namespace
 
 Status restore_file(sqlite3* handle, const std::string& path, const std::string& checked_version) {
-  const int descriptor = ::open(path.c_str(), O_RDONLY | O_CLOEXEC);
+  const int descriptor = base::open_descriptor([&] { return ::open(path.c_str(), O_RDONLY | O_CLOEXEC); });
   if (descriptor < 0) return unreadable_backup(path, errno);
   SequentialFile file(descriptor, path);
   DQLITE_TRY_VALUE(const uint64_t file_size, file.size_at(checked_version));

@@ -76,6 +76,22 @@ function(dqlite_rename_variables result)
   set(${result} ${copies} PARENT_SCOPE)
 endfunction()
 
+# dqlite_redirect_calls(RESULT ARCHIVE OLD=NEW...): sets RESULT to a copy of the archive that calls each function NEW instead of OLD.
+function(dqlite_redirect_calls result archive)
+  cmake_path(GET archive FILENAME file)
+  set(copy ${DQLITE_STATIC_DIR}/redirected-${file})
+  file(COPY_FILE ${archive} ${copy}.new)
+  foreach(rename IN LISTS ARGN)  # one at a time, because objcopy refuses two renames to the same name
+    execute_process(COMMAND ${CMAKE_OBJCOPY} --enable-deterministic-archives --redefine-sym ${rename} ${copy}.new
+      COMMAND_ERROR_IS_FATAL ANY)
+  endforeach()
+
+  file(COPY_FILE ${copy}.new ${copy} ONLY_IF_DIFFERENT)
+  file(REMOVE ${copy}.new)
+  set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${archive})
+  set(${result} ${copy} PARENT_SCOPE)
+endfunction()
+
 # dqlite_report_dynamic(NAME CAUSE COST): tests/lib/setup.sh and from_source.sh show this line even if they hide the rest.
 function(dqlite_report_dynamic name cause cost)
   set_property(CACHE DQLITE_LINKED_DYNAMICALLY PROPERTY VALUE ${DQLITE_LINKED_DYNAMICALLY} ${name})
@@ -84,7 +100,8 @@ function(dqlite_report_dynamic name cause cost)
   endif()
 endfunction()
 
-# dqlite_library(TARGET MODULE COST): defines the target for a pkg-config module.
+# dqlite_library(TARGET MODULE COST): defines the target for a pkg-config module. The variable DQLITE_<MODULE>_CALLS may list
+# the calls to redirect in its archive.
 function(dqlite_library target module cost)
   string(REGEX REPLACE ">=.*" "" name ${module})
   string(TOUPPER ${name} prefix)
@@ -104,6 +121,11 @@ function(dqlite_library target module cost)
       dqlite_try_archives(links ${name} ${archives})
       list(APPEND archives libc_variables)
     endif()
+    if(links AND DQLITE_${prefix}_CALLS)
+      list(POP_FRONT archives archive)
+      dqlite_redirect_calls(archive ${archive} ${DQLITE_${prefix}_CALLS})
+      list(PREPEND archives ${archive})
+    endif()
     if(links)
       set(DQLITE_ARCHIVES ${DQLITE_ARCHIVES} ${archives} PARENT_SCOPE)
       target_include_directories(${target} INTERFACE ${${prefix}_INCLUDE_DIRS})
@@ -117,7 +139,7 @@ function(dqlite_library target module cost)
   dqlite_report_dynamic(${name} "${cause}" "${cost}")
 endfunction()
 
-dqlite_library(uv libuv "does not work in programs that export their own libuv, such as Node.js")
+dqlite_library(uv libuv "does not work in programs that export their own libuv, such as Node.js, or that close all descriptors")
 dqlite_library(lz4 liblz4 "may fail in programs that export their own lz4")
 dqlite_library(expat expat "may fail in programs that export their own expat")
 dqlite_library(openssl openssl>=3.0 "does not work in programs that export their own OpenSSL, such as Node.js")

@@ -8,6 +8,7 @@
 #include <charconv>
 #include <cstring>
 
+#include "codec/base/descriptor_table.h"
 #include "codec/base/file_error.h"
 #include "codec/base/node_files.h"
 
@@ -51,11 +52,12 @@ int open_or_create(const std::string& path) {
 Status write_owner(int descriptor, const std::string& path) {
   const auto is_disk_full = [] { return errno == ENOSPC || errno == EDQUOT; };
   const std::string text = std::to_string(getpid()) + "\n";
-  const ssize_t written = pwrite(descriptor, text.data(), text.size(), 0);
+  const ssize_t written = pwrite(base::writable_descriptor(descriptor), text.data(), text.size(), 0);
   if (written < 0 && !is_disk_full()) return failed("writing", path);
 
   const off_t valid_bytes = written == std::ssize(text) ? written : 0;
-  if (ftruncate(descriptor, valid_bytes) != 0 && !is_disk_full()) return failed("truncation", path);
+  if (ftruncate(base::writable_descriptor(descriptor), valid_bytes) != 0 && !is_disk_full())
+    return failed("truncation", path);
   return Status::ok();
 }
 
@@ -67,8 +69,10 @@ bool is_locked_by_other(int descriptor) {
 void unlock_and_close(int& descriptor) {
   if (descriptor < 0) return;
   struct flock unlock = whole_file(F_UNLCK);
-  fcntl(descriptor, F_OFD_SETLK, &unlock);  // closing alone would leave the lock with a forked child
-  base::close_file(descriptor);
+  if (base::release_descriptor(descriptor)) {
+    fcntl(descriptor, F_OFD_SETLK, &unlock);  // closing alone would leave the lock with a forked child
+    base::close_file(descriptor);
+  }
   descriptor = -1;
 }
 
@@ -87,10 +91,14 @@ Status lock_directory(const std::string& directory, int& descriptor) {
 DirectoryLock::~DirectoryLock() {
   unlock_and_close(directory_descriptor_);
   unlock_and_close(descriptor_);
+  if (is_counted_) base::remove_locked_directory();
 }
 
 Status DirectoryLock::take(const std::string& directory) {
   const std::string path = lock_path(directory);
+  is_counted_ = is_counted_ || base::add_locked_directory();
+  if (!is_counted_) return failed("locking", path);
+
   const int descriptor = open_or_create(path);
   if (descriptor < 0) return failed("opening", path);
   struct flock lock = whole_file(F_WRLCK);
@@ -136,8 +144,9 @@ Status DirectoryLock::held_by(const std::string& directory, pid_t holder) {
 }
 
 void DirectoryLock::close_after_fork() {
-  if (descriptor_ >= 0) close(descriptor_);
-  if (directory_descriptor_ >= 0) close(directory_descriptor_);
+  base::close_descriptor(descriptor_);
+  base::close_descriptor(directory_descriptor_);
+  is_counted_ = false;
   descriptor_ = directory_descriptor_ = -1;
 }
 

@@ -36,6 +36,7 @@ class DirectoryLock {
  private:
   int descriptor_ = -1;
   int directory_descriptor_ = -1;
+  bool is_counted_ = false;  // true if base::add_locked_directory has succeeded
 };
 
 }  // namespace dqlite::raft

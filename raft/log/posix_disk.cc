@@ -19,6 +19,7 @@
 #include <string>
 #include <utility>
 
+#include "codec/base/descriptor_table.h"
 #include "codec/base/descriptors.h"
 #include "codec/base/file_error.h"
 #include "codec/base/node_files.h"
@@ -77,7 +78,7 @@ void DirectWriter::close() {
   end_ = 0;
   if (direct_ < 0) return;
   open_files_.remove(direct_);
-  ::close(std::exchange(direct_, -1));
+  base::close_descriptor(std::exchange(direct_, -1));
 }
 
 // Opens the file a second time through its descriptor, since its name may have changed.
@@ -85,9 +86,11 @@ bool DirectWriter::open() {
   if (direct_ >= 0) return true;
   if (!is_possible_) return false;
   blocks_.reset(static_cast<uint8_t*>(std::aligned_alloc(kBlockBytes, kMaxBytes)));
-  const std::string file = "/proc/self/fd/" + std::to_string(descriptor_);
-  if (blocks_)
-    direct_ = base::above_standard_streams(::open(file.c_str(), O_WRONLY | O_DIRECT | O_DSYNC | O_CLOEXEC));
+  const auto reopen = [this] {
+    const std::string file = "/proc/self/fd/" + std::to_string(base::readable_descriptor(descriptor_));
+    return ::open(file.c_str(), O_WRONLY | O_DIRECT | O_DSYNC | O_CLOEXEC);
+  };
+  if (blocks_) direct_ = base::open_descriptor(reopen);
   is_possible_ = direct_ >= 0;
   if (is_possible_) open_files_.add(direct_);
   return is_possible_;
@@ -96,7 +99,8 @@ bool DirectWriter::open() {
 bool DirectWriter::is_inside(uint64_t end) {
   if (end <= size_) return true;
   struct stat found {};
-  if (fstat(descriptor_, &found) == 0) size_ = static_cast<uint64_t>(found.st_size);
+  if (fstat(base::readable_descriptor(descriptor_), &found) == 0)
+    size_ = static_cast<uint64_t>(found.st_size);
   return end <= size_;
 }
 
@@ -104,7 +108,7 @@ bool DirectWriter::is_inside(uint64_t end) {
 bool DirectWriter::load_first_block(uint64_t block, uint64_t offset) {
   if (end_ == offset) return true;
   const size_t size = offset - block;
-  return pread(descriptor_, blocks_.get(), size, static_cast<off_t>(block)) == static_cast<ssize_t>(size);
+  return base::read_at(descriptor_, block, {blocks_.get(), size}).bytes == size;
 }
 
 Result<bool> DirectWriter::append(uint64_t offset, ByteView bytes) {
@@ -118,12 +122,13 @@ Result<bool> DirectWriter::append(uint64_t offset, ByteView bytes) {
   if (!is_usable) return false;
   std::memcpy(blocks_.get() + before, bytes.data(), bytes.size());
   std::memset(blocks_.get() + used, 0, size - used);
-  const ssize_t put = pwrite(direct_, blocks_.get(), size, static_cast<off_t>(block));
+  const ssize_t put =
+      pwrite(base::writable_descriptor(direct_), blocks_.get(), size, static_cast<off_t>(block));
   // Without space, all of it is written again through the page cache. That tells a failed write, which may be
   // repeated, from a failed sync, which must not.
   const bool is_full = put < 0 && (errno == ENOSPC || errno == EDQUOT);
   if (put < 0 && !is_full && errno != EINVAL && errno != EINTR)
-    return Status(Code::kIo, std::strerror(errno));
+    return Status(Code::kIo, base::file_error_text(errno, ""));
   // Some file systems refuse direct writes only here. What was written is written again through the page
   // cache.
   if (put < 0) is_possible_ = is_full || errno == EINTR;
@@ -179,7 +184,8 @@ class DiskFile : public File {
   }
 
   Status sync() override {
-    if (fdatasync(descriptor_) != 0) return {Code::kIo, failed("sync", path_, errno).message()};
+    if (fdatasync(base::readable_descriptor(descriptor_)) != 0)
+      return {Code::kIo, failed("sync", path_, errno).message()};
     return check_name();
   }
 
@@ -193,13 +199,14 @@ class DiskFile : public File {
   void end_appends() override { direct_.close(); }
 
   Status truncate(uint64_t size) override {
-    return ftruncate(descriptor_, static_cast<off_t>(size)) == 0 ? Status::ok()
-                                                                 : failed("truncation", path_, errno);
+    return ftruncate(base::writable_descriptor(descriptor_), static_cast<off_t>(size)) == 0
+               ? Status::ok()
+               : failed("truncation", path_, errno);
   }
 
   Result<uint64_t> size() override {
     struct stat found {};
-    if (fstat(descriptor_, &found) != 0) return failed("stat", path_, errno);
+    if (fstat(base::readable_descriptor(descriptor_), &found) != 0) return failed("stat", path_, errno);
     return static_cast<uint64_t>(found.st_size);
   }
 
@@ -225,6 +232,8 @@ class DiskFile : public File {
 class PosixDisk : public Disk {
  public:
   Result<std::unique_ptr<File>> open(const std::string& path, bool create) override {
+    if (create && !base::may_change_files()) return failed("creation", path, errno);
+
     const int descriptor = create ? base::create_node_file(path, O_RDWR) : base::open_file(path, O_RDWR);
     if (descriptor < 0) return failed(create ? "creation" : "opening", path, errno);
     if (create) keep_in_place(descriptor);
@@ -233,7 +242,7 @@ class PosixDisk : public Disk {
   }
 
   Status make_directory(const std::string& path) override {
-    if (base::make_directory(path, 0700) == 0) return Status::ok();
+    if (base::may_change_files() && base::make_directory(path, 0700) == 0) return Status::ok();
     int error = errno;
     struct stat found {};
     if (error == EEXIST && stat(path.c_str(), &found) == 0 && S_ISDIR(found.st_mode)) return Status::ok();
@@ -248,18 +257,18 @@ class PosixDisk : public Disk {
   }
 
   Status rename(const std::string& from, const std::string& to) override {
-    return std::rename(from.c_str(), to.c_str()) == 0 ? Status::ok()
-                                                      : failed("rename", from + " to " + to, errno);
+    if (base::may_change_files() && std::rename(from.c_str(), to.c_str()) == 0) return Status::ok();
+    return failed("rename", from + " to " + to, errno);
   }
 
   Status link(const std::string& path, const std::string& second_name) override {
-    return ::link(path.c_str(), second_name.c_str()) == 0
-               ? Status::ok()
-               : failed("hard link", path + " as " + second_name, errno);
+    if (base::may_change_files() && ::link(path.c_str(), second_name.c_str()) == 0) return Status::ok();
+    return failed("hard link", path + " as " + second_name, errno);
   }
 
   Status remove(const std::string& path) override {
-    return unlink(path.c_str()) == 0 ? Status::ok() : failed("removal", path, errno);
+    if (base::may_change_files() && unlink(path.c_str()) == 0) return Status::ok();
+    return failed("removal", path, errno);
   }
 
   Status sync_directory(const std::string& path) override {

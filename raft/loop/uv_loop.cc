@@ -5,6 +5,8 @@
 
 #include <cerrno>
 
+#include "codec/base/descriptor_table.h"
+
 namespace dqlite::raft {
 
 namespace {
@@ -30,7 +32,7 @@ UvLoop::~UvLoop() {
   }
   if (wake_descriptor_ < 0) return;
   context_.descriptors.remove(wake_descriptor_);
-  close(wake_descriptor_);
+  base::close_descriptor(wake_descriptor_);
 }
 
 Status UvLoop::open() {
@@ -48,7 +50,7 @@ Status UvLoop::open() {
 
 Status UvLoop::open_handles() {
   context_.loop = &loop_;
-  wake_descriptor_ = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
+  wake_descriptor_ = base::open_descriptor([] { return eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC); });
   if (wake_descriptor_ < 0) return failure("eventfd", uv_translate_sys_error(errno));
   context_.descriptors.add(wake_descriptor_);
   if (const int code = uv_poll_init(&loop_, &wake_, wake_descriptor_); code != 0)
@@ -186,13 +188,13 @@ void UvLoop::poke() {
 void UvLoop::wake() {
   if (!may_sleep_) return;
   const uint64_t one = 1;
-  while (write(wake_descriptor_, &one, sizeof one) < 0 && errno == EINTR) {
+  while (write(base::writable_descriptor(wake_descriptor_), &one, sizeof one) < 0 && errno == EINTR) {
   }
 }
 
 void UvLoop::woken() {
   uint64_t count = 0;
-  while (read(wake_descriptor_, &count, sizeof count) < 0 && errno == EINTR) {
+  while (read(base::readable_descriptor(wake_descriptor_), &count, sizeof count) < 0 && errno == EINTR) {
   }
   run_jobs();
 }

@@ -8,6 +8,8 @@
 #include <cstring>
 #include <utility>
 
+#include "codec/base/descriptor_table.h"
+#include "raft/net/libuv_calls.h"
 #include "raft/net/local_peer.h"
 #include "raft/net/resolver.h"
 
@@ -88,10 +90,12 @@ Connection* Connection::connect(Context& context, ConnectionOwner& owner, const 
 Connection* Connection::accept(Context& context, ConnectionOwner& owner, int descriptor) {
   auto* connection = new Connection(context, owner);
   if (uv_tcp_open(&connection->handle_, descriptor) != 0) {
-    ::close(descriptor);
+    base::close_descriptor(descriptor);
     connection->close();
     return nullptr;
   }
+  if (!has_own_libuv()) base::release_descriptor(descriptor);  // a shared libuv closes it without the table
+
   connection->note_descriptor();
   connection->is_accepted_ = true;
   sockaddr_storage from{};
@@ -358,7 +362,8 @@ ClientArrival Connection::hand_over(ByteView first_bytes) {
   ClientArrival arrival{.first_bytes = Bytes(first_bytes.begin(), first_bytes.end())};
   if (channel_) arrival.rights = channel_->peer().rights;
   arrival.stream = base::SocketStream(std::move(channel_));
-  arrival.descriptor = descriptor_ < 0 ? -1 : ::fcntl(descriptor_, F_DUPFD_CLOEXEC, 0);
+  arrival.descriptor = base::open_descriptor(
+      [this] { return ::fcntl(base::readable_descriptor(descriptor_), F_DUPFD_CLOEXEC, 0); });
   close();
   return arrival;
 }
@@ -485,7 +490,7 @@ void Connection::reject(Bytes answer) {
   std::vector<Bytes> wire;
   wire.push_back(std::move(answer));
   if (!wire.front().empty()) write(wire, false);
-  if (!closing_) ::shutdown(descriptor_, SHUT_WR);
+  if (!closing_) ::shutdown(base::writable_descriptor(descriptor_), SHUT_WR);
 }
 
 Status Connection::check_user() const {

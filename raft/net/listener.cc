@@ -10,6 +10,7 @@
 #include <thread>
 #include <utility>
 
+#include "codec/base/descriptor_table.h"
 #include "codec/base/log_queue.h"
 
 namespace dqlite::raft::net {
@@ -52,7 +53,7 @@ bool has_run_out(int error) {
 }  // namespace
 
 int open_listening_socket(const sockaddr_storage& address, int backlog, bool is_ipv6_only) {
-  const int descriptor = ::socket(address.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+  const int descriptor = base::open_socket(address.ss_family, SOCK_STREAM | SOCK_NONBLOCK);
   if (descriptor < 0) return -1;
   const int on = 1;  // connections of an earlier process may linger at the port
   if (::setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) == 0 &&
@@ -60,9 +61,7 @@ int open_listening_socket(const sockaddr_storage& address, int backlog, bool is_
       ::bind(descriptor, reinterpret_cast<const sockaddr*>(&address), size_of(address)) == 0 &&
       ::listen(descriptor, backlog) == 0)
     return descriptor;
-  const int error = errno;
-  ::close(descriptor);
-  errno = error;
+  base::close_descriptor(descriptor);
   return -1;
 }
 
@@ -126,7 +125,7 @@ void Listener::tick() {
 
 void Listener::accept_all() {
   for (int i = 0; i < kAcceptedAtOnce && poll_ != nullptr; i++) {
-    const int arrived = ::accept4(descriptor_, nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC);
+    const int arrived = base::accept_socket(descriptor_);
     if (arrived >= 0) {
       arrived_(arrived);
     } else if (has_run_out(errno)) {
@@ -147,7 +146,7 @@ void Listener::close() {
   }
   if (descriptor_ < 0) return;
   context_.descriptors.remove(descriptor_);
-  ::close(std::exchange(descriptor_, -1));
+  base::close_descriptor(std::exchange(descriptor_, -1));
 }
 
 Ipv6Listener::Ipv6Listener(Context& context, Listener::Arrived arrived)

@@ -8,6 +8,7 @@
 
 #include <algorithm>
 
+#include "codec/base/descriptor_table.h"
 #include "raft/net/frame.h"
 
 namespace dqlite::raft::net {
@@ -38,8 +39,7 @@ class MtuProbes::Probe {
  public:
   Probe(base::Descriptors& descriptors, const sockaddr_storage& address)
       : descriptors_(descriptors),
-        socket_(base::above_standard_streams(
-            ::socket(address.ss_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0))) {
+        socket_(base::open_socket(address.ss_family, SOCK_STREAM | SOCK_NONBLOCK)) {
     if (socket_ < 0) return;
     descriptors_.add(socket_);
 
@@ -52,7 +52,7 @@ class MtuProbes::Probe {
   ~Probe() {
     if (socket_ < 0) return;
     descriptors_.remove(socket_);
-    ::close(socket_);
+    base::close_descriptor(socket_);
   }
   Probe(const Probe&) = delete;
   Probe& operator=(const Probe&) = delete;
@@ -67,7 +67,7 @@ class MtuProbes::Probe {
     Bytes ping = begin_frame(0);
     ping.resize(std::max(ping.size(), static_cast<size_t>(segment_bytes)));
     ping = seal_frame(FrameType::kPing, std::move(ping));
-    sent_bytes_ = ::send(socket_, ping.data(), ping.size(), MSG_NOSIGNAL);
+    sent_bytes_ = ::send(base::writable_descriptor(socket_), ping.data(), ping.size(), MSG_NOSIGNAL);
   }
 
   [[nodiscard]] bool has_sent() const { return sent_bytes_ > 0; }

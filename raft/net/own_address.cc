@@ -15,6 +15,7 @@
 #include <system_error>
 #include <vector>
 
+#include "codec/base/descriptor_table.h"
 #include "codec/base/worker.h"
 #include "raft/net/address.h"
 
@@ -63,7 +64,7 @@ std::vector<InterfaceAddress> network_addresses() {
   ifconf list{};
   list.ifc_len = static_cast<int>(all.size() * sizeof(ifreq));
   list.ifc_req = all.data();
-  const int descriptor = ::socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+  const int descriptor = base::open_socket(AF_INET, SOCK_DGRAM);
   if (descriptor < 0) return {};
   all.resize(::ioctl(descriptor, SIOCGIFCONF, &list) == 0 ? static_cast<size_t>(list.ifc_len) / sizeof(ifreq)
                                                           : 0);
@@ -79,7 +80,7 @@ std::vector<InterfaceAddress> network_addresses() {
         ::ioctl(descriptor, SIOCGIFNETMASK, &copy) == 0 ? ipv4_number(copy.ifr_netmask) : INADDR_NONE;
     found.push_back({each.ifr_name, numeric_address(each.ifr_addr).host, ipv4_number(each.ifr_addr), mask});
   }
-  ::close(descriptor);
+  base::close_descriptor(descriptor);
   return found;
 }
 
@@ -162,14 +163,14 @@ Result<std::string> guess_own_host(uint16_t port, const std::vector<Address>& me
 }
 
 std::string source_towards(const sockaddr_storage& target) {
-  const int descriptor = ::socket(target.ss_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+  const int descriptor = base::open_socket(target.ss_family, SOCK_DGRAM);
   if (descriptor < 0) return "";
   sockaddr_storage source{};
   socklen_t size = sizeof(source);
   // To connect a datagram socket sends nothing: it only looks up the route.
   const bool known = ::connect(descriptor, reinterpret_cast<const sockaddr*>(&target), sizeof(target)) == 0 &&
                      ::getsockname(descriptor, reinterpret_cast<sockaddr*>(&source), &size) == 0;
-  ::close(descriptor);
+  base::close_descriptor(descriptor);
   return known ? host_text(source) : "";
 }
 

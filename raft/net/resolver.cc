@@ -1,6 +1,7 @@
 #include "raft/net/resolver.h"
 
 #include <atomic>
+#include <cstdint>
 #include <memory>
 #include <string>
 #include <system_error>
@@ -13,14 +14,16 @@ namespace dqlite::raft::net {
 
 namespace {
 
+// The loop polls for the answer, because uv_async_send aborts if the program has closed its descriptor [G43].
+constexpr uint64_t kAnswerPollMs = 5;
+
 struct Question {
-  uv_async_t answered{};
+  uv_timer_t answered{};
   Address address;
   Resolved resolved;
   int code = 0;
   addrinfo* found = nullptr;
-  // Hands `code` and `found` to the loop. libuv orders the accesses, too, but a thread sanitizer cannot see
-  // that.
+  // Hands `code` and `found` to the loop.
   std::atomic<bool> is_answered{false};
 };
 
@@ -32,8 +35,8 @@ void look_up(Question* question) {
   const Address& address = question->address;
   question->code =
       ::getaddrinfo(address.host.c_str(), std::to_string(address.port).c_str(), &hints, &question->found);
+  // This is the last use of `question`, because the loop frees it.
   question->is_answered.store(true, std::memory_order_release);
-  uv_async_send(&question->answered);  // the last use of `question`: the loop frees it
 }
 
 void close(Question* question) {
@@ -41,7 +44,7 @@ void close(Question* question) {
            [](uv_handle_t* handle) { delete static_cast<Question*>(handle->data); });
 }
 
-void answer(uv_async_t* handle) {
+void answer(uv_timer_t* handle) {
   auto* question = static_cast<Question*>(handle->data);
   if (!question->is_answered.load(std::memory_order_acquire)) return;
   Status failure;
@@ -60,9 +63,8 @@ Status resolve(uv_loop_t* loop, const Address& address, Resolved resolved) {
   auto owned = std::make_unique<Question>();
   owned->address = address;
   owned->resolved = std::move(resolved);
-  if (const int code = uv_async_init(loop, &owned->answered, answer); code != 0) {
-    return {Code::kIo, "cannot resolve '" + address.text() + "': " + uv_strerror(code)};
-  }
+  uv_timer_init(loop, &owned->answered);
+  uv_timer_start(&owned->answered, answer, 1, kAnswerPollMs);
   Question* question = owned.release();
   question->answered.data = question;
   try {

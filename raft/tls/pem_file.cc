@@ -14,6 +14,7 @@
 #include <string_view>
 #include <vector>
 
+#include "codec/base/descriptor_table.h"
 #include "codec/base/file_error.h"
 #include "codec/base/key_text.h"
 #include "codec/base/node_files.h"
@@ -249,7 +250,8 @@ Result<PemFile> read_pem_file(const std::string& path, const std::string& advice
 Status write_pem_file(const std::string& path, const PemFile& content) {
   FileText text;
   DQLITE_TRY(encode_pem(content, text));
-  const int descriptor = ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, S_IRUSR | S_IWUSR);
+  const int descriptor = base::open_descriptor(
+      [&] { return ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, S_IRUSR | S_IWUSR); });
   if (descriptor < 0) return cannot_write(path, errno);
   const FileCloser closer{descriptor};
   const int error = fill_durably(descriptor, path, text.bytes);

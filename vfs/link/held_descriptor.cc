@@ -6,6 +6,7 @@
 #include <new>
 #include <utility>
 
+#include "codec/base/descriptor_table.h"
 #include "codec/base/fork.h"
 
 namespace dqlite::vfs {
@@ -24,7 +25,7 @@ HeldDescriptor::HeldDescriptor(int descriptor) {
   try {
     slot_ = &held_descriptors.add(descriptor, inode_);
   } catch (const std::bad_alloc&) {
-    ::close(descriptor);
+    base::close_descriptor(descriptor);
     throw;
   }
 }
@@ -35,16 +36,19 @@ HeldDescriptor::HeldDescriptor(HeldDescriptor&& other) noexcept
 HeldDescriptor::~HeldDescriptor() {
   if (slot_ == nullptr) return;
   const base::NoFork no_fork;
-  const int descriptor = is_ours() ? number() : -1;
+  const int descriptor = slot_->descriptor();
+  const bool is_open = has_own_inode(descriptor);
   base::Descriptors::remove(*slot_);
-  if (descriptor >= 0) ::close(descriptor);
+  if (base::release_descriptor(descriptor) && is_open) ::close(descriptor);
 }
 
 bool HeldDescriptor::is_ours() const {
-  if (slot_ == nullptr) return false;
+  return slot_ != nullptr && has_own_inode(number());
+}
 
+bool HeldDescriptor::has_own_inode(int descriptor) const {
   struct stat file {};
-  return ::fstat(number(), &file) == 0 && file.st_dev == device_ && file.st_ino == inode_;
+  return ::fstat(descriptor, &file) == 0 && file.st_dev == device_ && file.st_ino == inode_;
 }
 
 void HeldDescriptor::close_all_after_fork() {

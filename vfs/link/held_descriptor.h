@@ -7,20 +7,21 @@
 
 #include <cstdint>
 
+#include "codec/base/descriptor_table.h"
 #include "codec/base/descriptors.h"
 
 namespace dqlite::vfs {
 
 class HeldDescriptor {
  public:
-  // Closes `descriptor` if it throws.
+  // `descriptor` comes from codec/base/descriptor_table.h. Closes it if it throws.
   explicit HeldDescriptor(int descriptor);
   HeldDescriptor(HeldDescriptor&& other) noexcept;
   HeldDescriptor& operator=(HeldDescriptor&&) = delete;
   ~HeldDescriptor();
 
-  // Negative in a forked child.
-  [[nodiscard]] int number() const { return slot_->descriptor(); }
+  // Negative in a forked child, and once it is known that the program has closed it.
+  [[nodiscard]] int number() const { return base::readable_descriptor(slot_->descriptor()); }
   // False if the number belongs to another file by now, or to none.
   [[nodiscard]] bool is_ours() const;
 
@@ -28,6 +29,8 @@ class HeldDescriptor {
   static void close_all_after_fork();
 
  private:
+  [[nodiscard]] bool has_own_inode(int descriptor) const;
+
   base::Descriptors::Slot* slot_ = nullptr;
   uint64_t device_ = 0;
   uint64_t inode_ = 0;

@@ -8,6 +8,7 @@
 #include <cerrno>
 #include <new>
 
+#include "codec/base/descriptor_table.h"
 #include "codec/base/fork.h"
 #include "codec/base/node_files.h"
 #include "vfs/os/files.h"
@@ -48,6 +49,11 @@ Result<std::shared_ptr<DataFile>> DescriptorCache::open(const std::string& path,
   struct stat info {};
   std::shared_ptr<VirtualFile> known =
       ::stat(path.c_str(), &info) == 0 ? find(key_of(info_from(info))) : nullptr;
+  if (known != nullptr && known->has_lost_descriptor()) {
+    // Its owners belong to a node that has stopped, and its locks have ended with the descriptor.
+    forget(key_of(info_from(info)), false);
+    known = nullptr;
+  }
   if (known == nullptr) {
     make_room();
     InodeKey key;
@@ -85,13 +91,14 @@ Result<std::unique_ptr<PosixFile>> DescriptorCache::open_descriptor(const std::s
   if (::stat(path.c_str(), &info) == 0) {
     key = key_of(info_from(info));
     const MutexLock lock(mutex_);
-    if (const auto found = unclosed_.find(key); found != unclosed_.end()) {
+    if (const auto found = unclosed_.find(key);
+        found != unclosed_.end() && found->second->descriptor() >= 0) {
       found->second->moved_to(path);
       return std::move(unclosed_.extract(found).mapped());
     }
   }
   const base::NoFork no_fork;  // a child with this descriptor would keep its locks alive
-  const int descriptor = open_path();
+  const int descriptor = raise_if_unlocked(open_path());
   if (descriptor < 0) return failed_open(path, errno);
   auto file = std::make_unique<PosixFile>(path, descriptor, true);
   const Result<FileInfo> opened = file->info();
@@ -106,7 +113,7 @@ Result<std::unique_ptr<PosixFile>> DescriptorCache::reopen(const std::string& pa
   if (::stat(path.c_str(), &info) == 0 && key_of(info_from(info)) == key) {
     InodeKey found;
     Result<std::unique_ptr<PosixFile>> file = open_descriptor(
-        path, [&] { return base::open_file(path, O_RDWR); }, found);
+        path, [&] { return base::open_database_file(path); }, found);
     if (!file || found == key) return file;
     discard(found, std::move(*file));
   }
@@ -114,13 +121,13 @@ Result<std::unique_ptr<PosixFile>> DescriptorCache::reopen(const std::string& pa
 }
 
 // SHARED comes first, so that a failure does not disturb the readers that cause it.
-bool DescriptorCache::exclude_other_locks(PosixFile& file) {
+bool DescriptorCache::exclude_other_locks(int descriptor) {
   const auto set = [&](uint64_t begin, uint64_t end, short type) {
     struct flock range {};
     range.l_type = type;
     range.l_start = static_cast<off_t>(begin);
     range.l_len = static_cast<off_t>(end - begin);
-    return ::fcntl(file.descriptor(), F_OFD_SETLK, &range) == 0;
+    return ::fcntl(descriptor, F_OFD_SETLK, &range) == 0;
   };
   if (!set(kSharedFirst, kGuestByte, F_WRLCK)) return false;
   if (set(0, kReservedByte, F_WRLCK)) return true;
@@ -128,10 +135,22 @@ bool DescriptorCache::exclude_other_locks(PosixFile& file) {
   return false;
 }
 
+int DescriptorCache::raise_if_unlocked(int descriptor) {
+  if (!base::is_low_descriptor(descriptor) || !exclude_other_locks(base::writable_descriptor(descriptor)))
+    return descriptor;
+
+  const int raised = base::raise_descriptor(descriptor);
+  struct flock all {};
+  all.l_type = F_UNLCK;
+  if (raised >= 0) ::fcntl(raised, F_OFD_SETLK, &all);
+  return raised;
+}
+
 void DescriptorCache::discard(const InodeKey& key, std::unique_ptr<PosixFile> file) noexcept {
   try {
     const base::NoFork no_fork;  // a child with this descriptor would keep all readers out
-    if (exclude_other_locks(*file)) return file.reset();
+    const bool is_excluded = exclude_other_locks(file->checked_descriptor());
+    if (is_excluded || file->descriptor() < 0) return file.reset();
     (void)file->lock(0, 0, LockKind::kNone);  // all bytes
     const MutexLock lock(mutex_);
     unclosed_.emplace(key, nullptr)->second = std::move(file);

@@ -52,7 +52,9 @@ class DescriptorCache {
   using OpenFiles = std::list<std::weak_ptr<VirtualFile>>;
 
   // Locks all bytes but those that nodes keep locked. If that succeeds, no connection has a lock or can get one.
-  static bool exclude_other_locks(PosixFile& file);
+  static bool exclude_other_locks(int descriptor);
+  // Moves a new descriptor to a high number if that is safe, because a move closes it too. Returns its number, or -1 with errno.
+  static int raise_if_unlocked(int descriptor);
 
   std::shared_ptr<VirtualFile> find(const InodeKey& key);
   // Returns kNotFound if `path` does not lead to that inode any more.

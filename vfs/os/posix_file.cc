@@ -100,7 +100,7 @@ void PosixFile::close_all_after_fork() {
 }
 
 PosixFile::~PosixFile() {
-  const int opened = descriptor();
+  const int opened = slot_.descriptor();
   if (opened < 0) return;
   // Removed from the table before the close. A child that is forked in between keeps a copy of our
   // descriptor, which is harmless; in the other order it might close a number that the application has reused by
@@ -121,7 +121,7 @@ Status PosixFile::write(uint64_t offset, ByteView bytes) {
 }
 
 Status PosixFile::truncate(uint64_t size) {
-  while (::ftruncate(descriptor(), static_cast<off_t>(size)) != 0) {
+  while (::ftruncate(checked_descriptor(), static_cast<off_t>(size)) != 0) {
     if (errno != EINTR) return failure("ftruncate");
   }
   return Status::ok();
@@ -161,14 +161,14 @@ Status PosixFile::copy_owner_to(const std::string& path) {
 void PosixFile::mark_unfinished(bool is_unfinished) {
   struct stat info {};
   if (::fstat(descriptor(), &info) == 0)
-    (void)base::change_mode(descriptor(),
+    (void)base::change_mode(checked_descriptor(),
                             (info.st_mode & (S_IRWXU | S_IRWXG | S_IRWXO)) | (is_unfinished ? S_ISVTX : 0));
 }
 
 // Asks for a write lease, which the kernel grants only if nobody else has the file open. If somebody opens
 // it at this very moment, the kernel sends a signal: SIGURG, which is ignored by default.
 bool PosixFile::is_open_elsewhere() {
-  if (::fcntl(descriptor(), F_SETSIG, SIGURG) != 0) return true;
+  if (::fcntl(checked_descriptor(), F_SETSIG, SIGURG) != 0) return true;
   if (::fcntl(descriptor(), F_SETLEASE, F_WRLCK) != 0) return true;
   (void)::fcntl(descriptor(), F_SETLEASE, F_UNLCK);
   return false;
@@ -196,7 +196,7 @@ void PosixFile::forget_cached() {
 
 Status PosixFile::lock(uint64_t offset, uint64_t length, LockKind kind) {
   struct flock range = range_of(offset, length, kind);
-  while (::fcntl(descriptor(), F_OFD_SETLK, &range) != 0) {
+  while (::fcntl(checked_descriptor(), F_OFD_SETLK, &range) != 0) {
     if (errno == EINTR) continue;
     if (errno != EAGAIN && errno != EACCES) return failure("fcntl(F_OFD_SETLK)");
     return {Code::kBusy, path_ + " is locked by " + holder(offset, length, kind)};

@@ -9,6 +9,7 @@
 #include <optional>
 #include <string>
 
+#include "codec/base/descriptor_table.h"
 #include "codec/base/descriptors.h"
 #include "codec/base/file_access.h"
 #include "vfs/os/files.h"
@@ -56,7 +57,10 @@ class PosixFile final : public DataFile {
   Result<Ownership> ownership();
   // Called after a rename of a database file, before anybody reads it under its new name.
   void moved_to(const std::string& path) { path_ = path; }
-  [[nodiscard]] int descriptor() const { return slot_.descriptor(); }
+  // Negative in a forked child, and once it is known that the program has closed it.
+  [[nodiscard]] int descriptor() const { return base::readable_descriptor(slot_.descriptor()); }
+  // Checks that first. For every call that changes the file or its locks.
+  [[nodiscard]] int checked_descriptor() const { return base::writable_descriptor(slot_.descriptor()); }
 
  private:
   Status failure(const char* call);

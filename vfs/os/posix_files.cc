@@ -12,6 +12,7 @@
 #include <optional>
 #include <string_view>
 
+#include "codec/base/descriptor_table.h"
 #include "codec/base/node_files.h"
 #include "codec/base/posix_io.h"
 #include "codec/file_store.h"
@@ -48,6 +49,10 @@ int create_other_file(const std::string& path) {
   return descriptor;
 }
 
+int open_truncated(const std::string& path) {
+  return base::open_file(path, O_RDWR | O_NOFOLLOW | O_TRUNC);
+}
+
 // Only the two directories of a node stay open, or its subdirectories would take their place in the cache.
 std::shared_ptr<const base::OpenDirectory> open_for_sync(const std::string& path) {
   if (path.ends_with("/dqlite-node") || has_node(path)) return base::open_directory(path);
@@ -61,18 +66,20 @@ class PosixFiles : public Files {
  public:
   Result<std::shared_ptr<DataFile>> open_database(const std::string& path, bool create) override {
     return DescriptorCache::of_process().open(path, [&] {
-      return create ? open_or_create(path, 0, create_database_file) : base::open_file(path, O_RDWR);
+      return create ? open_or_create(path, base::open_database_file, create_database_file)
+                    : base::open_database_file(path);
     });
   }
 
   // Follows no link: otherwise the owner of the directory could make a node that runs as root truncate any
   // file.
   Result<std::shared_ptr<DataFile>> open(const std::string& path, bool create) override {
-    return own(path, create ? open_or_create(path, O_NOFOLLOW | O_TRUNC, create_other_file)
+    return own(path, create ? open_or_create(path, open_truncated, create_other_file)
                             : base::open_file(path, O_RDWR | O_NOFOLLOW));
   }
 
   Result<std::shared_ptr<DataFile>> create_new(const std::string& path) override {
+    if (!base::may_change_files()) return failed_open(path, errno);
     return own(path, base::create_node_file(path, O_RDWR));
   }
 
@@ -121,7 +128,8 @@ class PosixFiles : public Files {
   }
 
   Status rename(const std::string& from, const std::string& to) override {
-    if (::rename(from.c_str(), to.c_str()) != 0) return failed_call("rename", from + " to " + to, errno);
+    if (!base::may_change_files() || ::rename(from.c_str(), to.c_str()) != 0)
+      return failed_call("rename", from + " to " + to, errno);
     DescriptorCache::of_process().note_name(to);
     return Status::ok();
   }
@@ -137,7 +145,8 @@ class PosixFiles : public Files {
 
   Status rename_new(const std::string& from, const std::string& to) override {
     // musl has no function for this system call.
-    if (::syscall(SYS_renameat2, AT_FDCWD, from.c_str(), AT_FDCWD, to.c_str(), RENAME_NOREPLACE) == 0) {
+    if (base::may_change_files() &&
+        ::syscall(SYS_renameat2, AT_FDCWD, from.c_str(), AT_FDCWD, to.c_str(), RENAME_NOREPLACE) == 0) {
       DescriptorCache::of_process().note_name(to);
       return Status::ok();
     }
@@ -151,7 +160,8 @@ class PosixFiles : public Files {
   }
 
   Status link(const std::string& from, const std::string& to) override {
-    return ::link(from.c_str(), to.c_str()) == 0 ? Status::ok() : failed_call("link", from, errno);
+    if (base::may_change_files() && ::link(from.c_str(), to.c_str()) == 0) return Status::ok();
+    return failed_call("link", from, errno);
   }
 
   Status make_directory(const std::string& path) override {
@@ -173,11 +183,12 @@ class PosixFiles : public Files {
   }
 
   Status remove_directory(const std::string& path) override {
-    return ::rmdir(path.c_str()) == 0 ? Status::ok() : failed_call("rmdir", path, errno);
+    if (base::may_change_files() && ::rmdir(path.c_str()) == 0) return Status::ok();
+    return failed_call("rmdir", path, errno);
   }
 
   Status remove(const std::string& path) override {
-    if (::unlink(path.c_str()) == 0 || errno == ENOENT) return Status::ok();
+    if ((base::may_change_files() && ::unlink(path.c_str()) == 0) || errno == ENOENT) return Status::ok();
     return failed_call("unlink", path, errno);
   }
 
@@ -204,13 +215,15 @@ class PosixFiles : public Files {
         descriptor, [&] { return std::shared_ptr<DataFile>(std::make_shared<PosixFile>(path, descriptor)); });
   }
 
-  // `flags`: for the open of an existing file.
-  static int open_or_create(const std::string& path, int flags, int (*create)(const std::string&)) {
+  static int open_or_create(const std::string& path, int (*open)(const std::string&),
+                            int (*create)(const std::string&)) {
+    if (!base::may_change_files()) return -1;
+
     // Others may create and remove the file meanwhile, so one attempt is not enough; a link that leads
     // nowhere never goes away, so the attempts are limited.
     constexpr int kAttempts = 10;
     for (int i = 0; i < kAttempts; i++) {
-      int descriptor = base::open_file(path, O_RDWR | flags);
+      int descriptor = open(path);
       if (descriptor >= 0 || errno != ENOENT) return descriptor;
       descriptor = create(path);
       if (descriptor >= 0 || errno != EEXIST) return descriptor;

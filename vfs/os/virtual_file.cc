@@ -14,6 +14,7 @@
 #include <new>
 #include <utility>
 
+#include "codec/base/descriptor_table.h"
 #include "codec/base/fork.h"
 #include "codec/base/node_files.h"
 #include "vfs/os/posix_file.h"
@@ -43,8 +44,11 @@ size_t copy_through(const std::array<int, 2>& pipe, const uint8_t* from, std::sp
   size_t done = 0;
   while (done < out.size()) {
     const size_t within_page = PIPE_BUF - reinterpret_cast<uintptr_t>(from + done) % PIPE_BUF;
-    const ssize_t size = ::write(pipe[1], from + done, std::min(within_page, out.size() - done));
-    if (size <= 0 || ::read(pipe[0], &out[done], static_cast<size_t>(size)) != size) break;
+    const ssize_t size =
+        ::write(base::writable_descriptor(pipe[1]), from + done, std::min(within_page, out.size() - done));
+    if (size <= 0 ||
+        ::read(base::readable_descriptor(pipe[0]), &out[done], static_cast<size_t>(size)) != size)
+      break;
     done += static_cast<size_t>(size);
   }
   return done;
@@ -89,7 +93,7 @@ Result<size_t> FilePin::read(uint64_t offset, std::span<uint8_t> out, const std:
   };
   if (!resize(offset + out.size())) return no_resources("mremap");
   std::array<int, 2> pipe{};
-  if (base::open_with_reserve([&] { return ::pipe2(pipe.data(), O_CLOEXEC | O_NONBLOCK); }) != 0)
+  if (base::open_with_reserve([&] { return base::open_pipe(O_NONBLOCK, pipe.data()); }) != 0)
     return no_resources("a pipe for the read");
   const size_t done = copy_through(pipe, static_cast<const uint8_t*>(address_) + offset, out);
   for (const int end : pipe) base::close_file(end);
@@ -184,6 +188,11 @@ bool VirtualFile::was_used(Deadline now) {
   return true;
 }
 
+bool VirtualFile::has_lost_descriptor() {
+  const Use use(*this, Use::kIfOpen);
+  return use && use->descriptor() < 0;
+}
+
 bool VirtualFile::try_close() {
   if (!mutex_.try_lock()) return false;
   const MutexLock lock(mutex_, std::adopt_lock);
@@ -225,7 +234,7 @@ bool VirtualFile::close_descriptor() {
   if (!second) return false;
   PosixFile& guard = needs_pin ? **second : *file_;
   const base::NoFork no_fork;  // a child with the guard's descriptor would keep all readers out
-  if (!DescriptorCache::exclude_other_locks(guard)) {
+  if (!DescriptorCache::exclude_other_locks(guard.checked_descriptor())) {
     if (needs_pin) cache_.discard(key_, std::move(*second));
     return false;
   }

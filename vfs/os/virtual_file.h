@@ -82,6 +82,8 @@ class VirtualFile final : public DataFile, public std::enable_shared_from_this<V
   // True if the file was used since the last call; `idle_since` is `now` then.
   bool was_used(Deadline now);
   [[nodiscard]] Deadline idle_since() const { return idle_since_; }
+  // True if the program has closed the descriptor.
+  bool has_lost_descriptor();
   // Closes the descriptor, unless it is in use or that is not safe.
   bool try_close();
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "codec/base/address_space.h"
+#include "codec/base/descriptor_table.h"
 #include "vfs/access/remote_commit.h"
 #include "vfs/sharing/guest_database.h"
 #include "vfs/sharing/shared_state.h"
@@ -13,6 +14,9 @@ namespace {
 constexpr std::chrono::milliseconds kGuestStep{20};
 
 Status guest_is_stopped() {
+  if (base::known_descriptor_epoch() != 0)
+    return {Code::kPoisoned, std::string("this node has stopped: either dqlite_stop() was called, or ") +
+                                 base::kLostDescriptorsText};
   return {Code::kPoisoned, "this node has stopped: it was shut down by dqlite_stop() or by process exit"};
 }
 

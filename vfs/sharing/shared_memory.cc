@@ -15,7 +15,7 @@
 #include <utility>
 
 #include "codec/base/address_space.h"
-#include "codec/base/descriptors.h"
+#include "codec/base/descriptor_table.h"
 
 namespace dqlite::vfs {
 namespace {
@@ -36,11 +36,13 @@ bool has_room_for(size_t size) {
 }  // namespace
 
 Result<HeldDescriptor> SharedMemory::create(size_t size, const std::string& directory) {
-  int descriptor = ::memfd_create("dqlite", MFD_CLOEXEC | MFD_ALLOW_SEALING);
+  int descriptor =
+      base::open_descriptor([] { return ::memfd_create("dqlite", MFD_CLOEXEC | MFD_ALLOW_SEALING); });
   const bool is_file = descriptor < 0;
-  if (is_file) descriptor = ::open(directory.c_str(), O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
+  if (is_file)
+    descriptor = base::open_descriptor(
+        [&] { return ::open(directory.c_str(), O_TMPFILE | O_RDWR | O_CLOEXEC, 0600); });
   if (descriptor < 0) return no_shared_memory(errno);
-  descriptor = base::above_standard_streams(descriptor);
   HeldDescriptor held(descriptor);
   const auto length = static_cast<off_t>(size);
   // A hole in a file would be SIGBUS on a full disk.

@@ -67,7 +67,7 @@ OpenMark::OpenMark(const Path& database) {
   database_path_ = database.directory + "/" + database.name;
   note_path_ = note_path_of(database);
   const base::NoFork no_fork;  // a child with this descriptor would keep the lock alive
-  const int marks = ::open(marks_path(database.directory).c_str(), O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
+  const int marks = base::open_file(marks_path(database.directory), O_RDONLY | O_NOFOLLOW);
   if (marks < 0) return;
   file_.emplace(marks);
   struct flock range = mark_range(F_RDLCK, mark_offset(database.name), 1);

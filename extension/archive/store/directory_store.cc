@@ -9,6 +9,7 @@
 #include <cstdio>
 #include <optional>
 
+#include "codec/base/descriptor_table.h"
 #include "codec/base/descriptors.h"
 #include "codec/base/file_access.h"
 #include "codec/base/node_files.h"
@@ -26,7 +27,9 @@ constexpr time_t kAbandonedAfterSeconds = 86400;
 constexpr int kMostFolderLevels = 2;
 
 int open_below(int folder, const std::string& name, int flags) {
-  return base::above_standard_streams(::openat(folder, name.c_str(), flags | O_CLOEXEC, S_IRUSR | S_IWUSR));
+  return base::open_descriptor([&] {
+    return ::openat(base::readable_descriptor(folder), name.c_str(), flags | O_CLOEXEC, S_IRUSR | S_IWUSR);
+  });
 }
 
 // The functions below return 0 or an errno. Some network file systems cannot sync a folder, and need not.

@@ -17,6 +17,7 @@
 #include <utility>
 
 #include "codec/base/clock.h"
+#include "codec/base/descriptor_table.h"
 #include "codec/base/descriptors.h"
 #include "codec/base/socket_stream.h"
 #include "extension/archive/store/store.h"
@@ -258,7 +259,8 @@ Status HttpConnection::fill_wire() {
 // A failure is left to `receive_some`, which may still find the server's reason.
 size_t HttpConnection::send_some() {
   if (!can_send_ || wire_.empty()) return 0;
-  const ssize_t sent = ::send(socket_.number(), wire_.data(), wire_.size(), MSG_NOSIGNAL);
+  const ssize_t sent =
+      ::send(base::writable_descriptor(socket_.number()), wire_.data(), wire_.size(), MSG_NOSIGNAL);
   if (sent < 0) {
     can_send_ = errno == EAGAIN || errno == EINTR;
     return 0;

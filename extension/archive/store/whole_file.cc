@@ -7,7 +7,7 @@
 #include <cerrno>
 #include <cstring>
 
-#include "codec/base/descriptors.h"
+#include "codec/base/descriptor_table.h"
 #include "codec/base/file_error.h"
 #include "codec/base/posix_io.h"
 #include "vfs/link/held_descriptor.h"
@@ -33,8 +33,8 @@ Status file_failure(const char* action, const std::string& path, int error) {
 
 // O_NONBLOCK: the open of a named pipe would wait for a writer.
 Result<Bytes> read_regular_file(const std::string& path, size_t most_bytes) {
-  const int descriptor =
-      base::above_standard_streams(::open(path.c_str(), O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC));
+  const int descriptor = base::open_descriptor(
+      [&] { return ::open(path.c_str(), O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC); });
   if (descriptor < 0) return file_failure("read", path, errno);
   const vfs::HeldDescriptor file(descriptor);
   struct stat found {};

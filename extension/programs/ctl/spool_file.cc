@@ -13,7 +13,7 @@
 #include <filesystem>
 #include <vector>
 
-#include "codec/base/descriptors.h"
+#include "codec/base/descriptor_table.h"
 #include "codec/base/file_error.h"
 #include "extension/programs/ctl/standard_streams.h"
 #include "vfs/os/scratch_directory.h"
@@ -57,8 +57,8 @@ Status SpoolFile::prepare() {
 // Not all file systems support O_TMPFILE.
 Status SpoolFile::open_unnamed() {
   if (directory_.empty()) DQLITE_TRY(prepare());
-  descriptor_ =
-      base::above_standard_streams(::open(path().c_str(), O_RDWR | O_CREAT | O_CLOEXEC, S_IRUSR | S_IWUSR));
+  descriptor_ = base::open_descriptor(
+      [this] { return ::open(path().c_str(), O_RDWR | O_CREAT | O_CLOEXEC, S_IRUSR | S_IWUSR); });
   if (descriptor_ < 0)
     return {Code::kIo, "cannot create " + path() + ": " + base::file_error_text(errno, parent_)};
 

@@ -10,7 +10,7 @@
 #include <cstring>
 #include <iostream>
 
-#include "codec/base/descriptors.h"
+#include "codec/base/descriptor_table.h"
 #include "extension/programs/ctl/terminal.h"
 
 namespace dqlite::ctl {
@@ -23,7 +23,8 @@ constexpr int kSignalCheckMs = 100;
 int open_input() {
   if (::tcgetsid(STDIN_FILENO) != ::getsid(0)) return STDIN_FILENO;
 
-  const int terminal = base::above_standard_streams(::open("/dev/tty", O_RDONLY | O_NONBLOCK | O_CLOEXEC));
+  const int terminal =
+      base::open_descriptor([] { return ::open("/dev/tty", O_RDONLY | O_NONBLOCK | O_CLOEXEC); });
   return terminal >= 0 ? terminal : STDIN_FILENO;
 }
 

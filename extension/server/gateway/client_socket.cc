@@ -5,10 +5,12 @@
 #include <poll.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
-#include <unistd.h>
+#include <sys/time.h>
 
 #include <algorithm>
 #include <cerrno>
+
+#include "codec/base/descriptor_table.h"
 
 namespace dqlite::extension {
 namespace {
@@ -37,16 +39,19 @@ ClientSocket::ClientSocket(raft::net::ClientArrival arrival, base::Descriptors& 
   try {
     buffer_.resize(std::max(kBufferSize, buffer_.size()));
   } catch (...) {
-    ::close(descriptor_);  // a constructor that throws has no destructor call
+    base::close_descriptor(descriptor_);  // a constructor that throws has no destructor call
     throw;
   }
   descriptors_.add(descriptor_);
   ::fcntl(descriptor_, F_SETFL, ::fcntl(descriptor_, F_GETFL) & ~O_NONBLOCK);
+
+  const timeval interval{base::kLostSocketInterval.count(), 0};
+  ::setsockopt(descriptor_, SOL_SOCKET, SO_RCVTIMEO, &interval, sizeof(interval));
 }
 
 ClientSocket::~ClientSocket() {
   descriptors_.remove(descriptor_);
-  ::close(descriptor_);
+  base::close_descriptor(descriptor_);
 }
 
 // An encrypted socket never blocks in the read, so that it notices when the client's key is no longer trusted.
@@ -144,17 +149,17 @@ ClientSocket::Interest ClientSocket::poll_interest() {
 
 // Later requests are refused, so a reset may cut their answers off.
 bool ClientSocket::end_by_reset() {
-  if (resets_) return true;
+  if (resets_ || base::readable_descriptor(descriptor_) < 0) return true;
   int unacknowledged = 0;
   if (!is_idle_ || ::ioctl(descriptor_, SIOCOUTQ, &unacknowledged) != 0 || unacknowledged != 0) return false;
   const linger at_once{1, 0};
-  ::setsockopt(descriptor_, SOL_SOCKET, SO_LINGER, &at_once, sizeof(at_once));
+  ::setsockopt(base::writable_descriptor(descriptor_), SOL_SOCKET, SO_LINGER, &at_once, sizeof(at_once));
   resets_ = true;
   return true;
 }
 
 void ClientSocket::hang_up() const {
-  ::shutdown(descriptor_, SHUT_RD);
+  ::shutdown(base::writable_descriptor(descriptor_), SHUT_RD);
 }
 
 }  // namespace dqlite::extension

@@ -11,6 +11,7 @@
 #include <set>
 #include <vector>
 
+#include "codec/base/descriptor_table.h"
 #include "extension/node/file_stores.h"
 #include "vfs/database/backup.h"
 #include "vfs/file/changed_file.h"
@@ -100,7 +101,9 @@ Failure send_dump(LocalNode& node, ClientSocket& socket, const codec::ClientRequ
   });
   if (!written) return failure_of(written.status());
   std::optional<vfs::HeldDescriptor> file;
-  if (const int opened = ::open(path.c_str(), O_RDONLY | O_CLOEXEC); opened >= 0) file.emplace(opened);
+  if (const int opened = base::open_descriptor([&] { return ::open(path.c_str(), O_RDONLY | O_CLOEXEC); });
+      opened >= 0)
+    file.emplace(opened);
   ::unlink(path.c_str());
   struct stat found {};
   if (!file || ::fstat(file->number(), &found) != 0) {

@@ -11,6 +11,7 @@
 #include <new>
 #include <thread>
 
+#include "codec/base/descriptor_table.h"
 #include "codec/base/log_queue.h"
 #include "codec/base/thread.h"
 #include "extension/node/start/backoff.h"
@@ -261,14 +262,14 @@ void Gateway::start(raft::net::ClientArrival& arrival) {
 
 Result<int> connect_in_process(const std::function<void(int)>& start_thread) {
   int ends[2];
-  if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, ends) != 0) {
+  if (base::open_socket_pair(SOCK_NONBLOCK, ends) != 0) {
     return Status(Code::kBusy, std::string("cannot create a socket: ") + std::strerror(errno));
   }
   try {
     start_thread(ends[1]);
     return ends[0];
   } catch (const std::exception& error) {
-    for (const int end : ends) ::close(end);
+    for (const int end : ends) base::close_descriptor(end);
     return Status(Code::kBusy, std::string("cannot start a thread: ") + error.what());
   }
 }
@@ -291,7 +292,7 @@ void Gateway::refuse(raft::net::ClientArrival& arrival) {
     const Bytes answer = codec::encode_failure({SQLITE_BUSY, reason});
     (void)arrival.stream.send(arrival.descriptor, answer, [] { return false; });
   }
-  ::close(arrival.descriptor);
+  base::close_descriptor(arrival.descriptor);
 }
 
 void Gateway::serve(raft::net::ClientArrival arrival) {

@@ -10,6 +10,7 @@
 #include <system_error>
 #include <vector>
 
+#include "codec/base/descriptor_table.h"
 #include "codec/base/fork.h"
 #include "codec/base/log_queue.h"
 #include "codec/base/memory_retry.h"
@@ -23,7 +24,6 @@ namespace {
 
 using std::chrono::milliseconds;
 
-constexpr int kSocketFlags = SOCK_CLOEXEC | SOCK_NONBLOCK;
 constexpr milliseconds kLongestWait{1000};  // the program may close the wake-up socket [G43]
 constexpr milliseconds kShortagePause{50};
 constexpr milliseconds kHttpPortTimeout{300};  // the node's previous process may be ending
@@ -160,7 +160,7 @@ void Server::stop() {
 // Throws if the system refuses something.
 void Server::start_thread() {
   int ends[2];
-  if (::socketpair(AF_UNIX, SOCK_STREAM | kSocketFlags, 0, ends) != 0)
+  if (base::open_socket_pair(SOCK_NONBLOCK, ends) != 0)
     throw std::system_error(errno, std::generic_category());
   wake_sender_.emplace(ends[0]);
   wake_receiver_.emplace(ends[1]);
@@ -229,7 +229,7 @@ void Server::serve_ready() {
 void Server::accept_some() {
   for (int i = 0; i < kAcceptsAtOnce && listener_->is_ours(); i++) {
     const base::NoFork no_fork;
-    const int socket = ::accept4(listener_->number(), nullptr, nullptr, kSocketFlags);
+    const int socket = base::accept_socket(listener_->number());
     if (socket < 0) {
       if (errno != EAGAIN) accepts_from_ = Clock::now() + kShortagePause;
       return;

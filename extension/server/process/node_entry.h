@@ -8,11 +8,13 @@
 #include <sys/types.h>
 
 #include <atomic>
+#include <cstdint>
 #include <memory>
 #include <string>
 #include <thread>
 #include <utility>
 
+#include "codec/base/descriptor_table.h"
 #include "codec/base/node_files.h"
 #include "extension/server/process/host_watcher.h"
 #include "extension/server/process/node_server.h"
@@ -52,6 +54,11 @@ class NodeEntry {
   // True if the path of the databases' directory leads to another directory than before, or to none.
   [[nodiscard]] bool is_parent_replaced() const;
 
+  // True if the program is known to have closed the descriptors of this entry [G43].
+  [[nodiscard]] bool has_lost_descriptors() const {
+    return base::known_descriptor_epoch() != descriptor_epoch_;
+  }
+
   // Counts those who keep the node running for its own sake. Each call with false follows one with true.
   void set_serving(bool is_serving);
   [[nodiscard]] bool is_serving() const { return serving_ > 0 && !has_left(); }
@@ -78,6 +85,7 @@ class NodeEntry {
   [[nodiscard]] std::string node_directory() const { return directory_ + "/dqlite-node"; }
 
   const std::string directory_;
+  const uint32_t descriptor_epoch_ = base::watch_descriptors();
   std::atomic<NodeServer*> servers_{nullptr};
   std::atomic<HostWatcher*> watchers_{nullptr};
   std::atomic<int> serving_{0};

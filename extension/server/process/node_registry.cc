@@ -16,6 +16,7 @@
 #include <utility>
 
 #include "codec/base/clock.h"
+#include "codec/base/descriptor_table.h"
 #include "codec/base/descriptors.h"
 #include "codec/base/fork.h"
 #include "codec/base/log_queue.h"
@@ -174,6 +175,14 @@ Status directory_is_lost(const NodeEntry& entry) {
               "or restart the program"};
 }
 
+// The threads of a node notice within a second that their sockets are gone. This leaves time for a busy machine.
+constexpr std::chrono::seconds kLostStopTime{10};
+
+Status descriptors_are_lost(const NodeEntry& entry) {
+  return {Code::kRefused,
+          "this process has left the node of " + entry.directory() + ": " + base::kLostDescriptorsText};
+}
+
 // True if the node may be stopped so that an open of `name` can start another one at its path.
 bool may_replace(const NodeEntry& entry, bool has_users, const std::string& name) {
   if (entry.is_serving()) return false;
@@ -189,6 +198,7 @@ bool may_replace(const NodeEntry& entry, bool has_users, const std::string& name
 Result<vfs::OpenedNode> NodeRegistry::open(const vfs::OpenRequest& request, bool create) {
   // A guest does not send all its values to the host, and would otherwise notice a mistake only when it takes over.
   DQLITE_TRY(check_node_values(request.parameters));
+  DQLITE_TRY(stop_lost());
 
   // An interpreter's handler only sets a flag, so Ctrl-C has no effect until the open returns.
   std::optional<SignalWatch> interrupt;
@@ -371,6 +381,9 @@ Status NodeRegistry::enter(NodeEntry& entry, const vfs::OpenRequest& request, bo
 // Returns null if another process has the lock.
 Result<NodeServer*> NodeRegistry::start(NodeEntry& entry, const vfs::OpenParameters& parameters,
                                         const StartCaller& caller) {
+  (void)base::descriptor_epoch();
+  if (entry.has_lost_descriptors()) return descriptors_are_lost(entry);
+
   const base::NoFork no_fork;     // until a child can find all descriptors to close
   base::fill_standard_streams();  // a guest may have closed them since its open
   if (!base::can_open(kDescriptors)) return too_few_descriptors();
@@ -545,6 +558,7 @@ void NodeRegistry::stop_all(Deadline deadline) {
   {
     const MutexLock lock(mutex_, std::adopt_lock);
     is_exiting_ = true;
+    retire_lost();
     entries.assign(entries_.rbegin(), entries_.rend());
   }
   for (NodeServer* server : servers_in(entries)) server->gateway().freeze();
@@ -631,6 +645,47 @@ void NodeRegistry::retire_unused(size_t limit, bool lacks_descriptors) {
   }
 }
 
+// Retires the nodes whose descriptors the program has closed [G43]. Their locks are gone, so they stop without a checkpoint.
+void NodeRegistry::retire_lost() {
+  (void)base::descriptor_epoch();
+  for (const std::shared_ptr<NodeEntry>& entry : entries_) {
+    if (entry->is_retired() || !entry->has_lost_descriptors() || opening_.contains(entry->directory()))
+      continue;
+
+    const Status reason = descriptors_are_lost(*entry);
+    if (!entry->has_left()) base::queue_log(reason.message());
+    if (NodeServer* server = entry->server()) {
+      server->node().consensus().fail(reason);
+      for (const vfs::SharedDatabase& database : server->node().databases().all())
+        ended_.note_database(entry->directory(), database->name());
+    }
+    entry->retire();
+  }
+}
+
+// Returns when those nodes have stopped, because no other node can start before.
+Status NodeRegistry::stop_lost() {
+  if (base::descriptor_epoch() == 0) return Status::ok();
+
+  Entries lost;
+  {
+    const MutexLock lock(mutex_);
+    retire_lost();
+    for (const std::shared_ptr<NodeEntry>& entry : entries_) {
+      if (entry->is_retired() && entry->has_lost_descriptors() && !entry->has_ended()) lost.push_back(entry);
+    }
+  }
+  for (const std::shared_ptr<NodeEntry>& entry : lost) stop(*entry, Clock::now() + kExitTime);
+
+  const Deadline deadline = Clock::now() + kLostStopTime;
+  for (Backoff backoff; !base::may_change_files();) {
+    if (backoff.pause(deadline)) continue;
+    return {Code::kBusy, std::string("cannot restart the node while its threads are still running: ") +
+                             base::kLostDescriptorsText};
+  }
+  return Status::ok();
+}
+
 // Returns when no node of an earlier directory at that path runs, because it would write into the new directory.
 Status NodeRegistry::free_path(const std::string& directory, const std::string& name) {
   Entries former;
@@ -655,6 +710,7 @@ void NodeRegistry::sweep(bool lacks_descriptors) {
   Entries retired;
   {
     const MutexLock lock(mutex_);
+    retire_lost();
     retire_unused(limit, lacks_descriptors);
     for (const std::shared_ptr<NodeEntry>& entry : entries_) {
       if (!entry->is_retired() && entry->is_deleted()) {

@@ -1,7 +1,7 @@
 // All nodes of this process, one for each directory. The first open of a database starts the node of its
 // directory, or attaches to the process that runs it. Either lasts until the process exits, or until nobody uses the
-// node and it is stopped, its directory is gone, or resources are short (unused_node_limit.h). The thread `dqlite-sweep`
-// and each start of a node check that.
+// node and it is stopped, its directory is gone, or resources are short (unused_node_limit.h). It also ends if the
+// program closes its descriptors (codec/base/descriptor_table.h). The thread `dqlite-sweep` and each start of a node check that.
 //
 // The VFS asks for the node of a database (vfs::NodeProvider), SQL functions for that of a connection, and
 // the handlers of exit() and fork() for all of them. Any thread. The registry and the nodes that are in use are
@@ -74,6 +74,8 @@ class NodeRegistry : public vfs::NodeProvider {
   std::vector<NodeEntry*> unused_entries() DQLITE_REQUIRES(mutex_);
   size_t affordable_unused_nodes();
   void retire_unused(size_t limit, bool lacks_descriptors) DQLITE_REQUIRES(mutex_);
+  void retire_lost() DQLITE_REQUIRES(mutex_);
+  Status stop_lost();
   Status free_path(const std::string& directory, const std::string& name);
   void start_sweeper();
   void sweep(bool lacks_descriptors = false);

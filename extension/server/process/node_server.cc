@@ -1,9 +1,8 @@
 #include "extension/server/process/node_server.h"
 
-#include <unistd.h>
-
 #include <exception>
 
+#include "codec/base/descriptor_table.h"
 #include "codec/base/memory_retry.h"
 #include "codec/base/thread.h"
 #include "extension/node/leader_dialer.h"
@@ -55,8 +54,6 @@ Status NodeServer::open_guest_listener() {
   const std::string& where = node_.node_directory();
   Status status = prepare_generation(where, node_.consensus().status().identity.boot_counter);
   Result<std::unique_ptr<GuestListener>> listener = status ? GuestListener::open(where) : status;
-  // Reads of guests wait from the raising of the generation until they get an answer, so this is done before.
-  if (listener && node_.inherits_guests()) (*listener)->enlarge_descriptor_table();
   status = listener ? raise_generation(where) : listener.status();
   if (node_.inherits_guests()) node_.storage().checkpointer().wait_for_guests(Clock::now());
   if (status) status = (*listener)->serve(node_.lease_server());
@@ -76,7 +73,7 @@ void NodeServer::connection_arrived(raft::net::ClientArrival arrival) {
     node_.lease_server().admit(arrival.descriptor, std::move(arrival.first_bytes), vfs::Origin::kMember,
                                std::move(arrival.stream));
   } else {
-    ::close(arrival.descriptor);
+    base::close_descriptor(arrival.descriptor);
   }
 }
 

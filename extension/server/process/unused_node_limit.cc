@@ -6,8 +6,10 @@
 #include <algorithm>
 #include <cerrno>
 
+#include "codec/base/descriptor_table.h"
 #include "codec/base/memory_budget.h"
 #include "codec/base/posix_io.h"
+#include "raft/net/libuv_calls.h"
 
 namespace dqlite::extension {
 namespace {
@@ -21,6 +23,8 @@ constexpr uint64_t kUnusedNodeAddressBytes = 70 << 20;
 // The timers of this many idle nodes take less than half of a core. With more, a test suite that leaves thousands of directories
 // behind would slow down.
 constexpr uint64_t kMostUnusedNodes = 256;
+// A shared libuv has up to six low descriptors for each node. This many nodes leave most numbers below 1,024 to select().
+constexpr uint64_t kMostNodesWithSharedLibuv = 64;
 // The program must be able to open this many files, and a quarter of its limit, before the next sweep frees more.
 constexpr uint64_t kFewestFreeDescriptors = 128;
 
@@ -53,6 +57,13 @@ uint64_t nodes_within_descriptors(const ProcessResources& resources, size_t unus
   return (limit - std::min(limit, needed)) / kUnusedNodeDescriptors;
 }
 
+// Further nodes would get the low numbers that the program needs for select().
+uint64_t nodes_within_high_numbers(const ProcessResources& resources) {
+  const uint64_t limit = resources.descriptor_limit;
+  const uint64_t nodes = (limit - base::first_high_descriptor(limit)) / kUnusedNodeDescriptors;
+  return resources.has_shared_libuv ? std::min(nodes, kMostNodesWithSharedLibuv) : nodes;
+}
+
 }  // namespace
 
 ProcessResources read_process_resources() {
@@ -60,7 +71,8 @@ ProcessResources read_process_resources() {
           .open_descriptors = count_open_descriptors(),
           .thread_limit = std::min(soft_limit_of(RLIMIT_NPROC), base::read_task_limit()),
           .memory_limit_bytes = base::memory_limit,
-          .address_space_limit_bytes = std::min<uint64_t>(soft_limit_of(RLIMIT_AS), SIZE_MAX)};
+          .address_space_limit_bytes = std::min<uint64_t>(soft_limit_of(RLIMIT_AS), SIZE_MAX),
+          .has_shared_libuv = !raft::has_own_libuv()};
 }
 
 size_t unused_node_limit(const ProcessResources& resources, size_t unused, size_t restarts) {
@@ -71,8 +83,8 @@ size_t unused_node_limit(const ProcessResources& resources, size_t unused, size_
 
   // A restart shows that the program still needs its directories.
   const uint64_t wanted = std::max<uint64_t>(kFewestUnusedNodes, spare) + restarts;
-  return std::max<uint64_t>(kFewestUnusedNodes,
-                            std::min(wanted, nodes_within_descriptors(resources, unused)));
+  return std::max<uint64_t>(kFewestUnusedNodes, std::min({wanted, nodes_within_descriptors(resources, unused),
+                                                          nodes_within_high_numbers(resources)}));
 }
 
 }  // namespace dqlite::extension

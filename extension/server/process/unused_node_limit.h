@@ -19,6 +19,7 @@ struct ProcessResources {
   uint64_t thread_limit = UINT64_MAX;
   uint64_t memory_limit_bytes = UINT64_MAX;
   uint64_t address_space_limit_bytes = UINT64_MAX;
+  bool has_shared_libuv = false;  // true if the descriptors of libuv stay at low numbers
 };
 
 // Reads files in /proc and /sys.

@@ -2,7 +2,6 @@
 
 #include <fcntl.h>
 #include <poll.h>
-#include <sys/select.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -11,6 +10,7 @@
 #include <string_view>
 #include <system_error>
 
+#include "codec/base/descriptor_table.h"
 #include "codec/base/descriptors.h"
 #include "codec/base/file_error.h"
 #include "codec/base/fork.h"
@@ -23,7 +23,6 @@
 namespace dqlite::extension {
 namespace {
 
-constexpr int kGuestSocketFlags = SOCK_CLOEXEC | SOCK_NONBLOCK;
 // How often the thread checks whether the program has closed the socket [G43].
 constexpr int kSocketCheckMs = 1000;
 constexpr int kShortagePauseMs = 50;
@@ -42,7 +41,7 @@ Status socket_failure(const std::string& node_directory, int error) {
 template <typename Call>
 Result<vfs::HeldDescriptor> open_socket(const std::string& node_directory, Call call) {
   const base::NoFork no_fork;
-  const int descriptor = ::socket(AF_UNIX, SOCK_STREAM | kGuestSocketFlags, 0);
+  const int descriptor = base::open_socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK);
   if (descriptor < 0) return socket_failure(node_directory, errno);
   vfs::HeldDescriptor socket(descriptor);
   if (base::address_socket(descriptor, socket_path(node_directory), call) != 0)
@@ -50,20 +49,12 @@ Result<vfs::HeldDescriptor> open_socket(const std::string& node_directory, Call 
   return socket;
 }
 
-// Programs that use select() need the low numbers for themselves.
-int above_select(int descriptor) {
-  const int high = ::fcntl(descriptor, F_DUPFD_CLOEXEC, FD_SETSIZE);
-  if (high < 0) return descriptor;
-  ::close(descriptor);
-  return high;
-}
-
 bool accept_guest(int listener, vfs::LeaseServer& lease_server) {
   const base::NoFork no_fork;  // a child with this socket would hide the exit of the host from the guest
-  const int guest = ::accept4(listener, nullptr, nullptr, kGuestSocketFlags);
+  const int guest = base::accept_socket(listener);
   if (guest < 0) return false;
   const bool is_own = GuestListener::process_of(guest) == ::getpid();
-  lease_server.admit(above_select(guest), {}, is_own ? vfs::Origin::kOwnProcess : vfs::Origin::kGuest);
+  lease_server.admit(guest, {}, is_own ? vfs::Origin::kOwnProcess : vfs::Origin::kGuest);
   return true;
 }
 
@@ -115,13 +106,6 @@ GuestListener::~GuestListener() {
   if (thread_.joinable()) thread_.join();
 }
 
-// The kernel enlarges a process's table of descriptors only after a grace period, of some 20 ms.
-void GuestListener::enlarge_descriptor_table() const {
-  const base::NoFork no_fork;
-  const int high = ::fcntl(socket_.number(), F_DUPFD_CLOEXEC, FD_SETSIZE);
-  if (high >= 0) ::close(high);
-}
-
 Status GuestListener::serve(vfs::LeaseServer& lease_server) {
   if (::listen(socket_.number(), SOMAXCONN) != 0)
     return {Code::kIo, std::string("cannot listen on the guest socket: ") + std::strerror(errno)};
@@ -149,7 +133,7 @@ void GuestListener::accept_all(vfs::LeaseServer& lease_server) {
 // Tells one guest that there is no descriptor for it, by one of the reserve [G44]. False: that failed, too.
 bool GuestListener::refuse_guest(vfs::LeaseServer& lease_server) noexcept {
   if (!base::give_from_reserve()) return false;
-  const int guest = ::accept4(socket_.number(), nullptr, nullptr, kGuestSocketFlags);
+  const int guest = base::accept_socket(socket_.number());
   if (guest < 0) return false;
   try {
     const std::string reason = "too many open files: process " + std::to_string(::getpid()) +

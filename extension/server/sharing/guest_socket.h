@@ -40,8 +40,6 @@ class GuestListener {
   GuestListener(const GuestListener&) = delete;
   GuestListener& operator=(const GuestListener&) = delete;
 
-  // Does ahead what would delay the first guest.
-  void enlarge_descriptor_table() const;
   // `lease_server` must outlive this object.
   Status serve(vfs::LeaseServer& lease_server);
 

@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "codec/base/descriptor_table.h"
 #include "codec/base/fork.h"
 #include "raft/net/address.h"
 
@@ -24,13 +25,13 @@ bool can_bind(const std::string& listen) {
     address = found->front();
   }
   const base::NoFork no_fork;
-  const int descriptor = ::socket(address.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+  const int descriptor = base::open_socket(address.ss_family, SOCK_STREAM);
   if (descriptor < 0) return false;
   const int on = 1;
   const socklen_t size = address.ss_family == AF_INET ? sizeof(sockaddr_in) : sizeof(sockaddr_in6);
   const bool is_bound = ::setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) == 0 &&
                         ::bind(descriptor, reinterpret_cast<const sockaddr*>(&address), size) == 0;
-  ::close(descriptor);
+  base::close_descriptor(descriptor);
   return is_bound;
 }
 

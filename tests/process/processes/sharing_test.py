@@ -75,7 +75,7 @@ class ComingIn(SharingTest):
         host, guest = self.found(), self.enter()
         guest.insert(1)
         other = guest.run(os.open, "other", os.O_CREAT | os.O_RDWR)
-        numbers = guest.run(lambda: [os.dup2(other, n) for n in range(3, 64) if pathlib.Path(f"/proc/self/fd/{n}").is_socket()])
+        numbers = guest.run(lambda: [os.dup2(other, int(n)) for n in os.listdir("/proc/self/fd") if pathlib.Path(f"/proc/self/fd/{n}").is_socket()])
         guest.insert(2)
         self.assertEqual([1, 2], host.rows())
         self.assertEqual({True}, guest.run(lambda: {os.path.sameopenfile(other, n) for n in numbers}))
@@ -83,14 +83,13 @@ class ComingIn(SharingTest):
 
     def test_G44_a_host_without_descriptors_says_so_and_recovers(self):
         def use_up():
-            resource.setrlimit(resource.RLIMIT_NOFILE, (64, 256))
             try:
                 while True:
                     os.dup(0)
             except OSError:
                 pass
 
-        host = self.found()
+        host = self.found(before=lambda: resource.setrlimit(resource.RLIMIT_NOFILE, (64, 256)))
         host.sql("SELECT dqlite_checkpoint()")
 
         def is_told():  # the node may have had a file open for a moment

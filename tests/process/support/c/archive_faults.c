@@ -1,7 +1,6 @@
 /* Preloaded into a process to shift its wall clock, and to make the directory of an archive fail. The test controls it
  * through the file that ARCHIVE_FAULTS names, which both map; archiving.py has the same structure. */
 #define _GNU_SOURCE
-#include <dirent.h>
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -156,10 +155,6 @@ int open(const char* path, int flags, ...) {
   const int mode = va_arg(arguments, int);
   va_end(arguments);
   return fails(flags & O_DIRECTORY ? kList : kRead, path) ? -1 : REAL(open)(path, flags, mode);
-}
-
-DIR* opendir(const char* path) {
-  return fails(kList, path) ? NULL : REAL(opendir)(path);
 }
 
 int renameat(int from_folder, const char* from, int folder, const char* name) {

@@ -93,7 +93,7 @@ int accept4(int listener, __SOCKADDR_ARG address, socklen_t* size, int flags) {
 
 /* Ends the TCP connections that were accepted at `port` or, if `is_inbound` is 0, all others. */
 void end_connections(int port, int is_inbound) {
-  for (int descriptor = 3; descriptor < 1024; descriptor++) {
+  for (int descriptor = 3; descriptor < 2048; descriptor++) {
     struct sockaddr_in own, other;
     socklen_t size = sizeof(own);
     if (getsockname(descriptor, (struct sockaddr*)&own, &size) != 0 || own.sin_family != AF_INET) continue;
