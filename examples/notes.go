@@ -3,6 +3,7 @@
 //	notes HOST:PORT[,HOST:PORT...] [TEXT]
 //
 // It adds TEXT as a note, if given, and prints all notes. The addresses can be those of any members.
+// It uses no TLS, so run notes.py on 127.0.0.1, as the same user and without --tls.
 package main
 
 import (
