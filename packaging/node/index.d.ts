@@ -18,9 +18,10 @@ export interface Parameters {
   remove_after?: string | number;
   /** How long the plain file can lag behind the last commit, from '1s' to '30s'. A longer delay saves disk writes. */
   file_delay?: string | number;
-  /** 'report': a failed commit that only the reset of a statement returns never kills this process. */
+  /** 'report': a failed commit that only a reset, a finalize or the close of a blob returns never kills this process. */
   unchecked_commit?: 'exit' | 'report';
   read?: 'local' | 'linearizable';
+  /** How long a commit waits for the cluster, such as '30s'. A number means milliseconds. */
   timeout?: string | number;
   [name: string]: string | number | readonly string[] | undefined;
 }

@@ -18,6 +18,8 @@
 namespace dqlite::vfs {
 
 constexpr size_t kLongestUrl = 1000;
+// Ends the refusal of a value in a URI or a variable, where a name such as `role` may be meant for the application.
+constexpr const char* kRenameAdvice = "; if the name belongs to the application, rename it there";
 
 struct Measure {
   std::span<const Unit> units;

@@ -117,7 +117,7 @@ Status UriParameters::check_value(const Parameter& parameter) const {
 
   const std::string mistake = mistake_in_value(name, value);
   if (mistake.empty()) return Status::ok();
-  return invalid(name, name == "url" ? "" : value, ": " + mistake);
+  return invalid(name, name == "url" ? "" : value, ": " + mistake + kRenameAdvice);
 }
 
 std::optional<int> UriParameters::amount(std::string_view name) const {

@@ -56,7 +56,8 @@ Status add_archive_key(const std::string& value, Settings& settings) {
   if (vfs::lower_case(value) == "none") return Status::ok();
   if (value.empty())
     return bad_setting(
-        "key= is empty; give a key from openssl rand -hex 32, or none for an archive without encryption");
+        "key= is empty; give a key from openssl rand -hex 32, as KEY,none if the archive has unencrypted objects, "
+        "or none for an archive without encryption");
   if (value.size() != 2 * kArchiveKeyBytes ||
       value.find_first_not_of("0123456789abcdefABCDEF") != std::string::npos)
     return bad_setting("key= must be 64 hexadecimal digits, or none; make a key with openssl rand -hex 32");
@@ -202,8 +203,10 @@ Status add_variables(const vfs::Settings& variables, Settings& settings) {
 Status check_variables(const vfs::Settings& variables) {
   for (const auto& [name, value] : variables) {
     if (!resembles_key_variable(name) || variables.contains("archive_key")) continue;
-    return bad_setting("unknown variable " + vfs::variable_of(name) +
-                       " would encrypt nothing; put the key into DQLITE_ARCHIVE_KEY, or remove the variable");
+    return bad_setting(
+        "unknown variable " + vfs::variable_of(name) +
+        " would encrypt nothing; put the key into DQLITE_ARCHIVE_KEY, as KEY,none if the archive has "
+        "unencrypted objects, or remove the variable");
   }
 
   Settings unused;

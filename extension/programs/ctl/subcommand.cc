@@ -67,6 +67,7 @@ constexpr Subcommand kSubcommands[] = {
          "lacks. The exit status is 0 if every voter and standby is ready, even with warnings, and otherwise 1.\n"
          "It is also 1 if the network drops large packets on the way to a voter, or if a problem with --files\n"
          "makes COMMITs fail or keeps the program from starting.\n"
+         "It is 1 for two members of which one votes, until --voters says whether that is wanted.\n"
          "It is 1 if the archive fails or is five minutes behind, or ten seconds behind with a store that has not worked yet.\n"
          "A member that runs but cannot report, because it accepts no clients, counts as ready.\n"
          "The locks of dqlite-run --single follow the members. The exit status is 1 if a program does not serve. The line\n"

@@ -170,7 +170,8 @@ Status check_address_option(const std::string& name, const std::string& value) {
 Status check_variable(const std::string& name, const std::string& value) {
   const std::string mistake = vfs::mistake_in_value(name, value);
   if (mistake.empty()) return Status::ok();
-  return {Code::kInvalid, "invalid " + vfs::variable_of(name) + " '" + value + "': " + mistake};
+  return {Code::kInvalid,
+          "invalid " + vfs::variable_of(name) + " '" + value + "': " + mistake + vfs::kRenameAdvice};
 }
 
 // The program may not open its database for a long time, or may hide the error, so it is not started with an invalid value.

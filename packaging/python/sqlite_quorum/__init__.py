@@ -159,7 +159,7 @@ def connect(database: Union[str, "os.PathLike[str]"], *, listen: Optional[str] =
     join     the addresses of all machines in the cluster, or the address of any one member.
     options  other URI parameters (see docs/reference.md), and arguments of sqlite3.connect().
              `tls` is the path of the cluster key, which every address but loopback requires. tls="off" admits everyone.
-             `timeout` is the busy timeout of sqlite3.connect(); use `commit_timeout` for the cluster's timeout.
+             `timeout` is the busy timeout of sqlite3.connect(); the cluster's timeout is `commit_timeout`, such as "30s".
     """
     load()
     parameters = {name: options.pop(name, None) for name in _PARAMETERS}

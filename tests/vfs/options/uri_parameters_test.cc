@@ -28,16 +28,14 @@ class FileName {
 
 }  // namespace
 
-TEST_GROUP(UriParameters){
-    // Returns the value, or the message with which it is refused.
-    std::string duration(const char* typed){
-        return result(FileName({"grace", typed}).parameters().duration_ms("grace", 1000, 86400000));
+TEST_GROUP(UriParameters){// Returns the value, or the message with which it is refused.
+                          std::string duration(const char* typed){return amount("grace", typed);
 }
 std::string megabytes(const char* typed) {
-  return result(FileName({"max_transaction", typed}).parameters().size_mb("max_transaction", 1, 1 << 20));
+  return amount("max_transaction", typed);
 }
 std::string bytes(const char* typed) {
-  return result(FileName({"page_size", typed}).parameters().size_bytes("page_size", 512, 65536));
+  return amount("page_size", typed);
 }
 std::string find_mistake(std::vector<const char*> names_and_values) {
   return FileName(std::move(names_and_values)).parameters().find_mistake().message;
@@ -48,8 +46,10 @@ bool is_severe(std::vector<const char*> names_and_values) {
 std::string lost_vfs(std::vector<const char*> names_and_values) {
   return FileName(std::move(names_and_values)).parameters().sign_of_lost_vfs();
 }
-static std::string result(const Result<std::optional<int>>& read) {
-  return read ? std::to_string(read->value()) : read.status().message();
+static std::string amount(const char* name, const char* typed) {
+  const UriParameters uri = FileName({name, typed}).parameters();
+  const Status checked = uri.check_values();
+  return checked.is_ok() ? std::to_string(uri.amount(name).value()) : checked.message();
 }
 }
 ;
@@ -57,17 +57,19 @@ static std::string result(const Result<std::optional<int>>& read) {
 TEST(UriParameters, names_have_no_letter_case_and_no_spaces_around_them) {
   const FileName file({"Listen", " db1 ", " WEIGHT\n", "5"});
   STRCMP_EQUAL("db1", file.parameters().find("listen")->c_str());
-  LONGS_EQUAL(5, **file.parameters().number("weight", 0, 9));
+  LONGS_EQUAL(5, *file.parameters().amount("weight"));
   CHECK_FALSE(file.parameters().find("join").has_value());
   STRCMP_EQUAL("", file.parameters().find_mistake().message.c_str());
 }
 
 TEST(UriParameters, an_error_names_the_source_of_the_value) {
   UriParameters uri = FileName({"weight", "x"}).parameters();
-  uri.add({{"weight", "1"}, {"voters", "y"}});
-  STRCMP_CONTAINS("weight=x in the URI: ", result(uri.number("weight", 0, 9)).c_str());
-  STRCMP_CONTAINS("voters=y in the environment (DQLITE_VOTERS): ",
-                  result(uri.number("voters", 1, 9)).c_str());
+  uri.add({{"weight", "1"}});
+  STRCMP_CONTAINS("weight=x in the URI: ", uri.check_values().message().c_str());
+
+  uri = FileName({"weight", "1"}).parameters();
+  uri.add({{"voters", "y"}});
+  STRCMP_CONTAINS("voters=y in the environment (DQLITE_VOTERS): ", uri.check_values().message().c_str());
 }
 
 TEST(UriParameters, a_name_as_it_is_written_in_the_manual_comes_first) {
@@ -84,7 +86,7 @@ TEST(UriParameters, times_have_units) {
   for (const char* typed : {"5x", "s", "5.5s", "-5s", "2d", "99999999999999999999", "0"}) {
     STRCMP_EQUAL(("grace=" + std::string(typed) +
                   " in the URI: expected an integer from 1000 to 86400000 (milliseconds), or with a unit: "
-                  "500ms, 5s, 2min")
+                  "500ms, 5s, 2min; if the name belongs to the application, rename it there")
                      .c_str(),
                  duration(typed).c_str());
   }
@@ -102,8 +104,8 @@ TEST(UriParameters, an_empty_value_is_refused) {
   for (const char* value : {"", " "}) {
     const FileName file({"join", value});
     STRCMP_EQUAL("join= in the URI is empty; set a value or omit the parameter",
-                 file.parameters().text("join").status().message().c_str());
-    CHECK_FALSE(file.parameters().number("join", 0, 1).is_ok());
+                 file.parameters().check_values().message().c_str());
+    CHECK_FALSE(FileName({"weight", value}).parameters().check_values().is_ok());
   }
 }
 
