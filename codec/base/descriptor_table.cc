@@ -64,8 +64,10 @@ uint32_t identity_hash(const struct stat& file) {
   return static_cast<uint32_t>((file.st_ino * kOdd + file.st_dev) * kOdd >> 32);
 }
 
+// Another error than EBADF comes from a failing file system, and does not show that the descriptor was closed.
 bool has_identity(int number, TableEntry entry, struct stat& file) {
-  return entry.is_held != 0 && ::fstat(number, &file) == 0 && identity_hash(file) == entry.identity;
+  if (entry.is_held == 0) return false;
+  return ::fstat(number, &file) == 0 ? identity_hash(file) == entry.identity : errno != EBADF;
 }
 
 bool is_lost_number(int number) {
@@ -223,7 +225,8 @@ bool release_descriptor(int descriptor) {
   const SavedErrno saved;
   struct stat file {};
   bool is_own = has_identity(descriptor, entry, file);
-  // All epoll sets and event counters share one inode, and the application may have opened /dev/null too.
+  // All epoll sets and event counters share one inode, and the application may have opened /dev/null too. A file that
+  // cannot be examined has no type either.
   const bool has_shared_inode = (file.st_mode & S_IFMT) == 0 || S_ISCHR(file.st_mode);
   if (is_own && has_shared_inode) is_own = entry.epoch == descriptor_epoch();
 
