@@ -82,7 +82,7 @@ class ReferenceTest(ScratchTest):
     def test_the_uri_parameters_are_those_the_extension_asks_for(self):
         asked = (REPOSITORY / "vfs/options/open_request.cc").read_text()
         self.assertEqual(parameters(), set(re.findall(r'"([a-z_]+)"', asked))
-                         - {"local", "linearizable", "immutable", "nolock", "on", "off", "drop", "latest", "required", "none", "standby"})
+                         - {"local", "linearizable", "immutable", "nolock", "on", "off", "drop", "latest", "required", "none", "standby", "report"})
         self.assertEqual(set(names("URI parameters", "parameter")), parameters())
 
     def test_the_error_codes_are_those_of_the_code(self):
