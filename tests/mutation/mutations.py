@@ -523,10 +523,10 @@ mutation("a transaction requests a lease after its reservation has expired", "vf
          "&& !is_write) return grant;", "&& !is_write) {}")
 mutation("a ROLLBACK tells of rows that may never be", WRITE, "  await_reads();\n", "")
 mutation("a constraint error from a lost row is returned", "vfs/sqlite/connection.cc", "  if (write_.owes_error()) fail_unconfirmed();\n", "")
-mutation("a process is killed although it runs a node", "vfs/sqlite/connection.cc", "return !exit_stops_node();", "return true;",
+mutation("a process is killed although it runs a node", "vfs/sqlite/connection.cc", "return prepare_kill();", "return true;",
          process_test="test_a_guest_that_hosts_another_node_is_not_killed")
 mutation("a program is killed although the node of its launcher ends with it", "vfs/sqlite/sqlite_vfs.cc",
-         "environment_variables().contains(kLauncherNodeSetting) || ", "",
+         "!environment_variables().contains(kLauncherNodeSetting) && ", "",
          process_test="test_a_program_is_not_killed_if_the_node_of_its_launcher_would_end")
 mutation("a guest continues with an ID that was never stored", "vfs/sqlite/unchecked_commit.cc", "  if (ends_process) kill_own_process();\n", "",
          process_test="test_a_guest_is_killed_in_its_reset")

@@ -633,7 +633,7 @@ void Connection::keep_error(int code) const noexcept {
 
 void Connection::write_failed(int code) const noexcept {
   keep_error(code);
-  if (checks_resets_ || !is_failure_unchecked(handle())) return;
+  if (checks_resets_ || write_.has_only_read_blob() || !is_failure_unchecked(handle())) return;
 
   bool ends_process = false;
   try {
@@ -644,7 +644,7 @@ void Connection::write_failed(int code) const noexcept {
   report_unchecked_failure(handle(), request_.path, code, ends_process);
 }
 
-// True if an unchecked commit that has failed with `code` ends this process.
+// True if an unchecked commit that has failed with `code` ends this process. The caller must then kill it.
 bool Connection::may_end_process(int code) const {
   // A program that ignores the errors of plain SQLite, such as a full disk, behaves as it does without replication.
   const bool is_of_replication = code == kNotCommitted || code == kLeadershipLost || code == kNodeFailed ||
@@ -655,7 +655,7 @@ bool Connection::may_end_process(int code) const {
   for (const Connection* sibling : ConnectionRegistry::of(handle())) {
     if (sibling->request_.only_reports_unchecked_commit) return false;
   }
-  return !exit_stops_node();
+  return prepare_kill();
 }
 
 // Commits all databases of this node that the transaction has locked for writing, and sets their outcomes.
@@ -674,6 +674,7 @@ void Connection::commit_transaction(sqlite3* writer) {
     return write_.set_outcome(upgrade_.refuse_commit());
   }
   write_.set_outcome(group.confirm_leadership());
+  if (write_.outcome() != SQLITE_OK) write_.note_failure_without_changes();
 }
 
 // --- the CHECKPOINT lock: PRAGMA wal_checkpoint and sqlite3_wal_checkpoint_v2 ---

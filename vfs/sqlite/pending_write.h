@@ -129,6 +129,12 @@ class PendingWrite {
   [[nodiscard]] bool is_for_blob() const { return is_open() && transaction_.is_for_blob; }
   // True if the open transaction is known to have lost its write lock or its lease.
   [[nodiscard]] bool has_lost_lock() const;
+  // Called when the COMMIT of a transaction without changes has failed.
+  void note_failure_without_changes() {
+    transaction_.has_only_read_blob = transaction_.is_for_blob && view_.wait_until_committed();
+  }
+  // True if that transaction has opened a blob for writing, as Python does by default, but has only read committed data.
+  [[nodiscard]] bool has_only_read_blob() const { return transaction_.has_only_read_blob; }
   // True if a frame was refused because of max_transaction.
   [[nodiscard]] bool is_too_large() const { return transaction_.is_too_large; }
 
@@ -176,6 +182,7 @@ class PendingWrite {
     bool has_unconfirmed_reads = false;
     bool is_answered = false;
     bool is_for_blob = false;
+    bool has_only_read_blob = false;
     bool is_too_large = false;
     bool is_page_first = false;  // true if SQLite writes the page of a new frame before its header
     std::optional<FrameHeader> held_header{};  // the last write, if its page may follow

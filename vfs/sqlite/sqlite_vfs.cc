@@ -529,8 +529,8 @@ Result<OpenedNode> open_node(const std::string& directory) {
   return node ? node : naming_variable(node.status(), request);
 }
 
-bool exit_stops_node() {
-  return environment_variables().contains(kLauncherNodeSetting) || node_provider->exit_stops_node();
+bool prepare_kill() {
+  return !environment_variables().contains(kLauncherNodeSetting) && node_provider->prepare_kill();
 }
 
 bool is_replicated_here(const char* path) {

@@ -43,8 +43,8 @@ class NodeProvider {
   virtual bool runs(const std::string& directory) { return find(directory) != nullptr; }
   // True if `path` is a database of a node that this process has ended because it was unused.
   virtual bool has_ended_node_with(const std::string& /*path*/) { return false; }
-  // True if this process runs any node, or is about to.
-  virtual bool exit_stops_node() { return true; }
+  // Returns false if this process runs any node, or is about to. After true, it starts no node any more.
+  virtual bool prepare_kill() { return false; }
 };
 
 // Opens a database in the process that runs its node. `opened` joins the cluster that the URI names. A file with
@@ -63,8 +63,9 @@ int register_vfs(NodeProvider& provider);
 // for `size` bytes. Returns a result code of SQLite.
 int accept_full_pathname(const char* name, int size, char* resolved);
 
-// True if a node may stop when this process exits: its own, or that of the dqlite-run which has started it.
-bool exit_stops_node();
+// Returns false if a node may stop when this process exits: its own, or that of the dqlite-run which has started it. After true,
+// the process starts no node any more, and the caller must kill it.
+bool prepare_kill();
 
 // True if a node of this process has the database file `path`.
 bool is_replicated_here(const char* path);

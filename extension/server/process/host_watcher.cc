@@ -186,10 +186,10 @@ uint64_t HostWatcher::host_changes() {
 bool HostWatcher::exit_stops_node() const {
   if (is_stopped_) return false;
   if (is_starting_ || own_node_ != nullptr) return true;
+  // The exit of process 1 kills its container, whose other processes may host, too.
+  if (::getpid() == 1) return may_host_ || dialer_.may_share_pids_with_host();
   if (!may_host_) return false;
 
-  // The exit of process 1 kills its container, whose other processes may host, too.
-  if (::getpid() == 1) return true;
   // Without a host, this process may be the only one that can start the node again.
   return serving_ > 0 || is_volunteer_ || !raft::DirectoryLock::holder(paths_.node_directory);
 }

@@ -378,9 +378,10 @@ Status NodeRegistry::enter(NodeEntry& entry, const vfs::OpenRequest& request, bo
   return failure;
 }
 
-// Returns null if another process has the lock.
+// Returns null if another process has the lock, or if this one may be about to be killed.
 Result<NodeServer*> NodeRegistry::start(NodeEntry& entry, const vfs::OpenParameters& parameters,
                                         const StartCaller& caller) {
+  if (pending_kills_ > 0) return static_cast<NodeServer*>(nullptr);
   (void)base::descriptor_epoch();
   if (entry.has_lost_descriptors()) return descriptors_are_lost(entry);
 
@@ -454,6 +455,18 @@ bool NodeRegistry::runs(const std::string& directory) {
   return entry != nullptr && entry->is_in_place() && !entry->has_left();
 }
 
+// The count is raised first. So a start that has not seen it is itself seen by `exit_stops_node`.
+bool NodeRegistry::prepare_kill() {
+  pending_kills_++;
+  try {
+    if (!exit_stops_node()) return true;
+  } catch (const std::exception&) {
+    // Memory has run out, so the answer is unknown.
+  }
+  pending_kills_--;
+  return false;
+}
+
 bool NodeRegistry::exit_stops_node() {
   Entries entries;
   {
@@ -462,8 +475,10 @@ bool NodeRegistry::exit_stops_node() {
   }
   // A watcher opens a file, which must not happen under the mutex.
   return std::ranges::any_of(entries, [](const std::shared_ptr<NodeEntry>& entry) {
-    if (entry->is_guest()) return entry->watcher()->exit_stops_node();
-    return entry->server() != nullptr && !entry->has_left();
+    if (entry->access() == nullptr) return true;  // its first open may be starting the node
+    if (entry->is_guest() && entry->watcher()->exit_stops_node()) return true;
+    // A host that resigns is a guest before its node has stopped.
+    return entry->server() != nullptr && !entry->server()->has_ended();
   });
 }
 

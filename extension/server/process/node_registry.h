@@ -8,6 +8,7 @@
 // leaked on purpose: threads of the application may still use them while static objects are destroyed [B6].
 #pragma once
 
+#include <atomic>
 #include <memory>
 #include <optional>
 #include <set>
@@ -31,7 +32,7 @@ class NodeRegistry : public vfs::NodeProvider {
   vfs::Path split_at_node(const std::string& path) override;
   bool runs(const std::string& directory) override;
   bool has_ended_node_with(const std::string& path) override;
-  bool exit_stops_node() override;
+  bool prepare_kill() override;
 
   // --- for a caller that keeps `access` alive, as a connection does ---
   NodeEntry& entry_of(const vfs::NodeAccess& access);
@@ -65,6 +66,7 @@ class NodeRegistry : public vfs::NodeProvider {
   // the system refuses a thread.
   void resign(NodeEntry& entry, NodeServer& server, ResignationCause cause);
   void stop(NodeEntry& entry, Deadline deadline);
+  bool exit_stops_node();
 
   // --- nodes that dqlite_stop() has stopped ---
   Status allow_restart(const std::string& directory);
@@ -91,6 +93,7 @@ class NodeRegistry : public vfs::NodeProvider {
   bool has_sweeper_ DQLITE_GUARDED_BY(mutex_) = false;
   bool is_exiting_ DQLITE_GUARDED_BY(mutex_) = false;
   EndedNodes ended_ DQLITE_GUARDED_BY(mutex_);
+  std::atomic<int> pending_kills_{0};  // calls of `prepare_kill` that are running or have succeeded
 };
 
 // The registry of this process.

@@ -66,6 +66,8 @@ class HostDialer final : public vfs::Dialer {
   [[nodiscard]] Status check_directory() const;
   // The pid by which the host knows itself; 0: there is no host.
   [[nodiscard]] pid_t host_pid() const;
+  // False if there is no host, or if it is known to be outside this process's PID namespace.
+  [[nodiscard]] bool may_share_pids_with_host() const { return listener_ != 0 && host_pid() != 0; }
   // Why this process could not take over, or empty.
   [[nodiscard]] std::string fault();
   void set_fault(std::string fault);

@@ -13,6 +13,7 @@ from launching import RUN
 from nodes import NODES, TIMEOUT_S
 from processes import wait_until
 from sharing import NOT_COMMITTED, URI, SharingTest
+from supervising import CONTAINER
 
 FAILURE = "commit failed after RETURNING"
 ROUNDS = int(os.environ.get("DQLITE_CRASH_ROUNDS", "20"))
@@ -41,6 +42,12 @@ def write_to_blob():
     child.sql("INSERT INTO t(rowid, x) VALUES(7, zeroblob(50000))")
     child.kept.cursor = child.db.blobopen("t", "x", 7)
     child.kept.cursor.write(b"first page")
+
+
+def read_writable_blob():
+    child.sql("INSERT INTO t(rowid, x) VALUES(7, zeroblob(10))")
+    child.kept.cursor = child.db.blobopen("t", "x", 7)
+    child.kept.cursor.read()
 
 
 def write_to_last_page():
@@ -136,6 +143,12 @@ class ReturningTest(SharingTest):
         guest, _ = self.doomed_guest(write_to_blob)
         self.check_killed(guest)
 
+    def test_a_guest_that_has_only_read_a_blob_is_neither_killed_nor_reported(self):
+        guest, host = self.doomed_guest(read_writable_blob)
+        guest.run(reset)
+        self.assertIsNone(host.status("warning"))
+        guest.end()
+
     def test_a_write_to_a_blob_fails_after_its_lock_is_lost(self):
         guest, _ = self.doomed_guest(write_to_blob)
         self.assertEqual(NOT_COMMITTED, guest.fails(write_to_last_page)[0])
@@ -183,6 +196,18 @@ class ReturningTest(SharingTest):
             self.assertIn(KILLED, launcher.stdout.read())
             self.assertEqual(-signal.SIGKILL, launcher.wait())
         host.insert(1)
+
+    def test_process_1_is_killed_only_if_the_host_is_outside_its_container(self):
+        with_host = ["sh", "-c", f'{RUN} --serve --database n1/app.db >/dev/null 2>&1 & exec "$@"', "sh"]
+        container = self.start(lose_large_row, URI + "&may_host=0", prefix=[*CONTAINER, *with_host])
+        output = container.stdout.read()
+        self.assertEqual(0, container.wait(), output)
+        self.assertIn(FAILURE, output)
+
+        self.enter()
+        container = self.start(lose_large_row, URI + "&may_host=0", prefix=CONTAINER)
+        self.assertIn(KILLED, container.stdout.read())
+        self.assertEqual(128 + signal.SIGKILL, container.wait())
 
     def test_an_invalid_parameter_is_refused(self):
         self.assertIn("expected exit or report", self.idle().fails(child.enter, URI + "&unchecked_commit=never")[1])

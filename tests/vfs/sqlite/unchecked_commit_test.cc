@@ -102,6 +102,15 @@ TEST(UncheckedCommit, a_failure_in_the_close_of_a_blob_is_reported) {
   check_reported(sqlite3_blob_close(blob));
 }
 
+TEST(UncheckedCommit, a_blob_that_was_only_read_is_not_reported) {
+  sql->run("UPDATE t SET x = zeroblob(10)");
+  sqlite3_blob* blob = nullptr;
+  CHECK_EQUAL(SQLITE_OK, sqlite3_blob_open(sql->handle(), "main", "t", "x", 1, 1, &blob));
+  node->cluster().refuse_confirmation(true);
+  CHECK_EQUAL(kNotCommitted, sqlite3_blob_close(blob));
+  STRCMP_EQUAL("", warning().c_str());
+}
+
 TEST(UncheckedCommit, a_write_to_a_blob_fails_once_its_lock_is_lost) {
   sqlite3_blob* blob = start_blob();
   CHECK_EQUAL(SQLITE_OK, sqlite3_blob_write(blob, "new", 3, 20000));
