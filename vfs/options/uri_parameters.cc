@@ -67,12 +67,16 @@ std::string_view swallowed_parameter(const std::string& text) {
 // name, so the value of a repeated name is read from after it.
 UriParameters::UriParameters(const char* file_name) {
   std::vector<std::string_view> seen;
+  int exact_names = 0;
   for (int i = 0; const char* key = sqlite3_uri_key(file_name, i); i++) {
     const bool is_repeated = std::find(seen.begin(), seen.end(), key) != seen.end();
     const char* value = is_repeated ? key + std::strlen(key) + 1 : sqlite3_uri_parameter(file_name, key);
     seen.emplace_back(key);
-    parameters_.push_back(
-        {lower_case(std::string(trimmed(key))), clean_value(value == nullptr ? "" : value)});
+
+    // The manual's spelling comes first, because another one, such as `Timeout`, may be a driver's.
+    const std::string name = lower_case(std::string(trimmed(key)));
+    const auto place = name == key ? parameters_.begin() + exact_names++ : parameters_.end();
+    parameters_.insert(place, {name, clean_value(value == nullptr ? "" : value)});
   }
 }
 
