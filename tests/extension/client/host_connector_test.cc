@@ -2,6 +2,7 @@
 #include "extension/client/host_connector.h"
 
 #include "codec/base/clock.h"
+#include "codec/base/descriptor_table.h"
 
 // clang-format off
 #include <arpa/inet.h>
@@ -114,8 +115,8 @@ TEST(HostConnector, stops_when_the_caller_cancels) {
 
 TEST(HostConnector, a_forked_child_closes_a_socket_that_is_still_connecting) {
   const sockaddr_storage address = silent();
-  const int next_descriptor = dup(sockets.front());
-  close(next_descriptor);
+  const int next_descriptor = base::open_socket(AF_INET, SOCK_STREAM);
+  base::close_descriptor(next_descriptor);
 
   bool is_open_in_parent = false;
   int child_status = -1;

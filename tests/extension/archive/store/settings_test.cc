@@ -57,7 +57,7 @@ TEST(ArchiveSettings, a_mistake_is_named_by_its_line_and_is_never_repeated) {
       {"secret='hush", "line 2: a quote is not closed"},
       {"secret=hush\r\naws_secret_access_key=hush", "line 3: secret= is given twice"},
       {"key=hush", "64 hexadecimal digits"},
-      {"key=", "64 hexadecimal digits"},
+      {"key=", "key= is empty"},
       {"key=hush" + std::string(60, '0'), "64 hexadecimal digits"},
       {"every=hush", "every= must be"},
       {"every=9ms", "every= must be"},
@@ -107,10 +107,12 @@ TEST(ArchiveSettings, every_setting_has_a_variable) {
 }
 
 TEST(ArchiveSettings, invalid_variable_is_named_without_its_value) {
-  for (const char* value : {"hush", ","}) {
+  const char* const mistakes[][2] = {{"hush", "DQLITE_ARCHIVE_KEY: key= must be"},
+                                     {",", "DQLITE_ARCHIVE_KEY: key= is empty"}};
+  for (const auto& [value, words] : mistakes) {
     archive::Settings settings;
     const std::string message = archive::add_variables({{"archive_key", value}}, settings).message();
-    STRCMP_CONTAINS("DQLITE_ARCHIVE_KEY: key= must be", message.c_str());
+    STRCMP_CONTAINS(words, message.c_str());
     CHECK(message.find("hush") == std::string::npos);
   }
 }
