@@ -12,7 +12,7 @@ inline std::string without_credentials(std::string_view url) {
   const size_t separator = url.find(kSeparator);
   if (separator == std::string_view::npos || url.find('?') < separator) return std::string(url);
 
-  const std::string scheme(url.substr(0, separator + kSeparator.size()));
+  std::string scheme(url.substr(0, separator + kSeparator.size()));
   const std::string_view rest = url.substr(scheme.size());
   const size_t at = rest.substr(0, rest.find('/')).rfind('@');
   if (at == std::string_view::npos) return std::string(url);
