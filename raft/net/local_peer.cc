@@ -1,7 +1,11 @@
 #include "raft/net/local_peer.h"
 
 #include <fcntl.h>
+#include <linux/inet_diag.h>
+#include <linux/netlink.h>
+#include <linux/sock_diag.h>
 #include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -12,6 +16,7 @@
 #include <cstring>
 #include <sstream>
 
+#include "codec/base/descriptor_table.h"
 #include "codec/base/descriptors.h"
 #include "codec/base/node_files.h"
 
@@ -22,6 +27,49 @@ namespace {
 constexpr int kTableSearches = 3;
 // A user namespace shows this ID for every user that it does not map.
 constexpr uid_t kOverflowUser = 65534;
+
+void copy_to_query(const sockaddr_storage& address, void* host, uint16_t& port) {
+  if (address.ss_family == AF_INET) {
+    const auto& ipv4 = reinterpret_cast<const sockaddr_in&>(address);
+    std::memcpy(host, &ipv4.sin_addr, sizeof(ipv4.sin_addr));
+    port = ipv4.sin_port;
+  } else {
+    const auto& ipv6 = reinterpret_cast<const sockaddr_in6&>(address);
+    std::memcpy(host, &ipv6.sin6_addr, sizeof(ipv6.sin6_addr));
+    port = ipv6.sin6_port;
+  }
+}
+
+// Asks the kernel for one established socket of a process (sock_diag(7)).
+std::optional<uid_t> user_by_netlink(const sockaddr_storage& local, const sockaddr_storage& remote) {
+  struct {
+    nlmsghdr header;
+    inet_diag_req_v2 socket;
+  } query{};
+  query.header.nlmsg_len = sizeof(query);
+  query.header.nlmsg_type = SOCK_DIAG_BY_FAMILY;
+  query.header.nlmsg_flags = NLM_F_REQUEST;
+  query.socket.sdiag_family = static_cast<uint8_t>(local.ss_family);
+  query.socket.sdiag_protocol = IPPROTO_TCP;
+  query.socket.id.idiag_cookie[0] = query.socket.id.idiag_cookie[1] = INET_DIAG_NOCOOKIE;
+  copy_to_query(local, query.socket.id.idiag_src, query.socket.id.idiag_sport);
+  copy_to_query(remote, query.socket.id.idiag_dst, query.socket.id.idiag_dport);
+
+  // The kernel answers before `send` returns.
+  struct {
+    nlmsghdr header;
+    inet_diag_msg socket;
+  } answer{};
+  const int kernel = base::open_socket(AF_NETLINK, SOCK_DGRAM | SOCK_NONBLOCK, NETLINK_SOCK_DIAG);
+  const bool is_answered = ::send(kernel, &query, sizeof(query), 0) == sizeof(query) &&
+                           ::recv(kernel, &answer, sizeof(answer), 0) == sizeof(answer) &&
+                           answer.header.nlmsg_type == SOCK_DIAG_BY_FAMILY;
+  base::close_descriptor(kernel);
+
+  if (!is_answered || answer.socket.idiag_state != TCP_ESTABLISHED || answer.socket.idiag_inode == 0)
+    return std::nullopt;
+  return answer.socket.idiag_uid;
+}
 
 // One end of a connection, as the two tables print it.
 struct TableAddress {
@@ -110,10 +158,11 @@ std::optional<uid_t> user_of_peer(int descriptor) {
       ::getpeername(descriptor, reinterpret_cast<sockaddr*>(&peer), &peer_size) != 0)
     return std::nullopt;
 
+  std::optional<uid_t> user = user_by_netlink(peer, own);
+
   // The row of the peer's socket has the peer's address first. /proc/self would fail once the main thread has exited.
   const TableAddress local = table_address(peer);
   const TableAddress remote = table_address(own);
-  std::optional<uid_t> user;
   for (int search = 0; search < kTableSearches && !user; search++) {
     if (!local.in_tcp.empty()) user = user_in_table("/proc/thread-self/net/tcp", local.in_tcp, remote.in_tcp);
     if (!user) user = user_in_table("/proc/thread-self/net/tcp6", local.in_tcp6, remote.in_tcp6);

@@ -1,7 +1,7 @@
 // Finds the user at the other end of a TCP connection within this machine, for a node that has no key to ask for.
 //
-// It reads the kernel's tables in /proc, because hardened services may not use netlink. Any thread; a call takes a few
-// milliseconds.
+// It asks by netlink, which takes microseconds. Hardened services may not use netlink, so the tables in /proc are searched next.
+// That takes a few milliseconds for every thousand sockets of the machine. Any thread.
 #pragma once
 
 #include <sys/types.h>

@@ -1,7 +1,6 @@
 """A cluster in processes that are confined as by a hardened systemd unit or a container."""
 
 import functools
-import json
 import os
 import re
 import shutil
@@ -10,7 +9,7 @@ import unittest
 
 from encrypted import make_key
 from manual import blocks
-from processes import AS_NOBODY, NOBODY, PYTHON, REPOSITORY, SUPPORT, free_port, on_disk, wait_until
+from processes import AS_NOBODY, NOBODY, REPOSITORY, confined, free_port, on_disk, wait_until
 from sharing import SharingTest
 
 UNITS = (REPOSITORY / "examples/deploy/notes.service", REPOSITORY / "packaging/debian/app.service")
@@ -31,10 +30,6 @@ def rules_of(text):
         calls = set().union(*map(calls_of, value.lstrip("~").split()))
         allowed = allowed - calls if value.startswith("~") else allowed | calls
     return {"allowed": sorted(allowed), "families": re.search(r"^RestrictAddressFamilies=(.*)", text, re.MULTILINE)[1].split()}
-
-
-def confined(**rules):
-    return [PYTHON, "-c", (SUPPORT / "confine.py").read_text(), json.dumps(rules)]
 
 
 class UnitsTest(unittest.TestCase):

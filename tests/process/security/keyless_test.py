@@ -12,7 +12,7 @@ from clusters import ClusterTest, files_below, new_network
 from controlling import CTL
 from launching import RUN
 from manual import add_python_module
-from processes import NOBODY, PYTHON, wait_until
+from processes import NOBODY, PYTHON, confined, wait_until
 
 HOST = "192.0.2.1"
 NO_KEY = "cannot use the network without a key"
@@ -117,9 +117,9 @@ class UsersTest(ClusterTest):
                               capture_output=True, text=True, timeout=100)
         return done.stdout + done.stderr
 
-    def check_admission(self):
+    def check_admission(self, confinement=()):
         log = self.directory / "n1" / "events.log"
-        self.found_as(as_user(NODE_USER), f"log={log}")
+        self.found_as([*as_user(NODE_USER), *confinement], f"log={log}")
         for user in (0, NODE_USER, NOBODY):
             self.assertIn("secret", self.read_as(user), user)
         self.assertIn(NOT_ADMITTED, self.read_as(OTHER_USER))
@@ -141,6 +141,22 @@ class UsersTest(ClusterTest):
         self.addresses["n1"] = self.addresses["n1"].replace("127.0.0.1", "[::ffff:127.0.0.1]")
         self.assertIn("secret", self.read_as(0))
         self.assertIn(f"user with ID {OTHER_USER}", self.read_as(OTHER_USER))
+
+    def test_the_same_holds_without_netlink(self):
+        self.check_admission(confined(families=["AF_UNIX", "AF_INET", "AF_INET6"]))
+
+    @unittest.skipUnless(pathlib.Path("/proc/net/if_inet6").exists(), "this kernel has no IPv6")
+    def test_the_same_holds_for_ipv6_without_netlink(self):
+        self.addresses["n1"] = self.addresses["n1"].replace("127.0.0.1", "[::1]")
+        self.test_the_same_holds_without_netlink()
+
+    def test_a_node_that_may_use_netlink_does_not_search_the_sockets_of_the_machine(self):
+        """That search delays the first write of a follower, which then fails unless it has a busy timeout."""
+        if subprocess.run(["ss", "-t"], capture_output=True).stderr:
+            self.skipTest("this kernel does not describe its sockets by netlink")
+        node = self.found_as(["unshare", "-m"])
+        subprocess.run(["nsenter", "-m", "-t", str(node.pid), "mount", "-t", "tmpfs", "none", f"/proc/{node.pid}/task"], check=True)
+        self.assertIn("secret", self.read_as(0))
 
     def test_tls_off_admits_everyone(self):
         self.found_as((), "tls=off")

@@ -3,6 +3,7 @@
 import atexit
 import collections
 import functools
+import json
 import os
 import pathlib
 import shutil
@@ -26,6 +27,11 @@ IS_LONG = bool(os.environ.get("DQLITE_LONG"))
 TIMER_PAUSE_S = 0.002 if IS_LONG else 0.02  # between the writes of a test that waits for a timer of the product
 NOBODY = 65534
 AS_NOBODY = ["setpriv", "--reuid", str(NOBODY), "--regid", str(NOBODY), "--clear-groups"]  # command prefix
+
+
+def confined(**rules):
+    """Returns a prefix that runs a command under the rules of confine.py."""
+    return [PYTHON, "-c", (SUPPORT / "confine.py").read_text(), json.dumps(rules)]
 
 
 def remove_while_running(directory):
