@@ -75,11 +75,11 @@ class UnitsTest(AppTest):
             ("PrivateNetwork=yes", "--single --files off --forward 8080:8000", "PrivateNetwork="),
             ("", "--forward 8080:8000", "--forward requires --single"),
             ("", "--join 10.0.0.1,10.0.0.2 --listen 192.0.2.1", "192.0.2.1"),
-            ("", "--voters two", "voters"),
         ]
         for setting, options, cause in cases:
             self.install(machine, setting, start=False)
             self.assertIn(cause, self.refusal(machine, f"{ALONE} {options}", "app"), setting)
+        self.assertIn("--voters", self.refusal(machine, f"{ALONE} --voters two", "app", status=2))
         self.assertEqual("app.db", machine.run("ls -A /var/lib/app; ls /run/systemd/system | grep dqlite || true"))
 
     def test_mistakes_change_nothing(self):

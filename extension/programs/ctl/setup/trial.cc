@@ -138,6 +138,8 @@ Status try_node(const Setup& setup, const Service& service, const Machine& machi
     options = options.without({"listen", "advertise", "http", "join", "role", "remove_after", "archive",
                                "restore", "restore_from"});
   options.add("check");
+  // The key of the setup is written only after the trials. A check serves nobody.
+  if (options.needs_key()) options.add("tls", "off");
   if (setup.shares_environment) options.add("may_host", "1");
 
   UnitSettings settings = node_settings(setup, service, machine);
