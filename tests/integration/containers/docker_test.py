@@ -146,7 +146,7 @@ class ImageTest(DockerTest):
             COPY --chmod=755 docker-entrypoint.sh /
             ENTRYPOINT ["/docker-entrypoint.sh"]
             CMD ["wiki"]""")
-        build_image("wiki", blocks(PAGE, "Somebody else's image", "dockerfile")[0])
+        build_image("wiki", blocks(PAGE, "Somebody else's image", "dockerfile")[0].replace("/var/lib/app", "/data"))
 
         self.start_cluster("wiki")
         self.expect_count("n1", "start", 1)
