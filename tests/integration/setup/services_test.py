@@ -237,7 +237,7 @@ class UploadsTest(MachinesTest):
 
         self.assertIn("warning: /srv/uploads/private is not protected", first.run(f"dqlite-ctl setup {options} /srv/uploads --yes 2>&1"))
         first.run("rm /srv/uploads/private")
-        self.set_up_all(f"{options} /srv/uploads")
+        self.set_up_all(f"{options} /srv/uploads --print-token")
         self.contents(third, 8080)
         second.run("systemctl stop uploads")
         self.upload(first, 8080, "missed")
