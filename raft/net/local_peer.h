@@ -13,7 +13,7 @@
 
 namespace dqlite::raft::net {
 
-// Returns nothing if the other end is in another network namespace or is no longer established, or if /proc does not tell.
+// Returns nothing if the other end is in another network namespace or is no longer established, or if the kernel does not tell.
 std::optional<uid_t> user_of_peer(int descriptor);
 
 // Returns ok if the other end belongs to root, to this process's user, or to the owner of `directory`. Otherwise it returns
