@@ -49,7 +49,8 @@ class CommandLineTest(LaunchingTest):
             variable = "DQLITE_" + name.replace("-", "_").upper()
             by_option = self.execute(RUN, "--database", "n1/app.db", f"--{name}", "x")
             by_variable = self.execute(RUN, DQLITE_DATABASE="n1/app.db", **{variable: "x"})
-            self.assertEqual((2, 2, by_option.stderr), (by_option.returncode, by_variable.returncode, by_variable.stderr.replace(variable, f"--{name}")))
+            advised = by_option.stderr.replace("\n", "; if the name belongs to the application, rename it there\n")
+            self.assertEqual((2, 2, advised), (by_option.returncode, by_variable.returncode, by_variable.stderr.replace(variable, f"--{name}")))
             self.assertRegex(by_option.stderr, f"^dqlite-run: invalid --{name} 'x': expected")
 
     def test_a_wrong_address_is_named_by_option_and_by_variable(self):
