@@ -90,7 +90,7 @@ function(dqlite_module name type)
   endif()
 endfunction()
 
-dqlite_module(base STATIC HOT codec/base)
+dqlite_module(base STATIC HOT codec/base codec/base/text codec/base/threads codec/base/io codec/base/system codec/base/net codec/base/log)
 dqlite_module(codec STATIC HOT codec LINK base lz4)
 target_include_directories(codec PRIVATE ${XXHASH_INCLUDE_DIRS})
 set_source_files_properties(codec/checksum_avx2.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON SKIP_PRECOMPILE_HEADERS ON)

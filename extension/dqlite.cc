@@ -14,7 +14,7 @@
 #include <utility>
 
 #include "codec/base/fork.h"
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "extension/application_sqlite.h"
 #include "extension/server/process/node_registry.h"
 #include "extension/server/process/process_handlers.h"

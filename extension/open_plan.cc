@@ -12,9 +12,9 @@
 #include <string>
 #include <vector>
 
-#include "codec/base/descriptor_table.h"
-#include "codec/base/name_list.h"
-#include "codec/base/node_files.h"
+#include "codec/base/io/descriptor_table.h"
+#include "codec/base/io/node_files.h"
+#include "codec/base/text/name_list.h"
 #include "codec/file_store.h"
 #include "codec/separate_node.h"
 #include "extension/node/start/keyless_start.h"

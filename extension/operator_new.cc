@@ -1,11 +1,11 @@
 // The `new` and `delete` of the library. The application has its own. Sanitizers bring theirs, so their builds
 // lack this file.
 //
-// Large blocks do not come from the C library, whose heaps the application shares: see codec/base/large_blocks.h.
+// Large blocks do not come from the C library, whose heaps the application shares: see codec/base/system/large_blocks.h.
 #include <cstdlib>
 #include <new>
 
-#include "codec/base/large_blocks.h"
+#include "codec/base/system/large_blocks.h"
 
 // The forms for arrays, and those that do not throw, call this one.
 void* operator new(std::size_t size) {

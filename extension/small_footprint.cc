@@ -13,7 +13,7 @@
 #include <cstdlib>
 #include <optional>
 
-#include "codec/base/address_space.h"
+#include "codec/base/system/address_space.h"
 
 namespace dqlite::extension {
 namespace {

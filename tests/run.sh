@@ -47,7 +47,7 @@ files_with() {
   grep -rIlE "$1" . --exclude-dir={.git,build,'build-*'} | sort
 }
 
-# -Wthread-safety checks only the mutexes of codec/base/mutex.h, so the product has no others.
+# -Wthread-safety checks only the mutexes of codec/base/threads/mutex.h, so the product has no others.
 check_names() {
   tests/lib/scenarios.py && tests/lib/references.py && tests/lib/layers.py && tests/lib/message_texts.py && tests/mutation/run --check &&
     tests/lib/status_conditions.py &&

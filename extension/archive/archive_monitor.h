@@ -11,8 +11,8 @@
 #include <vector>
 
 #include "codec/base/clock.h"
-#include "codec/base/mutex.h"
 #include "codec/base/status.h"
+#include "codec/base/threads/mutex.h"
 #include "extension/archive/format.h"
 #include "raft/core/types.h"
 

@@ -15,7 +15,7 @@
 #include <memory>
 #include <optional>
 
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 #include "extension/archive/branch_writer.h"
 
 namespace dqlite::extension::archive {

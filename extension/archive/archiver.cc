@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <utility>
 
-#include "codec/base/event_log.h"
-#include "codec/base/log_queue.h"
-#include "codec/base/memory_retry.h"
-#include "codec/base/thread.h"
+#include "codec/base/log/event_log.h"
+#include "codec/base/log/log_queue.h"
+#include "codec/base/threads/memory_retry.h"
+#include "codec/base/threads/thread.h"
 #include "extension/archive/archive_writer.h"
 #include "extension/archive/settings/variable_names.h"
 #include "vfs/options/environment.h"

@@ -9,8 +9,8 @@
 #include <thread>
 #include <vector>
 
-#include "codec/base/wakeup.h"
-#include "codec/base/worker.h"
+#include "codec/base/threads/wakeup.h"
+#include "codec/base/threads/worker.h"
 #include "extension/archive/archive_monitor.h"
 #include "extension/archive/log_source.h"
 #include "extension/archive/settings/settings.h"

@@ -6,7 +6,7 @@
 #include <tuple>
 #include <utility>
 
-#include "codec/base/event_log.h"
+#include "codec/base/log/event_log.h"
 #include "extension/archive/entry_reader.h"
 #include "extension/archive/fetcher.h"
 #include "extension/archive/listing.h"

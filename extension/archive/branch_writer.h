@@ -11,7 +11,7 @@
 #include <memory>
 #include <optional>
 
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 #include "extension/archive/archive_monitor.h"
 #include "extension/archive/base_writer.h"
 #include "extension/archive/drill.h"

@@ -8,7 +8,7 @@
 #include <string>
 #include <unordered_map>
 
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 #include "codec/command.h"
 #include "vfs/os/files.h"
 

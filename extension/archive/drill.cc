@@ -2,8 +2,8 @@
 
 #include <utility>
 
-#include "codec/base/memory_retry.h"
-#include "codec/base/thread.h"
+#include "codec/base/threads/memory_retry.h"
+#include "codec/base/threads/thread.h"
 #include "extension/archive/expiry.h"
 #include "extension/archive/fetcher.h"
 #include "extension/archive/replay.h"

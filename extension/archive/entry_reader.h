@@ -12,7 +12,7 @@
 #include <span>
 #include <vector>
 
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 #include "extension/archive/fetcher.h"
 #include "extension/archive/line.h"
 

@@ -6,7 +6,7 @@
 #include <set>
 #include <tuple>
 
-#include "codec/base/check_evidence.h"
+#include "codec/base/log/check_evidence.h"
 #include "extension/archive/base_writer.h"
 
 namespace dqlite::extension::archive {

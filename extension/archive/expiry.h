@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 #include "extension/archive/lineage.h"
 
 namespace dqlite::extension::archive {

@@ -4,8 +4,8 @@
 #include <new>
 
 #include "codec/base/clock.h"
-#include "codec/base/memory_retry.h"
-#include "codec/base/thread.h"
+#include "codec/base/threads/memory_retry.h"
+#include "codec/base/threads/thread.h"
 
 namespace dqlite::extension::archive {
 namespace {

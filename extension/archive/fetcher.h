@@ -9,8 +9,8 @@
 #include <thread>
 #include <vector>
 
-#include "codec/base/mutex.h"
-#include "codec/base/worker.h"
+#include "codec/base/threads/mutex.h"
+#include "codec/base/threads/worker.h"
 #include "extension/archive/format.h"
 #include "extension/archive/store/object_store.h"
 

@@ -6,7 +6,7 @@
 #include <cinttypes>
 #include <cstdio>
 
-#include "codec/base/utf8.h"
+#include "codec/base/text/utf8.h"
 #include "extension/client/log_position.h"
 
 namespace dqlite::extension::archive {

@@ -16,7 +16,7 @@
 #include <optional>
 #include <vector>
 
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 #include "extension/archive/line.h"
 #include "extension/archive/store/object_store.h"
 

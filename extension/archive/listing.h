@@ -10,7 +10,7 @@
 #include <optional>
 #include <vector>
 
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 #include "extension/archive/format.h"
 #include "extension/archive/store/store.h"
 

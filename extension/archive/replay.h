@@ -14,7 +14,7 @@
 #include <string>
 #include <vector>
 
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 #include "extension/archive/database_image.h"
 #include "extension/archive/restore_plan.h"
 

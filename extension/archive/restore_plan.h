@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 #include "extension/archive/lineage.h"
 #include "extension/client/log_position.h"
 

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "codec/base/check_evidence.h"
-#include "codec/base/log_queue.h"
+#include "codec/base/log/check_evidence.h"
+#include "codec/base/log/log_queue.h"
 #include "codec/page.h"
 #include "extension/archive/base_writer.h"
 #include "extension/archive/expiry.h"

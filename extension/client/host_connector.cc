@@ -12,9 +12,9 @@
 #include <optional>
 #include <system_error>
 
-#include "codec/base/descriptor_table.h"
 #include "codec/base/fork.h"
-#include "codec/base/socket_stream.h"
+#include "codec/base/io/descriptor_table.h"
+#include "codec/base/net/socket_stream.h"
 #include "raft/net/address.h"
 
 namespace dqlite::extension {

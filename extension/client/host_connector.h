@@ -13,7 +13,7 @@
 
 #include "codec/base/clock.h"
 #include "codec/base/status.h"
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 #include "vfs/link/held_descriptor.h"
 
 namespace dqlite::extension {

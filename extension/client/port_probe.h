@@ -5,7 +5,7 @@
 #include <string>
 
 #include "codec/base/clock.h"
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 
 namespace dqlite::extension {
 

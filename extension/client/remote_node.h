@@ -9,7 +9,7 @@
 #include <string>
 
 #include "codec/base/clock.h"
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 #include "codec/client_response.h"
 #include "extension/client/secure_connector.h"
 

@@ -6,8 +6,8 @@
 
 #include <string>
 
-#include "codec/base/socket_stream.h"
-#include "codec/base/worker.h"
+#include "codec/base/net/socket_stream.h"
+#include "codec/base/threads/worker.h"
 #include "extension/client/host_connector.h"
 #include "raft/tls/keyring.h"
 

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "codec/base/log_queue.h"
-#include "codec/base/node_files.h"
+#include "codec/base/io/node_files.h"
+#include "codec/base/log/log_queue.h"
 #include "extension/node/drop_database.h"
 #include "extension/node/health/node_condition.h"
 #include "extension/node/import/guessed_directory.h"

@@ -7,7 +7,7 @@
 #include <memory>
 #include <string>
 
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "extension/node/deleted_files.h"
 #include "extension/node/formation/formation_driver.h"
 #include "extension/node/start/start_plan.h"

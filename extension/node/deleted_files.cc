@@ -5,8 +5,8 @@
 #include <new>
 #include <utility>
 
-#include "codec/base/log_queue.h"
-#include "codec/base/node_files.h"
+#include "codec/base/io/node_files.h"
+#include "codec/base/log/log_queue.h"
 #include "vfs/sqlite/open_mark.h"
 
 namespace dqlite::extension {

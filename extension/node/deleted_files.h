@@ -16,7 +16,7 @@
 #include <vector>
 
 #include "codec/base/clock.h"
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 #include "vfs/os/files.h"
 #include "vfs/replica/database_set.h"
 

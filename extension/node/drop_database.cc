@@ -1,6 +1,6 @@
 #include "extension/node/drop_database.h"
 
-#include "codec/base/event_log.h"
+#include "codec/base/log/event_log.h"
 #include "codec/command.h"
 
 namespace dqlite::extension {

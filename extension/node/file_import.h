@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "codec/base/status.h"
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 #include "vfs/sqlite/unreplicated_files.h"
 
 namespace dqlite::extension {

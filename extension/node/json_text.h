@@ -8,7 +8,7 @@
 #include <string>
 #include <string_view>
 
-#include "codec/base/utf8.h"
+#include "codec/base/text/utf8.h"
 
 namespace dqlite::extension {
 

@@ -6,7 +6,7 @@
 
 #include <algorithm>
 
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 #include "extension/client/secure_connector.h"
 #include "extension/node/health/node_condition.h"
 #include "vfs/commit/replicator.h"

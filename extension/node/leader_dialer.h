@@ -9,7 +9,7 @@
 #include <memory>
 #include <string>
 
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "raft/node.h"
 #include "vfs/link/link_pool.h"
 

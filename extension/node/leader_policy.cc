@@ -6,9 +6,9 @@
 #include <string>
 #include <utility>
 
-#include "codec/base/log_queue.h"
-#include "codec/base/memory_retry.h"
-#include "codec/base/thread.h"
+#include "codec/base/log/log_queue.h"
+#include "codec/base/threads/memory_retry.h"
+#include "codec/base/threads/thread.h"
 #include "extension/node/health/node_condition.h"
 
 namespace dqlite::extension {

@@ -7,10 +7,10 @@
 #include <utility>
 
 #include "codec/base/clock.h"
-#include "codec/base/descriptor_table.h"
-#include "codec/base/event_log.h"
-#include "codec/base/log_queue.h"
-#include "codec/base/node_files.h"
+#include "codec/base/io/descriptor_table.h"
+#include "codec/base/io/node_files.h"
+#include "codec/base/log/event_log.h"
+#include "codec/base/log/log_queue.h"
 #include "extension/node/changed_files.h"
 #include "extension/node/health/network_file_system.h"
 #include "extension/node/health/node_condition.h"

@@ -10,7 +10,7 @@
 #include <optional>
 #include <string>
 
-#include "codec/base/descriptor_table.h"
+#include "codec/base/io/descriptor_table.h"
 #include "extension/archive/archiver.h"
 #include "extension/node/database_opener.h"
 #include "extension/node/formation/formation_driver.h"

@@ -3,11 +3,11 @@
 #include <algorithm>
 #include <iterator>
 
-#include "codec/base/event_log.h"
-#include "codec/base/log_queue.h"
-#include "codec/base/node_files.h"
-#include "codec/base/posix_io.h"
-#include "codec/base/utf8.h"
+#include "codec/base/io/node_files.h"
+#include "codec/base/io/posix_io.h"
+#include "codec/base/log/event_log.h"
+#include "codec/base/log/log_queue.h"
+#include "codec/base/text/utf8.h"
 #include "codec/setup_warning.h"
 #include "extension/node/advice/files_status.h"
 #include "extension/node/health/nested_nodes.h"

@@ -9,7 +9,7 @@
 #include <string>
 #include <utility>
 
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "extension/node/health/health.h"
 #include "extension/node/node_monitor.h"
 

@@ -4,9 +4,9 @@
 #include <numeric>
 #include <utility>
 
-#include "codec/base/event_log.h"
-#include "codec/base/node_files.h"
-#include "codec/base/quoting.h"
+#include "codec/base/io/node_files.h"
+#include "codec/base/log/event_log.h"
+#include "codec/base/text/quoting.h"
 #include "extension/node/health/advisor.h"
 #include "extension/node/health/node_condition.h"
 #include "vfs/os/launcher.h"

@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "codec/base/clock.h"
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "extension/node/deleted_files.h"
 #include "extension/node/health/health.h"
 #include "extension/node/health/warning_delay.h"

@@ -8,7 +8,7 @@
 #include <map>
 
 #include "codec/base/clock.h"
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "extension/node/formation/formation_driver.h"
 #include "raft/node.h"
 #include "vfs/commit/replicator.h"

@@ -6,10 +6,10 @@
 #include <system_error>
 #include <utility>
 
-#include "codec/base/event_log.h"
 #include "codec/base/fork.h"
-#include "codec/base/log_queue.h"
-#include "codec/base/worker.h"
+#include "codec/base/log/event_log.h"
+#include "codec/base/log/log_queue.h"
+#include "codec/base/threads/worker.h"
 #include "extension/node/health/node_condition.h"
 #include "extension/node/leader_policy.h"
 #include "extension/node/local_node.h"

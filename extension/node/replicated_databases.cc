@@ -1,6 +1,6 @@
 #include "extension/node/replicated_databases.h"
 
-#include "codec/base/log_queue.h"
+#include "codec/base/log/log_queue.h"
 #include "codec/command.h"
 #include "extension/node/import/reserved_files.h"
 #include "vfs/replica/responder.h"

@@ -2,7 +2,7 @@
 
 #include <cstdlib>
 
-#include "codec/base/log_queue.h"
+#include "codec/base/log/log_queue.h"
 #include "extension/node/local_node.h"
 
 namespace dqlite::extension {

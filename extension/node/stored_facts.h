@@ -8,7 +8,7 @@
 #include <optional>
 #include <string>
 
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "extension/node/member_versions.h"
 #include "extension/node/start/remembered_parameters.h"
 #include "extension/node/stored_lock_history.h"

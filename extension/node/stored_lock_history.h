@@ -3,7 +3,7 @@
 
 #include <string>
 
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "extension/node/start/remembered_parameters.h"
 #include "raft/locks/lock_history.h"
 

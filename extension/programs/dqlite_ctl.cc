@@ -5,8 +5,8 @@
 #include <string>
 #include <vector>
 
-#include "codec/base/key_text.h"
-#include "codec/base/utf8.h"
+#include "codec/base/text/key_text.h"
+#include "codec/base/text/utf8.h"
 #include "extension/programs/ctl/setup/setup_command.h"
 #include "extension/programs/ctl/subcommand.h"
 #include "extension/programs/ctl/terminal.h"

@@ -15,9 +15,9 @@
 #include <system_error>
 #include <vector>
 
-#include "codec/base/standard_streams.h"
+#include "codec/base/io/standard_streams.h"
 #include "codec/base/status.h"
-#include "codec/base/utf8.h"
+#include "codec/base/text/utf8.h"
 #include "extension/programs/common/installed_files.h"
 #include "extension/programs/run/archive_variables.h"
 #include "extension/programs/run/check.h"

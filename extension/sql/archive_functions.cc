@@ -10,7 +10,7 @@
 #include <optional>
 #include <vector>
 
-#include "codec/base/name_list.h"
+#include "codec/base/text/name_list.h"
 #include "codec/command.h"
 #include "codec/file_store.h"
 #include "extension/archive/drill.h"

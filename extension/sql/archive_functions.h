@@ -8,7 +8,7 @@
 #include <span>
 #include <string>
 
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 #include "extension/archive/store/store.h"
 #include "extension/server/admin/admin_command.h"
 #include "vfs/os/sqlite_api.h"

@@ -7,7 +7,7 @@
 #include <cstring>
 #include <filesystem>
 
-#include "codec/base/file_error.h"
+#include "codec/base/io/file_error.h"
 #include "codec/command.h"
 
 namespace dqlite::extension {

@@ -12,7 +12,7 @@
 #include <memory>
 #include <string>
 
-#include "codec/base/node_files.h"
+#include "codec/base/io/node_files.h"
 #include "codec/base/status.h"
 #include "vfs/file/backup_file.h"
 

@@ -6,7 +6,7 @@
 #include <cstring>
 #include <string>
 
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 #include "codec/page.h"
 #include "codec/sharing.h"
 #include "extension/client/remote_node.h"

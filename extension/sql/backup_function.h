@@ -7,7 +7,7 @@
 #include <string>
 
 #include "codec/base/status.h"
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 #include "extension/client/host_connector.h"
 #include "extension/sql/connection_node.h"
 #include "raft/tls/keyring.h"

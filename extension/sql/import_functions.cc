@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "codec/base/log_queue.h"
-#include "codec/base/utf8.h"
+#include "codec/base/log/log_queue.h"
+#include "codec/base/text/utf8.h"
 #include "extension/node/file_import.h"
 #include "extension/node/json_text.h"
 #include "extension/server/admin/import_commands.h"

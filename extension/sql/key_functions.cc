@@ -3,7 +3,7 @@
 #include <string_view>
 
 #include "codec/base/fork.h"
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "extension/server/admin/node_commands.h"
 #include "vfs/options/path_values.h"
 

@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "codec/base/clock.h"
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 #include "codec/tuple.h"
 #include "extension/client/remote_node.h"
 #include "extension/server/gateway/guest_session.h"

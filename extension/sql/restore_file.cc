@@ -6,8 +6,8 @@
 #include <cerrno>
 #include <system_error>
 
-#include "codec/base/descriptor_table.h"
-#include "codec/base/posix_io.h"
+#include "codec/base/io/descriptor_table.h"
+#include "codec/base/io/posix_io.h"
 #include "extension/sql/connection_node.h"
 #include "extension/sql/progress_function.h"
 #include "vfs/access/page_restore.h"

@@ -15,9 +15,9 @@
 #include <string_view>
 #include <utility>
 
-#include "codec/base/quoting.h"
-#include "codec/base/sql_words.h"
 #include "codec/base/status.h"
+#include "codec/base/text/quoting.h"
+#include "codec/base/text/sql_words.h"
 
 namespace dqlite::extension {
 

@@ -16,7 +16,7 @@
 #include <string_view>
 #include <vector>
 
-#include "codec/base/utf8.h"
+#include "codec/base/text/utf8.h"
 #include "vfs/options/environment.h"
 #include "vfs/os/sqlite_api.h"
 #include "vfs/sqlite/stock_recovery.h"

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "codec/base/quoting.h"
+#include "codec/base/text/quoting.h"
 #include "raft/net/address.h"
 
 namespace dqlite::raft {

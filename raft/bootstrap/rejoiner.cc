@@ -1,6 +1,6 @@
 #include "raft/bootstrap/rejoiner.h"
 
-#include "codec/base/event_log.h"
+#include "codec/base/log/event_log.h"
 
 namespace dqlite::raft {
 namespace {

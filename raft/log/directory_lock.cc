@@ -8,9 +8,9 @@
 #include <charconv>
 #include <cstring>
 
-#include "codec/base/descriptor_table.h"
-#include "codec/base/file_error.h"
-#include "codec/base/node_files.h"
+#include "codec/base/io/descriptor_table.h"
+#include "codec/base/io/file_error.h"
+#include "codec/base/io/node_files.h"
 
 namespace dqlite::raft {
 

@@ -1,4 +1,4 @@
-// The file system (codec/base/file_system.h), as the Raft log uses it.
+// The file system (codec/base/io/file_system.h), as the Raft log uses it.
 //
 // Codes: kFull (no space, quota, permission or descriptors: somebody can fix that while the node runs), kNotFound (also
 // from `remove`), kRefused (a file to be created exists), otherwise kIo.
@@ -8,7 +8,7 @@
 #include <memory>
 #include <string>
 
-#include "codec/base/file_system.h"
+#include "codec/base/io/file_system.h"
 #include "codec/bytes.h"
 
 namespace dqlite::raft {

@@ -15,8 +15,8 @@
 #include <string>
 #include <vector>
 
-#include "codec/base/mutex.h"
 #include "codec/base/status.h"
+#include "codec/base/threads/mutex.h"
 #include "raft/core/types.h"
 #include "raft/log/directory_lock.h"
 #include "raft/log/disk.h"

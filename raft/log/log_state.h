@@ -13,7 +13,7 @@
 #include <string>
 #include <vector>
 
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "raft/log/batch_plan.h"
 #include "raft/log/entry_index.h"
 #include "raft/log/log.h"

@@ -19,11 +19,11 @@
 #include <string>
 #include <utility>
 
-#include "codec/base/descriptor_table.h"
-#include "codec/base/descriptors.h"
-#include "codec/base/file_error.h"
-#include "codec/base/node_files.h"
-#include "codec/base/posix_io.h"
+#include "codec/base/io/descriptor_table.h"
+#include "codec/base/io/descriptors.h"
+#include "codec/base/io/file_error.h"
+#include "codec/base/io/node_files.h"
+#include "codec/base/io/posix_io.h"
 #include "codec/base/status.h"
 #include "codec/bytes.h"
 #include "raft/log/disk.h"

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "codec/base/check_evidence.h"
+#include "codec/base/log/check_evidence.h"
 #include "codec/base/status.h"
 #include "raft/log/disk.h"
 #include "raft/log/replay.h"

@@ -18,9 +18,9 @@
 #include <vector>
 
 #include "codec/base/clock.h"
-#include "codec/base/mutex.h"
 #include "codec/base/status.h"
-#include "codec/base/worker.h"
+#include "codec/base/threads/mutex.h"
+#include "codec/base/threads/worker.h"
 #include "raft/log/log.h"
 #include "raft/log/segment.h"
 

@@ -8,8 +8,8 @@
 #include <optional>
 
 #include "codec/base/clock.h"
-#include "codec/base/mutex.h"
 #include "codec/base/status.h"
+#include "codec/base/threads/mutex.h"
 #include "raft/core/types.h"
 
 namespace dqlite::raft {

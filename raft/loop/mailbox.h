@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "raft/loop/event_loop.h"
 
 namespace dqlite::raft {

@@ -11,8 +11,8 @@
 #include <optional>
 
 #include "codec/base/clock.h"
-#include "codec/base/mutex.h"
-#include "codec/base/worker.h"
+#include "codec/base/threads/mutex.h"
+#include "codec/base/threads/worker.h"
 
 namespace dqlite::raft {
 

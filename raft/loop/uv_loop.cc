@@ -5,7 +5,7 @@
 
 #include <cerrno>
 
-#include "codec/base/descriptor_table.h"
+#include "codec/base/io/descriptor_table.h"
 
 namespace dqlite::raft {
 

@@ -15,8 +15,8 @@
 #include <vector>
 
 #include "codec/base/clock.h"
-#include "codec/base/mutex.h"
-#include "codec/base/worker.h"
+#include "codec/base/threads/mutex.h"
+#include "codec/base/threads/worker.h"
 #include "raft/loop/event_loop.h"
 #include "raft/loop/loop_ownership.h"
 #include "raft/net/connection.h"

@@ -1,7 +1,7 @@
 // A connection to a node's port that is no member's, on its way from the loop to whoever serves it.
 #pragma once
 
-#include "codec/base/socket_stream.h"
+#include "codec/base/net/socket_stream.h"
 #include "codec/bytes.h"
 #include "raft/tls/rights.h"
 

@@ -8,7 +8,7 @@
 #include <cstring>
 #include <utility>
 
-#include "codec/base/descriptor_table.h"
+#include "codec/base/io/descriptor_table.h"
 #include "raft/net/libuv_calls.h"
 #include "raft/net/local_peer.h"
 #include "raft/net/resolver.h"

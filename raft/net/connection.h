@@ -17,7 +17,7 @@
 #include <vector>
 
 #include "codec/base/clock.h"
-#include "codec/base/descriptors.h"
+#include "codec/base/io/descriptors.h"
 #include "codec/base/status.h"
 #include "raft/net/address.h"
 #include "raft/net/client_arrival.h"

@@ -15,7 +15,7 @@
 #include <csignal>
 #include <cstdarg>
 
-#include "codec/base/descriptor_table.h"
+#include "codec/base/io/descriptor_table.h"
 
 namespace dqlite::raft {
 namespace {

@@ -2,7 +2,7 @@
 //
 // libuv has descriptors of its own. It aborts the process if its epoll set is gone, and closes a pipe at exit() and in every forked
 // child. So the build renames these calls in its copy of libuv's archive (CMakeLists.txt), and they pass through the table of
-// codec/base/descriptor_table.h. After a loss a loop has no events any more, but runs its timers until it is stopped. Any thread.
+// codec/base/io/descriptor_table.h. After a loss a loop has no events any more, but runs its timers until it is stopped. Any thread.
 #pragma once
 
 namespace dqlite::raft {

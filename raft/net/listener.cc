@@ -10,8 +10,8 @@
 #include <thread>
 #include <utility>
 
-#include "codec/base/descriptor_table.h"
-#include "codec/base/log_queue.h"
+#include "codec/base/io/descriptor_table.h"
+#include "codec/base/log/log_queue.h"
 
 namespace dqlite::raft::net {
 

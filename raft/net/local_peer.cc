@@ -16,9 +16,9 @@
 #include <cstring>
 #include <sstream>
 
-#include "codec/base/descriptor_table.h"
-#include "codec/base/descriptors.h"
-#include "codec/base/node_files.h"
+#include "codec/base/io/descriptor_table.h"
+#include "codec/base/io/descriptors.h"
+#include "codec/base/io/node_files.h"
 
 namespace dqlite::raft::net {
 namespace {

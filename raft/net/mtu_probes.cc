@@ -8,7 +8,7 @@
 
 #include <algorithm>
 
-#include "codec/base/descriptor_table.h"
+#include "codec/base/io/descriptor_table.h"
 #include "raft/net/frame.h"
 
 namespace dqlite::raft::net {

@@ -12,7 +12,7 @@
 #include <list>
 #include <string>
 
-#include "codec/base/descriptors.h"
+#include "codec/base/io/descriptors.h"
 #include "raft/net/address.h"
 
 namespace dqlite::raft::net {

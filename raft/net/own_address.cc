@@ -15,8 +15,8 @@
 #include <system_error>
 #include <vector>
 
-#include "codec/base/descriptor_table.h"
-#include "codec/base/worker.h"
+#include "codec/base/io/descriptor_table.h"
+#include "codec/base/threads/worker.h"
 #include "raft/net/address.h"
 
 namespace dqlite::raft::net {

@@ -8,7 +8,7 @@
 #include <thread>
 #include <utility>
 
-#include "codec/base/thread.h"
+#include "codec/base/threads/thread.h"
 
 namespace dqlite::raft::net {
 

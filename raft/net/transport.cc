@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "codec/base/log_queue.h"
+#include "codec/base/log/log_queue.h"
 
 namespace dqlite::raft::net {
 namespace {

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "codec/base/event_log.h"
+#include "codec/base/log/event_log.h"
 #include "raft/bootstrap/local_data.h"
 #include "raft/core/configuration.h"
 #include "raft/net/peer_version.h"

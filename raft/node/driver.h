@@ -20,7 +20,7 @@
 
 namespace dqlite::raft {
 
-// Tells the operator's log (codec/base/event_log.h) what has changed in the cluster: it compares each status of
+// Tells the operator's log (codec/base/log/event_log.h) what has changed in the cluster: it compares each status of
 // the node with the one before. Loop thread only.
 class EventReporter {
  public:

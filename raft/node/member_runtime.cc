@@ -4,7 +4,7 @@
 #include <utility>
 #include <variant>
 
-#include "codec/base/memory_budget.h"
+#include "codec/base/system/memory_budget.h"
 #include "raft/log/checked_file.h"
 #include "raft/recovery/damaged_log.h"
 #include "raft/recovery/marker_files.h"

@@ -8,7 +8,7 @@
 #include <type_traits>
 
 #include "codec/base/clock.h"
-#include "codec/base/thread.h"
+#include "codec/base/threads/thread.h"
 #include "raft/bootstrap/founding_client.h"
 #include "raft/loop/completion.h"
 #include "raft/net/address.h"

@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "codec/base/memory_budget.h"
+#include "codec/base/system/memory_budget.h"
 
 namespace dqlite::raft {
 

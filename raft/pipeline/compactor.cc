@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "codec/base/check_evidence.h"
+#include "codec/base/log/check_evidence.h"
 
 namespace dqlite::raft {
 

@@ -4,7 +4,7 @@
 // the transactions of other programs fail if they were built on it, so a replaced program is refused earlier.
 #pragma once
 
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "raft/core/configuration.h"
 
 namespace dqlite::raft {

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "codec/base/event_log.h"
+#include "codec/base/log/event_log.h"
 
 namespace dqlite::raft {
 

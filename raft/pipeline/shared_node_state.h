@@ -10,7 +10,7 @@
 #include <string>
 
 #include "codec/base/clock.h"
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "raft/node.h"
 #include "raft/pipeline/current_fences.h"
 

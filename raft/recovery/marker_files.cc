@@ -1,6 +1,6 @@
 #include "raft/recovery/marker_files.h"
 
-#include "codec/base/check_evidence.h"
+#include "codec/base/log/check_evidence.h"
 #include "raft/log/node_files.h"
 
 namespace dqlite::raft {

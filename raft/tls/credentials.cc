@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <filesystem>
 
-#include "codec/base/quoting.h"
+#include "codec/base/text/quoting.h"
 #include "raft/tls/certificates.h"
 
 namespace dqlite::raft::tls {

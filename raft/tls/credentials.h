@@ -16,8 +16,8 @@
 #include <string>
 #include <vector>
 
-#include "codec/base/mutex.h"
 #include "codec/base/status.h"
+#include "codec/base/threads/mutex.h"
 #include "raft/tls/certificates.h"
 #include "raft/tls/openssl.h"
 #include "raft/tls/pem_file.h"

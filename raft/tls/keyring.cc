@@ -4,7 +4,7 @@
 
 #include <utility>
 
-#include "codec/base/log_queue.h"
+#include "codec/base/log/log_queue.h"
 
 namespace dqlite::raft::tls {
 namespace {

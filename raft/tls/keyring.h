@@ -11,8 +11,8 @@
 #include <memory>
 #include <string>
 
-#include "codec/base/mutex.h"
 #include "codec/base/status.h"
+#include "codec/base/threads/mutex.h"
 #include "raft/tls/credentials.h"
 
 namespace dqlite::raft::tls {

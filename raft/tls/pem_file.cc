@@ -14,13 +14,13 @@
 #include <string_view>
 #include <vector>
 
-#include "codec/base/descriptor_table.h"
-#include "codec/base/file_error.h"
-#include "codec/base/key_text.h"
-#include "codec/base/node_files.h"
-#include "codec/base/posix_io.h"
-#include "codec/base/quoting.h"
+#include "codec/base/io/descriptor_table.h"
+#include "codec/base/io/file_error.h"
+#include "codec/base/io/node_files.h"
+#include "codec/base/io/posix_io.h"
 #include "codec/base/status.h"
+#include "codec/base/text/key_text.h"
+#include "codec/base/text/quoting.h"
 #include "codec/bytes.h"
 
 namespace dqlite::raft::tls {

@@ -17,7 +17,7 @@
 #include <optional>
 #include <string>
 
-#include "codec/base/socket_stream.h"
+#include "codec/base/net/socket_stream.h"
 #include "codec/bytes.h"
 #include "raft/tls/keyring.h"
 

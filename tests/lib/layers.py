@@ -14,7 +14,8 @@ import re
 import sys
 
 FOLDERS = {
-    "codec": ("codec/base", "codec"),
+    "codec": ("codec/base", "codec/base/text", "codec/base/threads", "codec/base/io", "codec/base/system", "codec/base/net",
+              "codec/base/log", "codec"),
     "raft": ("raft/core", "raft/log", "raft/tls", "raft/net", "raft", "raft/loop", "raft/recovery", "raft/pipeline",
              "raft/membership", "raft/locks", "raft/bootstrap", "raft/node"),
     "vfs": ("vfs/os", "vfs/pages", "vfs/file", "vfs/lock", "vfs/database", "vfs/commit", "vfs/replica", "vfs/link", "vfs/access",

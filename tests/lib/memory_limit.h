@@ -1,7 +1,7 @@
 // Sizes the buffers of this process as in a cgroup with a memory limit, for as long as the object exists.
 #pragma once
 
-#include "codec/base/memory_budget.h"
+#include "codec/base/system/memory_budget.h"
 
 class MemoryLimit {
  public:

@@ -642,7 +642,7 @@ mutation("a transaction may write beyond the end of its database", "codec/comman
 mutation("a changed range may end one byte after its page", "codec/page_diff.cc", "length > page.size() - at)", "length > page.size() - at + 1)")
 
 # --- codec: permissions of files ---
-NODE_FILES = "codec/base/node_files.cc"
+NODE_FILES = "codec/base/io/node_files.cc"
 mutation("the umask removes permissions of a file's owner", NODE_FILES, "if (missing != 0)", "if (false)")
 mutation("permissions are granted through a hard link", NODE_FILES, " &&\n          found.st_nlink == 1)", ")")
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <new>
 
-#include "codec/base/log_queue.h"
+#include "codec/base/log/log_queue.h"
 #include "codec/command.h"
 #include "vfs/access/database_identity.h"
 #include "vfs/access/local_snapshot.h"

@@ -9,7 +9,7 @@
 #include <string>
 #include <utility>
 
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "vfs/access/lease_state.h"
 #include "vfs/access/write_access.h"
 #include "vfs/link/link_pool.h"

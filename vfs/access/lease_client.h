@@ -12,7 +12,7 @@
 #include <optional>
 #include <vector>
 
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 #include "vfs/access/lease.h"
 #include "vfs/access/write_access.h"
 

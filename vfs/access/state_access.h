@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "codec/base/clock.h"
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 #include "vfs/database/database.h"
 
 namespace dqlite::vfs {

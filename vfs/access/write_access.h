@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "codec/base/clock.h"
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 #include "codec/sharing.h"
 #include "vfs/commit/committer.h"
 #include "vfs/lock/blocking_write_lock.h"

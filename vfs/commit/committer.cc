@@ -5,7 +5,7 @@
 #include <new>
 
 #include "codec/base/clock.h"
-#include "codec/base/descriptors.h"
+#include "codec/base/io/descriptors.h"
 #include "codec/command.h"
 
 namespace dqlite::vfs {

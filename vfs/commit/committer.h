@@ -26,8 +26,8 @@
 #include <vector>
 
 #include "codec/base/clock.h"
-#include "codec/base/mutex.h"
-#include "codec/base/wakeup.h"
+#include "codec/base/threads/mutex.h"
+#include "codec/base/threads/wakeup.h"
 #include "vfs/commit/change_codec.h"
 #include "vfs/commit/proposal_batch.h"
 #include "vfs/commit/replicator.h"

@@ -17,8 +17,8 @@
 #include <cstdint>
 #include <deque>
 
-#include "codec/base/mutex.h"
 #include "codec/base/status.h"
+#include "codec/base/threads/mutex.h"
 
 namespace dqlite::vfs {
 

@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "codec/base/clock.h"
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "vfs/commit/replicator.h"
 #include "vfs/lock/lock_timings.h"
 

@@ -2,7 +2,7 @@
 
 #include <thread>
 
-#include "codec/base/log_queue.h"
+#include "codec/base/log/log_queue.h"
 
 namespace dqlite::vfs {
 

@@ -28,8 +28,8 @@
 #include <string>
 #include <vector>
 
-#include "codec/base/mutex.h"
-#include "codec/base/worker.h"
+#include "codec/base/threads/mutex.h"
+#include "codec/base/threads/worker.h"
 #include "vfs/commit/change_codec.h"
 #include "vfs/database/transaction_limits.h"
 #include "vfs/pages/frame_list.h"

@@ -12,7 +12,7 @@
 
 #include <string>
 
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 #include "vfs/database/database.h"
 #include "vfs/file/backup_file.h"
 #include "vfs/os/files.h"

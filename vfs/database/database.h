@@ -21,7 +21,7 @@
 #include <string>
 #include <vector>
 
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "vfs/database/checkpoint_planner.h"
 #include "vfs/database/file_watcher.h"
 #include "vfs/database/pending_databases.h"

@@ -3,8 +3,8 @@
 #include <new>
 #include <utility>
 
-#include "codec/base/large_blocks.h"
-#include "codec/base/memory_budget.h"
+#include "codec/base/system/large_blocks.h"
+#include "codec/base/system/memory_budget.h"
 #include "vfs/database/database.h"
 
 namespace dqlite::vfs {

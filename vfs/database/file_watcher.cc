@@ -2,8 +2,8 @@
 
 #include <utility>
 
-#include "codec/base/log_queue.h"
-#include "codec/base/quoting.h"
+#include "codec/base/log/log_queue.h"
+#include "codec/base/text/quoting.h"
 #include "vfs/os/launcher.h"
 
 namespace dqlite::vfs {

@@ -7,7 +7,7 @@
 #include <string>
 
 #include "codec/base/clock.h"
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "vfs/file/file_versions.h"
 
 namespace dqlite::vfs {

@@ -10,7 +10,7 @@
 #include <memory>
 #include <vector>
 
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 
 namespace dqlite::vfs {
 

@@ -9,7 +9,7 @@
 #include <memory>
 #include <span>
 
-#include "codec/base/wakeup.h"
+#include "codec/base/threads/wakeup.h"
 #include "codec/command.h"
 #include "vfs/pages/memory_wal.h"
 

@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "codec/base/clock.h"
-#include "codec/base/memory_budget.h"
+#include "codec/base/system/memory_budget.h"
 #include "vfs/file/file_versions.h"
 #include "vfs/pages/memory_wal.h"
 

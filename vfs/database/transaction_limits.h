@@ -5,7 +5,7 @@
 #include <chrono>
 #include <cstddef>
 
-#include "codec/base/memory_budget.h"
+#include "codec/base/system/memory_budget.h"
 
 namespace dqlite::vfs {
 

@@ -2,8 +2,8 @@
 #include <array>
 #include <mutex>
 
-#include "codec/base/check_evidence.h"
 #include "codec/base/clock.h"
+#include "codec/base/log/check_evidence.h"
 #include "codec/big_endian.h"
 #include "codec/checksum.h"
 #include "codec/page.h"

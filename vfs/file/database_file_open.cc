@@ -4,8 +4,8 @@
 #include <cstring>
 #include <mutex>
 
-#include "codec/base/check_evidence.h"
 #include "codec/base/clock.h"
+#include "codec/base/log/check_evidence.h"
 #include "codec/checksum.h"
 #include "codec/page.h"
 #include "vfs/file/database_file_state.h"

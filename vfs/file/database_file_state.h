@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "codec/base/clock.h"
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "vfs/file/checkpoint_record.h"
 #include "vfs/file/checkpoint_recovery.h"
 #include "vfs/file/database_file.h"

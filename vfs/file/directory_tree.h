@@ -14,7 +14,7 @@
 #include <string>
 #include <vector>
 
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "vfs/os/files.h"
 
 namespace dqlite::vfs {

@@ -25,8 +25,8 @@
 #include <vector>
 
 #include "codec/base/clock.h"
-#include "codec/base/memory_budget.h"
-#include "codec/base/mutex.h"
+#include "codec/base/system/memory_budget.h"
+#include "codec/base/threads/mutex.h"
 #include "vfs/file/database_file.h"
 
 namespace dqlite::vfs {

@@ -4,7 +4,7 @@
 #include <new>
 
 #include "codec/base/fork.h"
-#include "codec/base/memory_budget.h"
+#include "codec/base/system/memory_budget.h"
 
 namespace dqlite::vfs {
 namespace {

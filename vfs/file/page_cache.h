@@ -12,7 +12,7 @@
 #include <span>
 #include <vector>
 
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "codec/bytes.h"
 
 namespace dqlite::vfs {

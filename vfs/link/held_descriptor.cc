@@ -6,8 +6,8 @@
 #include <new>
 #include <utility>
 
-#include "codec/base/descriptor_table.h"
 #include "codec/base/fork.h"
+#include "codec/base/io/descriptor_table.h"
 
 namespace dqlite::vfs {
 namespace {

@@ -7,14 +7,14 @@
 
 #include <cstdint>
 
-#include "codec/base/descriptor_table.h"
-#include "codec/base/descriptors.h"
+#include "codec/base/io/descriptor_table.h"
+#include "codec/base/io/descriptors.h"
 
 namespace dqlite::vfs {
 
 class HeldDescriptor {
  public:
-  // `descriptor` comes from codec/base/descriptor_table.h. Closes it if it throws.
+  // `descriptor` comes from codec/base/io/descriptor_table.h. Closes it if it throws.
   explicit HeldDescriptor(int descriptor);
   HeldDescriptor(HeldDescriptor&& other) noexcept;
   HeldDescriptor& operator=(HeldDescriptor&&) = delete;

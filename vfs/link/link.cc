@@ -8,7 +8,7 @@
 #include <cstring>
 #include <utility>
 
-#include "codec/base/unix_socket.h"
+#include "codec/base/net/unix_socket.h"
 
 namespace dqlite::vfs {
 namespace {

@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "codec/base/clock.h"
-#include "codec/base/socket_stream.h"
+#include "codec/base/net/socket_stream.h"
 #include "codec/sharing.h"
 #include "vfs/link/held_descriptor.h"
 

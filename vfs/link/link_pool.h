@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "vfs/link/link.h"
 #include "vfs/lock/lock_timings.h"
 

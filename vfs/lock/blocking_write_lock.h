@@ -9,8 +9,8 @@
 #include <thread>
 #include <vector>
 
-#include "codec/base/mutex.h"
-#include "codec/base/wakeup.h"
+#include "codec/base/threads/mutex.h"
+#include "codec/base/threads/wakeup.h"
 #include "vfs/lock/write_lock.h"
 
 namespace dqlite::vfs {

@@ -14,7 +14,7 @@
 #include <algorithm>
 #include <atomic>
 
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "vfs/lock/lock_timings.h"
 
 namespace dqlite::vfs {

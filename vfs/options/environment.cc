@@ -11,8 +11,8 @@
 #include <sstream>
 #include <system_error>
 
-#include "codec/base/event_log.h"
-#include "codec/base/file_barrier.h"
+#include "codec/base/log/event_log.h"
+#include "codec/base/net/file_barrier.h"
 #include "vfs/options/open_request.h"
 #include "vfs/options/parameter_names.h"
 #include "vfs/options/path_values.h"

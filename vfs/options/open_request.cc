@@ -4,8 +4,8 @@
 
 #include <climits>
 
-#include "codec/base/event_log.h"
-#include "codec/base/url_secrets.h"
+#include "codec/base/log/event_log.h"
+#include "codec/base/text/url_secrets.h"
 #include "codec/command.h"
 #include "vfs/options/environment.h"
 #include "vfs/options/parameter_names.h"

@@ -7,9 +7,9 @@
 #include <string_view>
 #include <system_error>
 
-#include "codec/base/quoting.h"
 #include "codec/base/status.h"
-#include "codec/base/url_secrets.h"
+#include "codec/base/text/quoting.h"
+#include "codec/base/text/url_secrets.h"
 #include "vfs/options/parameter_names.h"
 #include "vfs/options/settings.h"
 

@@ -11,7 +11,7 @@
 #include <string_view>
 #include <utility>
 
-#include "codec/base/key_text.h"
+#include "codec/base/text/key_text.h"
 #include "vfs/options/parameter_names.h"
 
 namespace dqlite::vfs {

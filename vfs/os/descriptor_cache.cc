@@ -8,9 +8,9 @@
 #include <cerrno>
 #include <new>
 
-#include "codec/base/descriptor_table.h"
 #include "codec/base/fork.h"
-#include "codec/base/node_files.h"
+#include "codec/base/io/descriptor_table.h"
+#include "codec/base/io/node_files.h"
 #include "vfs/os/files.h"
 #include "vfs/os/virtual_file.h"
 

@@ -19,7 +19,7 @@
 #include <utility>
 
 #include "codec/base/clock.h"
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "vfs/os/posix_file.h"
 
 namespace dqlite::vfs {

@@ -1,4 +1,4 @@
-// The file system (codec/base/file_system.h), as the databases use it. They need what SQLite's locking asks for:
+// The file system (codec/base/io/file_system.h), as the databases use it. They need what SQLite's locking asks for:
 // open-file-description locks, and descriptors that are closed only while the application has no lock on the file [V-C6].
 //
 // Failures have the codes of base::code_of. `remove` is ok if there is no such file. `make_directory` gives access to those
@@ -10,7 +10,7 @@
 #include <memory>
 #include <string>
 
-#include "codec/base/file_system.h"
+#include "codec/base/io/file_system.h"
 #include "codec/bytes.h"
 
 namespace dqlite::vfs {

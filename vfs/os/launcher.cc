@@ -8,8 +8,8 @@
 #include <string_view>
 
 #include "codec/base/fork.h"
-#include "codec/base/mutex.h"
-#include "codec/base/utf8.h"
+#include "codec/base/text/utf8.h"
+#include "codec/base/threads/mutex.h"
 
 namespace dqlite::vfs {
 namespace {

@@ -7,7 +7,7 @@
 #include <charconv>
 #include <string_view>
 
-#include "codec/base/node_files.h"
+#include "codec/base/io/node_files.h"
 #include "vfs/os/database_path.h"
 
 namespace dqlite::vfs {

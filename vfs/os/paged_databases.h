@@ -13,8 +13,8 @@
 #include <set>
 #include <string>
 
-#include "codec/base/node_files.h"
-#include "codec/base/posix_io.h"
+#include "codec/base/io/node_files.h"
+#include "codec/base/io/posix_io.h"
 #include "codec/base/status.h"
 #include "codec/file_store.h"
 

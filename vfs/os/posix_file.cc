@@ -8,10 +8,10 @@
 #include <system_error>
 #include <utility>
 
-#include "codec/base/file_error.h"
-#include "codec/base/node_files.h"
-#include "codec/base/posix_io.h"
-#include "codec/base/thread.h"
+#include "codec/base/io/file_error.h"
+#include "codec/base/io/node_files.h"
+#include "codec/base/io/posix_io.h"
+#include "codec/base/threads/thread.h"
 
 namespace dqlite::vfs {
 namespace {

@@ -9,9 +9,9 @@
 #include <optional>
 #include <string>
 
-#include "codec/base/descriptor_table.h"
-#include "codec/base/descriptors.h"
-#include "codec/base/file_access.h"
+#include "codec/base/io/descriptor_table.h"
+#include "codec/base/io/descriptors.h"
+#include "codec/base/io/file_access.h"
 #include "vfs/os/files.h"
 
 namespace dqlite::vfs {

@@ -12,9 +12,9 @@
 #include <optional>
 #include <string_view>
 
-#include "codec/base/descriptor_table.h"
-#include "codec/base/node_files.h"
-#include "codec/base/posix_io.h"
+#include "codec/base/io/descriptor_table.h"
+#include "codec/base/io/node_files.h"
+#include "codec/base/io/posix_io.h"
 #include "codec/file_store.h"
 #include "vfs/os/database_path.h"
 #include "vfs/os/descriptor_cache.h"

@@ -9,8 +9,8 @@
 #include <optional>
 #include <string>
 
-#include "codec/base/megabytes.h"
 #include "codec/base/status.h"
+#include "codec/base/text/megabytes.h"
 
 namespace dqlite::vfs {
 

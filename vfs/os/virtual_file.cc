@@ -14,9 +14,9 @@
 #include <new>
 #include <utility>
 
-#include "codec/base/descriptor_table.h"
 #include "codec/base/fork.h"
-#include "codec/base/node_files.h"
+#include "codec/base/io/descriptor_table.h"
+#include "codec/base/io/node_files.h"
 #include "vfs/os/posix_file.h"
 
 namespace dqlite::vfs {

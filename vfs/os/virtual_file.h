@@ -21,8 +21,8 @@
 #include <vector>
 
 #include "codec/base/clock.h"
-#include "codec/base/mutex.h"
 #include "codec/base/status.h"
+#include "codec/base/threads/mutex.h"
 #include "vfs/os/descriptor_cache.h"
 #include "vfs/os/posix_file.h"
 

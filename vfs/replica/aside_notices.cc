@@ -1,6 +1,6 @@
 #include "vfs/replica/aside_notices.h"
 
-#include "codec/base/log_queue.h"
+#include "codec/base/log/log_queue.h"
 
 namespace dqlite::vfs {
 

@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "vfs/os/files.h"
 
 namespace dqlite::vfs {

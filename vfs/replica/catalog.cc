@@ -4,7 +4,7 @@
 #include <new>
 #include <utility>
 
-#include "codec/base/log_queue.h"
+#include "codec/base/log/log_queue.h"
 #include "codec/checksum.h"
 #include "codec/fields.h"
 #include "vfs/file/checkpoint_record.h"

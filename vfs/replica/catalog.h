@@ -16,7 +16,7 @@
 #include <string>
 #include <vector>
 
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "vfs/commit/transaction_stage.h"
 #include "vfs/database/database.h"
 #include "vfs/os/files.h"

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <map>
 
-#include "codec/base/log_queue.h"
+#include "codec/base/log/log_queue.h"
 #include "vfs/file/checkpoint_record.h"
 #include "vfs/replica/database_set.h"
 #include "vfs/replica/log_applier.h"

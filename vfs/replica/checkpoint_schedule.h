@@ -33,7 +33,7 @@
 #include <utility>
 
 #include "codec/base/clock.h"
-#include "codec/base/memory_budget.h"
+#include "codec/base/system/memory_budget.h"
 
 namespace dqlite::vfs {
 

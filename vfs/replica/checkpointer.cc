@@ -6,8 +6,8 @@
 #include <utility>
 
 #include "codec/base/clock.h"
-#include "codec/base/large_blocks.h"
-#include "codec/base/log_queue.h"
+#include "codec/base/log/log_queue.h"
+#include "codec/base/system/large_blocks.h"
 #include "codec/command.h"
 #include "vfs/replica/log_applier.h"
 #include "vfs/replica/repairer.h"

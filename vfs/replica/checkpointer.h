@@ -16,9 +16,9 @@
 #include <vector>
 
 #include "codec/base/clock.h"
-#include "codec/base/mutex.h"
 #include "codec/base/status.h"
-#include "codec/base/worker.h"
+#include "codec/base/threads/mutex.h"
+#include "codec/base/threads/worker.h"
 #include "vfs/replica/checkpoint_schedule.h"
 #include "vfs/replica/replication.h"
 

@@ -9,8 +9,8 @@
 #include <utility>
 #include <vector>
 
-#include "codec/base/mutex.h"
-#include "codec/base/node_files.h"
+#include "codec/base/io/node_files.h"
+#include "codec/base/threads/mutex.h"
 #include "vfs/database/database.h"
 #include "vfs/database/transaction_limits.h"
 #include "vfs/file/directory_tree.h"

@@ -1,8 +1,8 @@
 #include "vfs/replica/database_set.h"
 
 #include "codec/base/clock.h"
-#include "codec/base/log_queue.h"
-#include "codec/base/node_files.h"
+#include "codec/base/io/node_files.h"
+#include "codec/base/log/log_queue.h"
 #include "codec/command.h"
 #include "vfs/database/moved_file.h"
 

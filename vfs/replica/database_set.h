@@ -13,7 +13,7 @@
 #include <utility>
 
 #include "codec/base/clock.h"
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "vfs/replica/database_directory.h"
 #include "vfs/replica/dropped_copies.h"
 #include "vfs/replica/node_permissions.h"

@@ -1,8 +1,8 @@
 // The part of DatabaseSet that loads the databases, and handles those whose files are lost, changed or outdated.
 #include <utility>
 
-#include "codec/base/log_queue.h"
-#include "codec/base/quoting.h"
+#include "codec/base/log/log_queue.h"
+#include "codec/base/text/quoting.h"
 #include "vfs/file/checkpoint_record.h"
 #include "vfs/replica/database_set.h"
 

@@ -5,8 +5,8 @@
 #include <string_view>
 #include <vector>
 
-#include "codec/base/log_queue.h"
-#include "codec/base/quoting.h"
+#include "codec/base/log/log_queue.h"
+#include "codec/base/text/quoting.h"
 #include "codec/fields.h"
 #include "vfs/database/backup.h"
 #include "vfs/file/move_aside.h"

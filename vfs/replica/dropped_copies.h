@@ -20,7 +20,7 @@
 #include <vector>
 
 #include "codec/base/clock.h"
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "codec/command.h"
 #include "vfs/commit/replicator.h"
 #include "vfs/replica/catalog.h"

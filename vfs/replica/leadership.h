@@ -6,8 +6,8 @@
 #include <atomic>
 #include <functional>
 
-#include "codec/base/mutex.h"
-#include "codec/base/worker.h"
+#include "codec/base/threads/mutex.h"
+#include "codec/base/threads/worker.h"
 #include "vfs/commit/replicator.h"
 #include "vfs/lock/failover_grace.h"
 #include "vfs/replica/catalog.h"

@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <new>
 
-#include "codec/base/check_evidence.h"
-#include "codec/base/log_queue.h"
-#include "codec/base/memory_budget.h"
+#include "codec/base/log/check_evidence.h"
+#include "codec/base/log/log_queue.h"
+#include "codec/base/system/memory_budget.h"
 #include "vfs/replica/checkpointer.h"
 #include "vfs/replica/database_set.h"
 #include "vfs/replica/repairer.h"

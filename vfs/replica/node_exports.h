@@ -14,8 +14,8 @@
 #include <vector>
 
 #include "codec/base/clock.h"
-#include "codec/base/mutex.h"
-#include "codec/base/worker.h"
+#include "codec/base/threads/mutex.h"
+#include "codec/base/threads/worker.h"
 #include "vfs/database/state_reader.h"
 
 namespace dqlite::vfs {

@@ -10,10 +10,10 @@
 #include <cstring>
 #include <optional>
 
-#include "codec/base/file_access.h"
-#include "codec/base/log_queue.h"
-#include "codec/base/node_files.h"
-#include "codec/base/posix_io.h"
+#include "codec/base/io/file_access.h"
+#include "codec/base/io/node_files.h"
+#include "codec/base/io/posix_io.h"
+#include "codec/base/log/log_queue.h"
 #include "codec/command.h"
 #include "codec/fields.h"
 #include "codec/file_store.h"

@@ -15,9 +15,9 @@
 #include <set>
 #include <string>
 
-#include "codec/base/file_access.h"
-#include "codec/base/mutex.h"
+#include "codec/base/io/file_access.h"
 #include "codec/base/status.h"
+#include "codec/base/threads/mutex.h"
 #include "codec/bytes.h"
 #include "vfs/commit/replicator.h"
 #include "vfs/file/directory_tree.h"

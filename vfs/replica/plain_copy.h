@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 #include "vfs/file/checkpoint_record.h"
 
 namespace dqlite::vfs {

@@ -4,9 +4,9 @@
 #include <new>
 #include <utility>
 
-#include "codec/base/amount_text.h"
 #include "codec/base/clock.h"
-#include "codec/base/log_queue.h"
+#include "codec/base/log/log_queue.h"
+#include "codec/base/text/amount_text.h"
 #include "vfs/os/launcher.h"
 #include "vfs/replica/database_set.h"
 #include "vfs/replica/resync.h"

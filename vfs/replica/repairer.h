@@ -23,8 +23,8 @@
 #include <vector>
 
 #include "codec/base/clock.h"
-#include "codec/base/mutex.h"
-#include "codec/base/worker.h"
+#include "codec/base/threads/mutex.h"
+#include "codec/base/threads/worker.h"
 #include "vfs/replica/catalog_check.h"
 #include "vfs/replica/verification.h"
 

@@ -7,8 +7,8 @@
 #include <atomic>
 #include <vector>
 
-#include "codec/base/mutex.h"
-#include "codec/base/worker.h"
+#include "codec/base/threads/mutex.h"
+#include "codec/base/threads/worker.h"
 #include "vfs/replica/state_export.h"
 #include "vfs/replica/verification.h"
 

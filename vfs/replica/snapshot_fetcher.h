@@ -6,8 +6,8 @@
 #include <memory>
 #include <optional>
 
-#include "codec/base/mutex.h"
-#include "codec/base/worker.h"
+#include "codec/base/threads/mutex.h"
+#include "codec/base/threads/worker.h"
 #include "vfs/replica/snapshot_header.h"
 #include "vfs/replica/staged_copy.h"
 #include "vfs/replica/staging_area.h"

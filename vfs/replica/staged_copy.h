@@ -20,7 +20,7 @@
 #include <string>
 #include <vector>
 
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 #include "vfs/database/database.h"
 #include "vfs/replica/plain_copy.h"
 

@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "codec/base/clock.h"
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "vfs/database/state_reader.h"
 #include "vfs/replica/verification.h"
 

@@ -9,9 +9,9 @@
 #include <string_view>
 #include <utility>
 
-#include "codec/base/check_evidence.h"
-#include "codec/base/log_queue.h"
-#include "codec/base/quoting.h"
+#include "codec/base/log/check_evidence.h"
+#include "codec/base/log/log_queue.h"
+#include "codec/base/text/quoting.h"
 #include "codec/checksum.h"
 #include "codec/command.h"
 #include "vfs/file/file_header.h"

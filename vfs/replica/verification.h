@@ -43,7 +43,7 @@
 #include <variant>
 #include <vector>
 
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 #include "vfs/database/database.h"
 
 namespace dqlite::vfs {

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "codec/base/node_files.h"
+#include "codec/base/io/node_files.h"
 #include "vfs/access/database_identity.h"
 #include "vfs/database/dropped_error.h"
 #include "vfs/file/file_lock.h"

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "codec/base/address_space.h"
-#include "codec/base/descriptor_table.h"
+#include "codec/base/io/descriptor_table.h"
+#include "codec/base/system/address_space.h"
 #include "vfs/access/remote_commit.h"
 #include "vfs/sharing/guest_database.h"
 #include "vfs/sharing/shared_state.h"

@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "codec/base/clock.h"
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 #include "vfs/access/lease_client.h"
 #include "vfs/access/node_access.h"
 #include "vfs/access/weak_map.h"

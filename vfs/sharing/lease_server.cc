@@ -9,10 +9,10 @@
 #include <memory>
 #include <system_error>
 
-#include "codec/base/large_blocks.h"
-#include "codec/base/log_queue.h"
-#include "codec/base/memory_retry.h"
-#include "codec/base/thread.h"
+#include "codec/base/log/log_queue.h"
+#include "codec/base/system/large_blocks.h"
+#include "codec/base/threads/memory_retry.h"
+#include "codec/base/threads/thread.h"
 #include "codec/command.h"
 #include "vfs/access/database_identity.h"
 #include "vfs/replica/checkpointer.h"

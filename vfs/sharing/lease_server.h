@@ -9,7 +9,7 @@
 #include <string>
 #include <thread>
 
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 #include "vfs/link/link.h"
 #include "vfs/sharing/guest_refusals.h"
 #include "vfs/sharing/lease_table.h"

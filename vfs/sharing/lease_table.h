@@ -6,7 +6,7 @@
 #include <map>
 #include <memory>
 
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "vfs/access/host_access.h"
 
 namespace dqlite::vfs {

@@ -8,7 +8,7 @@
 #include <optional>
 #include <vector>
 
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "vfs/file/read_ahead.h"
 #include "vfs/link/link.h"
 #include "vfs/link/link_pool.h"

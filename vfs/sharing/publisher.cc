@@ -7,8 +7,8 @@
 #include <cstring>
 #include <new>
 
-#include "codec/base/address_space.h"
-#include "codec/base/memory_budget.h"
+#include "codec/base/system/address_space.h"
+#include "codec/base/system/memory_budget.h"
 
 namespace dqlite::vfs {
 namespace {

@@ -14,7 +14,7 @@
 #include <optional>
 #include <string>
 
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "vfs/database/database.h"
 #include "vfs/link/link.h"
 #include "vfs/sharing/shared_layout.h"

@@ -14,8 +14,8 @@
 #include <optional>
 #include <utility>
 
-#include "codec/base/address_space.h"
-#include "codec/base/descriptor_table.h"
+#include "codec/base/io/descriptor_table.h"
+#include "codec/base/system/address_space.h"
 
 namespace dqlite::vfs {
 namespace {

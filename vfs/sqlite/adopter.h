@@ -19,7 +19,7 @@
 #include <map>
 #include <string>
 
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "vfs/access/host_access.h"
 #include "vfs/options/open_request.h"
 

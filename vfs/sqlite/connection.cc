@@ -7,12 +7,12 @@
 #include <new>
 #include <utility>
 
-#include "codec/base/log_queue.h"
+#include "codec/base/log/log_queue.h"
 #include "codec/big_endian.h"
 #include "codec/page.h"
 #include "vfs/database/dropped_error.h"
 #include "vfs/options/environment.h"
-#include "vfs/sqlite/call_stack.h"
+#include "vfs/os/call_stack.h"
 #include "vfs/sqlite/commit_probe.h"
 #include "vfs/sqlite/connection_registry.h"
 #include "vfs/sqlite/error_codes.h"

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <thread>
 
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "vfs/sqlite/connection.h"
 
 namespace dqlite::vfs {

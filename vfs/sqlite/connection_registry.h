@@ -6,7 +6,7 @@
 
 #include <vector>
 
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "vfs/os/sqlite_api.h"
 
 namespace dqlite::vfs {

@@ -8,10 +8,10 @@
 #include <new>
 #include <string_view>
 
-#include "codec/base/event_log.h"
 #include "codec/base/fork.h"
-#include "codec/base/log_queue.h"
-#include "codec/base/mutex.h"
+#include "codec/base/log/event_log.h"
+#include "codec/base/log/log_queue.h"
+#include "codec/base/threads/mutex.h"
 #include "vfs/os/launcher.h"
 #include "vfs/sqlite/sqlite_handle.h"
 

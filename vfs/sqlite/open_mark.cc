@@ -7,7 +7,7 @@
 #include <cstdint>
 
 #include "codec/base/fork.h"
-#include "codec/base/node_files.h"
+#include "codec/base/io/node_files.h"
 #include "codec/checksum.h"
 #include "vfs/os/files.h"
 

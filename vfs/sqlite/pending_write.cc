@@ -4,7 +4,7 @@
 #include <memory>
 #include <utility>
 
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "codec/big_endian.h"
 #include "codec/page.h"
 #include "vfs/access/lease.h"

@@ -13,9 +13,9 @@
 #include <string_view>
 
 #include "codec/base/fork.h"
-#include "codec/base/log_queue.h"
-#include "codec/base/mutex.h"
-#include "codec/base/node_files.h"
+#include "codec/base/io/node_files.h"
+#include "codec/base/log/log_queue.h"
+#include "codec/base/threads/mutex.h"
 #include "vfs/options/environment.h"
 #include "vfs/options/path_values.h"
 #include "vfs/os/launcher.h"

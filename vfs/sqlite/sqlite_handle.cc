@@ -8,7 +8,7 @@
 #include <memory>
 #include <utility>
 
-#include "codec/base/sql_words.h"
+#include "codec/base/text/sql_words.h"
 #include "vfs/os/routine_slots.h"
 #include "vfs/sqlite/error_codes.h"
 

@@ -9,7 +9,7 @@
 #include <utility>
 
 #include "codec/base/fork.h"
-#include "codec/base/memory_retry.h"
+#include "codec/base/threads/memory_retry.h"
 #include "codec/cluster_lock.h"
 #include "codec/command.h"
 #include "vfs/options/environment.h"

@@ -5,8 +5,8 @@
 #include <sstream>
 
 #include "codec/base/fork.h"
-#include "codec/base/mutex.h"
-#include "codec/base/sql_words.h"
+#include "codec/base/text/sql_words.h"
+#include "codec/base/threads/mutex.h"
 #include "vfs/file/rollback_journal.h"
 #include "vfs/file/stray_wal.h"
 #include "vfs/os/files.h"

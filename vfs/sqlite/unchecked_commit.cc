@@ -10,10 +10,10 @@
 #include <ctime>
 #include <exception>
 
-#include "codec/base/event_log.h"
-#include "codec/base/node_files.h"
-#include "codec/base/utf8.h"
-#include "vfs/sqlite/call_stack.h"
+#include "codec/base/io/node_files.h"
+#include "codec/base/log/event_log.h"
+#include "codec/base/text/utf8.h"
+#include "vfs/os/call_stack.h"
 #include "vfs/sqlite/error_codes.h"
 #include "vfs/sqlite/sqlite_handle.h"
 

@@ -11,7 +11,7 @@
 #include <string_view>
 #include <utility>
 
-#include "codec/base/name_list.h"
+#include "codec/base/text/name_list.h"
 #include "codec/checksum.h"
 #include "codec/command.h"
 #include "codec/page.h"

@@ -16,7 +16,7 @@
 
 #include "codec/base/clock.h"
 #include "codec/base/status.h"
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 
 namespace dqlite::vfs {
 

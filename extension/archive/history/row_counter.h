@@ -23,7 +23,7 @@
 #include <unordered_map>
 #include <vector>
 
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 #include "extension/archive/history/btree.h"
 #include "vfs/os/files.h"
 

@@ -8,9 +8,9 @@
 #include <string>
 #include <string_view>
 
-#include "codec/base/mutex.h"
 #include "codec/base/status.h"
-#include "codec/base/worker.h"
+#include "codec/base/threads/mutex.h"
+#include "codec/base/threads/worker.h"
 #include "extension/archive/settings/settings.h"
 #include "extension/archive/store/s3_request.h"
 

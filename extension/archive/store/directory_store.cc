@@ -9,11 +9,11 @@
 #include <cstdio>
 #include <optional>
 
-#include "codec/base/descriptor_table.h"
-#include "codec/base/descriptors.h"
-#include "codec/base/file_access.h"
-#include "codec/base/node_files.h"
-#include "codec/base/posix_io.h"
+#include "codec/base/io/descriptor_table.h"
+#include "codec/base/io/descriptors.h"
+#include "codec/base/io/file_access.h"
+#include "codec/base/io/node_files.h"
+#include "codec/base/io/posix_io.h"
 #include "codec/base/random.h"
 #include "extension/archive/store/store.h"
 #include "extension/archive/store/whole_file.h"

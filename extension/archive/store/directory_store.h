@@ -8,7 +8,7 @@
 #include <string>
 #include <utility>
 
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 #include "extension/archive/store/store.h"
 
 namespace dqlite::extension::archive {

@@ -17,9 +17,9 @@
 #include <utility>
 
 #include "codec/base/clock.h"
-#include "codec/base/descriptor_table.h"
-#include "codec/base/descriptors.h"
-#include "codec/base/socket_stream.h"
+#include "codec/base/io/descriptor_table.h"
+#include "codec/base/io/descriptors.h"
+#include "codec/base/net/socket_stream.h"
 #include "extension/archive/store/store.h"
 #include "extension/archive/store/whole_file.h"
 #include "extension/client/host_connector.h"

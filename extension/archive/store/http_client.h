@@ -12,9 +12,9 @@
 #include <string_view>
 #include <vector>
 
-#include "codec/base/mutex.h"
 #include "codec/base/status.h"
-#include "codec/base/worker.h"
+#include "codec/base/threads/mutex.h"
+#include "codec/base/threads/worker.h"
 #include "codec/bytes.h"
 #include "extension/archive/settings/settings.h"
 #include "extension/archive/store/store.h"

@@ -7,7 +7,7 @@
 #include <memory>
 #include <string>
 
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 #include "extension/archive/settings/settings.h"
 #include "extension/archive/store/store.h"
 

@@ -10,7 +10,7 @@
 #include <string_view>
 #include <utility>
 
-#include "codec/base/utf8.h"
+#include "codec/base/text/utf8.h"
 #include "extension/archive/store/store.h"
 #include "raft/tls/symmetric.h"
 #include "vfs/options/settings.h"

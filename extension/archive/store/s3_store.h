@@ -12,7 +12,7 @@
 #include <optional>
 #include <string>
 
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 #include "extension/archive/settings/settings.h"
 #include "extension/archive/store/credentials.h"
 #include "extension/archive/store/http_client.h"

@@ -13,7 +13,7 @@
 #include <string_view>
 
 #include "codec/base/status.h"
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 #include "codec/bytes.h"
 
 namespace dqlite::extension::archive {

@@ -7,9 +7,9 @@
 #include <cerrno>
 #include <cstring>
 
-#include "codec/base/descriptor_table.h"
-#include "codec/base/file_error.h"
-#include "codec/base/posix_io.h"
+#include "codec/base/io/descriptor_table.h"
+#include "codec/base/io/file_error.h"
+#include "codec/base/io/posix_io.h"
 #include "vfs/link/held_descriptor.h"
 
 namespace dqlite::extension::archive {

@@ -6,7 +6,7 @@
 
 #include <string>
 
-#include "codec/base/quoting.h"
+#include "codec/base/text/quoting.h"
 
 namespace dqlite::extension {
 

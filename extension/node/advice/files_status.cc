@@ -6,10 +6,10 @@
 #include <algorithm>
 #include <set>
 
-#include "codec/base/amount_text.h"
-#include "codec/base/node_files.h"
-#include "codec/base/posix_io.h"
-#include "codec/base/utf8.h"
+#include "codec/base/io/node_files.h"
+#include "codec/base/io/posix_io.h"
+#include "codec/base/text/amount_text.h"
+#include "codec/base/text/utf8.h"
 #include "codec/fields.h"
 #include "codec/unprotected_path_text.h"
 #include "extension/archive/settings/utc_time.h"

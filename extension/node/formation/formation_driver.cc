@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <exception>
 
-#include "codec/base/thread.h"
+#include "codec/base/threads/thread.h"
 #include "extension/node/health/node_condition.h"
 #include "extension/node/start/keyless_start.h"
 #include "extension/node/start/start_inspection.h"

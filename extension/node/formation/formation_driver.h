@@ -9,7 +9,7 @@
 #include <optional>
 #include <thread>
 
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "extension/node/formation/formation.h"
 #include "extension/node/formation/founding_restore.h"
 #include "extension/node/start/remembered_parameters.h"

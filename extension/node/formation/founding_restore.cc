@@ -4,7 +4,7 @@
 #include <exception>
 #include <utility>
 
-#include "codec/base/log_queue.h"
+#include "codec/base/log/log_queue.h"
 #include "extension/node/start/archive_survey.h"
 #include "vfs/os/launcher.h"
 

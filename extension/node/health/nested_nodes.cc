@@ -2,8 +2,8 @@
 
 #include <climits>
 
-#include "codec/base/log_queue.h"
-#include "codec/base/node_files.h"
+#include "codec/base/io/node_files.h"
+#include "codec/base/log/log_queue.h"
 #include "vfs/os/database_path.h"
 #include "vfs/os/files.h"
 

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "codec/base/megabytes.h"
+#include "codec/base/text/megabytes.h"
 #include "raft/net/mtu_probes.h"
 
 namespace dqlite::extension {

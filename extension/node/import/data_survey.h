@@ -9,7 +9,7 @@
 #include <set>
 #include <string>
 
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "extension/node/import/file_checksums.h"
 #include "raft/bootstrap/data_summary.h"
 #include "vfs/sqlite/unreplicated_files.h"

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "codec/base/log_queue.h"
+#include "codec/base/log/log_queue.h"
 #include "codec/fields.h"
 #include "extension/node/health/node_condition.h"
 #include "extension/node/import/guessed_directory.h"

@@ -7,7 +7,7 @@
 #include <functional>
 #include <optional>
 
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 #include "extension/node/formation/formation_driver.h"
 #include "extension/node/import/data_survey.h"
 #include "extension/node/import/reserved_files.h"

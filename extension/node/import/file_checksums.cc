@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "codec/base/log_queue.h"
+#include "codec/base/log/log_queue.h"
 #include "codec/base/random.h"
 #include "codec/checksum.h"
 #include "codec/page.h"

@@ -6,7 +6,7 @@
 #include <map>
 #include <string>
 
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 #include "vfs/os/files.h"
 
 namespace dqlite::extension {

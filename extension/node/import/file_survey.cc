@@ -2,7 +2,7 @@
 
 #include <set>
 
-#include "codec/base/log_queue.h"
+#include "codec/base/log/log_queue.h"
 #include "vfs/options/open_request.h"
 #include "vfs/os/database_path.h"
 #include "vfs/os/launcher.h"

@@ -4,7 +4,7 @@
 #include <optional>
 #include <utility>
 
-#include "codec/base/log_queue.h"
+#include "codec/base/log/log_queue.h"
 #include "codec/command.h"
 #include "codec/fields.h"
 #include "raft/log/node_files.h"

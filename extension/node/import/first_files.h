@@ -17,8 +17,8 @@
 #include <string>
 #include <vector>
 
-#include "codec/base/mutex.h"
-#include "codec/base/worker.h"
+#include "codec/base/threads/mutex.h"
+#include "codec/base/threads/worker.h"
 #include "extension/node/formation/formation_driver.h"
 #include "extension/node/import/first_adoption.h"
 #include "extension/node/import/import_progress.h"

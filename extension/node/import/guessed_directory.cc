@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <filesystem>
 
-#include "codec/base/check_evidence.h"
+#include "codec/base/log/check_evidence.h"
 #include "codec/command.h"
 #include "codec/fields.h"
 #include "vfs/options/environment.h"

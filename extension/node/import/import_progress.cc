@@ -8,8 +8,8 @@
 #include <cstdlib>
 #include <string_view>
 
-#include "codec/base/amount_text.h"
-#include "codec/base/megabytes.h"
+#include "codec/base/text/amount_text.h"
+#include "codec/base/text/megabytes.h"
 #include "vfs/os/launcher.h"
 
 namespace dqlite::extension {

@@ -9,7 +9,7 @@
 #include <string>
 
 #include "codec/base/clock.h"
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 
 namespace dqlite::extension {
 

@@ -18,7 +18,7 @@
 #include <string>
 #include <vector>
 
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "raft/bootstrap/data_summary.h"
 #include "raft/node.h"
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "codec/base/clock.h"
-#include "codec/base/quoting.h"
+#include "codec/base/text/quoting.h"
 #include "codec/command.h"
 #include "codec/fields.h"
 #include "extension/node/health/node_condition.h"

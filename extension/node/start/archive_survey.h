@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 #include "extension/archive/descent.h"
 #include "extension/node/start/start_plan.h"
 

@@ -6,7 +6,7 @@
 
 #include <string>
 
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "extension/archive/descent.h"
 #include "raft/log/identity.h"
 

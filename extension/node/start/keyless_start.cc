@@ -6,7 +6,7 @@
 #include <system_error>
 #include <vector>
 
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 #include "codec/key_choice.h"
 #include "extension/node/start/remembered_parameters.h"
 #include "raft/log/unchanged_disk.h"

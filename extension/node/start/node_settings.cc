@@ -3,7 +3,7 @@
 #include <optional>
 #include <utility>
 
-#include "codec/base/url_secrets.h"
+#include "codec/base/text/url_secrets.h"
 #include "codec/key_choice.h"
 #include "extension/node/start/replica_parameters.h"
 

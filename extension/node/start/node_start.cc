@@ -2,8 +2,8 @@
 
 #include <utility>
 
-#include "codec/base/event_log.h"
-#include "codec/base/log_queue.h"
+#include "codec/base/log/event_log.h"
+#include "codec/base/log/log_queue.h"
 #include "codec/base/random.h"
 #include "extension/archive/restore_plan.h"
 #include "extension/archive/settings/settings.h"

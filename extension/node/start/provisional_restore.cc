@@ -5,7 +5,7 @@
 #include <numeric>
 #include <optional>
 
-#include "codec/base/check_evidence.h"
+#include "codec/base/log/check_evidence.h"
 #include "raft/log/node_files.h"
 #include "vfs/file/changed_file.h"
 #include "vfs/file/directory_tree.h"

@@ -7,7 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "codec/base/log_queue.h"
+#include "codec/base/log/log_queue.h"
 #include "codec/key_choice.h"
 #include "raft/log/node_files.h"
 #include "raft/net/address.h"

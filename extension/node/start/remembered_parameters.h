@@ -19,8 +19,8 @@
 #include <map>
 #include <string>
 
-#include "codec/base/mutex.h"
 #include "codec/base/status.h"
+#include "codec/base/threads/mutex.h"
 #include "raft/log/identity.h"
 #include "raft/tls/keyring.h"
 #include "vfs/options/open_request.h"

@@ -5,7 +5,7 @@
 #include <utility>
 #include <vector>
 
-#include "codec/base/check_evidence.h"
+#include "codec/base/log/check_evidence.h"
 #include "codec/checksum.h"
 #include "codec/command.h"
 #include "codec/page.h"

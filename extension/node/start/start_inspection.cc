@@ -5,7 +5,7 @@
 #include <system_error>
 #include <utility>
 
-#include "codec/base/node_files.h"
+#include "codec/base/io/node_files.h"
 #include "extension/node/start/archive_survey.h"
 #include "extension/node/start/descent_file.h"
 #include "extension/node/start/remembered_parameters.h"

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "codec/base/name_list.h"
-#include "codec/base/quoting.h"
+#include "codec/base/text/name_list.h"
+#include "codec/base/text/quoting.h"
 #include "extension/node/start/remembered_parameters.h"
 #include "raft/net/address.h"
 

@@ -9,9 +9,9 @@
 #include <sstream>
 #include <utility>
 
-#include "codec/base/file_error.h"
-#include "codec/base/node_files.h"
-#include "codec/base/posix_io.h"
+#include "codec/base/io/file_error.h"
+#include "codec/base/io/node_files.h"
+#include "codec/base/io/posix_io.h"
 #include "codec/file_store.h"
 #include "extension/programs/common/installed_files.h"
 

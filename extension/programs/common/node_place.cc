@@ -5,8 +5,8 @@
 
 #include <filesystem>
 
-#include "codec/base/node_files.h"
-#include "codec/base/quoting.h"
+#include "codec/base/io/node_files.h"
+#include "codec/base/text/quoting.h"
 #include "codec/file_store.h"
 #include "vfs/options/path_values.h"
 #include "vfs/options/settings.h"

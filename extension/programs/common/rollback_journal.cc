@@ -2,8 +2,8 @@
 
 #include <fstream>
 
-#include "codec/base/node_files.h"
-#include "codec/base/quoting.h"
+#include "codec/base/io/node_files.h"
+#include "codec/base/text/quoting.h"
 
 namespace dqlite::launcher {
 

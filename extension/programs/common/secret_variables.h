@@ -15,7 +15,7 @@ static inline const char* value_after(const char* variable, const char* prefix) 
 }
 
 /* Returns 1 if `variable`, which is NAME=VALUE, is a setting of dqlite with a secret. The parts of a cluster key are those of
-   is_key_text() in codec/base/key_text.h. */
+   is_key_text() in codec/base/text/key_text.h. */
 static inline int is_secret_setting(const char* variable) {
   const char* tls = value_after(variable, "DQLITE_TLS=");
   const char* archive_key = value_after(variable, "DQLITE_ARCHIVE_KEY=");

@@ -4,7 +4,7 @@
 #include <iostream>
 #include <limits>
 
-#include "codec/base/quoting.h"
+#include "codec/base/text/quoting.h"
 #include "extension/archive/settings/utc_time.h"
 #include "extension/programs/ctl/subcommand.h"
 #include "extension/programs/ctl/terminal.h"

@@ -9,8 +9,8 @@
 #include <thread>
 
 #include "codec/base/clock.h"
-#include "codec/base/quoting.h"
-#include "codec/base/utf8.h"
+#include "codec/base/text/quoting.h"
+#include "codec/base/text/utf8.h"
 #include "codec/cluster_lock.h"
 #include "extension/node/advice/advice.h"
 #include "extension/programs/ctl/moved_program.h"

@@ -2,7 +2,7 @@
 #include <algorithm>
 #include <iostream>
 
-#include "codec/base/quoting.h"
+#include "codec/base/text/quoting.h"
 #include "extension/programs/ctl/setup/token.h"
 #include "extension/programs/ctl/subcommand.h"
 #include "extension/programs/ctl/terminal.h"

@@ -6,7 +6,7 @@
 #include <filesystem>
 #include <iostream>
 
-#include "codec/base/node_files.h"
+#include "codec/base/io/node_files.h"
 #include "codec/file_store.h"
 #include "extension/archive/settings/utc_time.h"
 #include "extension/programs/ctl/files_orders.h"

@@ -7,8 +7,8 @@
 #include <filesystem>
 #include <set>
 
-#include "codec/base/node_files.h"
-#include "codec/base/posix_io.h"
+#include "codec/base/io/node_files.h"
+#include "codec/base/io/posix_io.h"
 #include "codec/file_store.h"
 #include "codec/unprotected_path_text.h"
 #include "extension/programs/run/files/directory.h"

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "codec/base/quoting.h"
-#include "codec/base/url_secrets.h"
+#include "codec/base/text/quoting.h"
+#include "codec/base/text/url_secrets.h"
 #include "codec/separate_node.h"
 #include "extension/programs/common/node_place.h"
 #include "extension/programs/ctl/setup/setup_files.h"

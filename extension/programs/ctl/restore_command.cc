@@ -7,8 +7,8 @@
 #include <filesystem>
 #include <iostream>
 
-#include "codec/base/file_access.h"
-#include "codec/base/quoting.h"
+#include "codec/base/io/file_access.h"
+#include "codec/base/text/quoting.h"
 #include "extension/programs/ctl/spool_file.h"
 #include "extension/programs/ctl/subcommand.h"
 #include "extension/programs/ctl/terminal.h"

@@ -9,8 +9,8 @@
 #include <utility>
 #include <vector>
 
-#include "codec/base/quoting.h"
-#include "codec/base/sql_words.h"
+#include "codec/base/text/quoting.h"
+#include "codec/base/text/sql_words.h"
 #include "extension/programs/ctl/line_input.h"
 #include "extension/programs/ctl/result_text.h"
 #include "extension/programs/ctl/shell_session.h"

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "codec/base/clock.h"
-#include "codec/base/sql_words.h"
+#include "codec/base/text/sql_words.h"
 #include "extension/programs/ctl/terminal.h"
 #include "vfs/options/settings.h"
 

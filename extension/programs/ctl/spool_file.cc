@@ -13,8 +13,8 @@
 #include <filesystem>
 #include <vector>
 
-#include "codec/base/descriptor_table.h"
-#include "codec/base/file_error.h"
+#include "codec/base/io/descriptor_table.h"
+#include "codec/base/io/file_error.h"
 #include "extension/programs/ctl/standard_streams.h"
 #include "vfs/os/scratch_directory.h"
 

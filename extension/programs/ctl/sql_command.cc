@@ -6,8 +6,8 @@
 #include <optional>
 #include <utility>
 
-#include "codec/base/quoting.h"
-#include "codec/base/sql_words.h"
+#include "codec/base/text/quoting.h"
+#include "codec/base/text/sql_words.h"
 #include "extension/programs/ctl/result_text.h"
 #include "extension/programs/ctl/script_input.h"
 #include "extension/programs/ctl/shell.h"

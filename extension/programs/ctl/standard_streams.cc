@@ -10,7 +10,7 @@
 #include <cstring>
 #include <iostream>
 
-#include "codec/base/descriptor_table.h"
+#include "codec/base/io/descriptor_table.h"
 #include "extension/programs/ctl/terminal.h"
 
 namespace dqlite::ctl {

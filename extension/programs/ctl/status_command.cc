@@ -4,7 +4,7 @@
 #include <cstdlib>
 #include <iostream>
 
-#include "codec/base/node_files.h"
+#include "codec/base/io/node_files.h"
 #include "codec/setup_warning.h"
 #include "extension/node/advice/advice.h"
 #include "extension/node/json_text.h"

@@ -3,8 +3,8 @@
 #include <iostream>
 #include <limits>
 
-#include "codec/base/quoting.h"
-#include "codec/base/utf8.h"
+#include "codec/base/text/quoting.h"
+#include "codec/base/text/utf8.h"
 #include "extension/programs/ctl/standard_streams.h"
 #include "extension/programs/ctl/terminal.h"
 #include "vfs/options/settings.h"

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "codec/base/utf8.h"
+#include "codec/base/text/utf8.h"
 
 namespace dqlite::ctl {
 

@@ -7,7 +7,7 @@
 #include <cstdlib>
 #include <vector>
 
-#include "codec/base/quoting.h"
+#include "codec/base/text/quoting.h"
 #include "codec/file_store.h"
 #include "extension/archive/settings/variable_names.h"
 #include "extension/node/json_text.h"

@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "codec/base/clock.h"
-#include "codec/base/utf8.h"
+#include "codec/base/text/utf8.h"
 
 namespace dqlite::ctl {
 namespace {

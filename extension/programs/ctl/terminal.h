@@ -8,8 +8,8 @@
 #include <thread>
 #include <utility>
 
-#include "codec/base/mutex.h"
 #include "codec/base/status.h"
+#include "codec/base/threads/mutex.h"
 
 namespace dqlite::ctl {
 

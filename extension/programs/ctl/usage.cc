@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "codec/base/quoting.h"
+#include "codec/base/text/quoting.h"
 #include "extension/programs/ctl/wording.h"
 #include "vfs/os/database_path.h"
 

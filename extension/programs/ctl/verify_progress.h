@@ -5,7 +5,7 @@
 #include <string>
 
 #include "codec/base/clock.h"
-#include "codec/base/megabytes.h"
+#include "codec/base/text/megabytes.h"
 #include "extension/programs/ctl/target.h"
 
 namespace dqlite::ctl {

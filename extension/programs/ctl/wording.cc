@@ -6,7 +6,7 @@
 #include <span>
 #include <utility>
 
-#include "codec/base/quoting.h"
+#include "codec/base/text/quoting.h"
 #include "vfs/options/parameter_names.h"
 #include "vfs/options/similar_names.h"
 

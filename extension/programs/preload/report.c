@@ -6,8 +6,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "codec/base/journal.h"
-#include "codec/base/utf8_character.h"
+#include "codec/base/log/journal.h"
+#include "codec/base/text/utf8_character.h"
 
 /* Without a limit, a program with a file for each customer would flood standard error. */
 enum { kMaxReportedFiles = 8 };
@@ -24,7 +24,8 @@ int is_first_report_of(const char* path) {
   const uint64_t hash = hash_of(path);
   for (int i = 0; i < kMaxReportedFiles; i++) {
     uint64_t found = 0;
-    if (__atomic_compare_exchange_n(&reported[i], &found, hash, 0, __ATOMIC_RELAXED, __ATOMIC_RELAXED)) return 1;
+    if (__atomic_compare_exchange_n(&reported[i], &found, hash, 0, __ATOMIC_RELAXED, __ATOMIC_RELAXED))
+      return 1;
     if (found == hash) return 0;
   }
   return 0;

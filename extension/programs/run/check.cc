@@ -8,7 +8,7 @@
 #include <fstream>
 #include <iostream>
 
-#include "codec/base/utf8.h"
+#include "codec/base/text/utf8.h"
 #include "extension/application_sqlite.h"
 #include "extension/open_plan.h"
 #include "extension/programs/common/installed_files.h"

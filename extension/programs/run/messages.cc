@@ -7,7 +7,7 @@
 #include <cstring>
 #include <iostream>
 
-#include "codec/base/utf8.h"
+#include "codec/base/text/utf8.h"
 
 namespace dqlite::launcher {
 namespace {

@@ -3,7 +3,7 @@
 
 #include <string>
 
-#include "codec/base/journal.h"
+#include "codec/base/log/journal.h"
 #include "codec/base/status.h"
 
 namespace dqlite::launcher {

@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <cstdlib>
 
-#include "codec/base/quoting.h"
+#include "codec/base/text/quoting.h"
 #include "extension/programs/common/installed_files.h"
 #include "extension/programs/run/messages.h"
 #include "vfs/options/parameter_names.h"

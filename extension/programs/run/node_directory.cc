@@ -7,9 +7,9 @@
 #include <cstring>
 #include <filesystem>
 
-#include "codec/base/node_files.h"
-#include "codec/base/quoting.h"
-#include "codec/base/standard_streams.h"
+#include "codec/base/io/node_files.h"
+#include "codec/base/io/standard_streams.h"
+#include "codec/base/text/quoting.h"
 #include "codec/cluster_lock.h"
 #include "codec/separate_node.h"
 #include "extension/programs/common/node_place.h"

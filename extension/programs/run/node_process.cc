@@ -17,7 +17,7 @@
 #include <thread>
 
 #include "codec/base/clock.h"
-#include "codec/base/utf8.h"
+#include "codec/base/text/utf8.h"
 #include "codec/file_store.h"
 #include "extension/programs/common/installed_files.h"
 #include "extension/programs/common/own_address.h"

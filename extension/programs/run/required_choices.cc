@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <fstream>
 
-#include "codec/base/quoting.h"
+#include "codec/base/text/quoting.h"
 #include "codec/cluster_lock.h"
 #include "extension/programs/common/command_line.h"
 

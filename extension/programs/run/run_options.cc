@@ -6,7 +6,7 @@
 #include <sstream>
 #include <string_view>
 
-#include "codec/base/quoting.h"
+#include "codec/base/text/quoting.h"
 #include "extension/archive/settings/settings.h"
 #include "extension/programs/common/command_line.h"
 #include "extension/programs/common/node_place.h"

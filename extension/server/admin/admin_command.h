@@ -12,7 +12,7 @@
 
 #include "codec/base/clock.h"
 #include "codec/base/status.h"
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 #include "extension/node/health/node_condition.h"
 #include "extension/node/local_node.h"
 

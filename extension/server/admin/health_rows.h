@@ -4,7 +4,7 @@
 // it knows itself. No step needs a leader or a majority. Any thread that may block.
 #pragma once
 
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 #include "codec/client_response.h"
 #include "extension/client/remote_node.h"
 #include "extension/server/admin/admin_command.h"

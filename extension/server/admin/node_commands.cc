@@ -5,7 +5,7 @@
 #include <filesystem>
 #include <list>
 
-#include "codec/base/name_list.h"
+#include "codec/base/text/name_list.h"
 #include "codec/command.h"
 #include "extension/archive/archiver.h"
 #include "extension/archive/restore_plan.h"

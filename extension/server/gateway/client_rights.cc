@@ -6,7 +6,7 @@
 #include <cstdlib>
 #include <span>
 
-#include "codec/base/sql_words.h"
+#include "codec/base/text/sql_words.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
 namespace dqlite::extension {

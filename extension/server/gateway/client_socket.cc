@@ -10,7 +10,7 @@
 #include <algorithm>
 #include <cerrno>
 
-#include "codec/base/descriptor_table.h"
+#include "codec/base/io/descriptor_table.h"
 
 namespace dqlite::extension {
 namespace {

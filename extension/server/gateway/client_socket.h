@@ -7,7 +7,7 @@
 
 #include <atomic>
 
-#include "codec/base/descriptors.h"
+#include "codec/base/io/descriptors.h"
 #include "codec/client_request.h"
 #include "extension/server/gateway/service.h"
 #include "raft/net/client_arrival.h"

@@ -10,7 +10,7 @@
 #include <map>
 #include <string>
 
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "extension/node/local_node.h"
 #include "extension/server/gateway/client_socket.h"
 #include "extension/server/gateway/failure.h"

@@ -11,7 +11,7 @@
 #include <set>
 #include <vector>
 
-#include "codec/base/descriptor_table.h"
+#include "codec/base/io/descriptor_table.h"
 #include "extension/node/file_stores.h"
 #include "vfs/database/backup.h"
 #include "vfs/file/changed_file.h"

@@ -11,9 +11,9 @@
 #include <new>
 #include <thread>
 
-#include "codec/base/descriptor_table.h"
-#include "codec/base/log_queue.h"
-#include "codec/base/thread.h"
+#include "codec/base/io/descriptor_table.h"
+#include "codec/base/log/log_queue.h"
+#include "codec/base/threads/thread.h"
 #include "extension/node/start/backoff.h"
 #include "extension/server/gateway/client_database.h"
 #include "extension/server/gateway/cluster_requests.h"

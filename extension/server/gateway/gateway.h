@@ -9,8 +9,8 @@
 #include <set>
 
 #include "codec/base/clock.h"
-#include "codec/base/mutex.h"
 #include "codec/base/status.h"
+#include "codec/base/threads/mutex.h"
 #include "extension/node/local_node.h"
 #include "extension/server/gateway/client_socket.h"
 #include "extension/server/gateway/cluster_requests.h"

@@ -7,7 +7,7 @@
 #include <new>
 
 #include "codec/base/fork.h"
-#include "codec/base/thread.h"
+#include "codec/base/threads/thread.h"
 #include "extension/server/gateway/client_database.h"
 #include "extension/server/gateway/gateway.h"
 

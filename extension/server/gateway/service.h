@@ -10,7 +10,7 @@
 #include <atomic>
 
 #include "codec/base/clock.h"
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 
 namespace dqlite::extension {
 

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <initializer_list>
 
-#include "codec/base/sql_words.h"
+#include "codec/base/text/sql_words.h"
 #include "vfs/os/sqlite_api.h"
 #include "vfs/sqlite/sqlite_handle.h"
 

@@ -5,7 +5,7 @@
 #include <string_view>
 #include <utility>
 
-#include "codec/base/utf8.h"
+#include "codec/base/text/utf8.h"
 #include "extension/node/health/node_condition.h"
 #include "extension/node/json_text.h"
 #include "extension/server/admin/lock_commands.h"

@@ -3,7 +3,7 @@
 #include <string_view>
 #include <utility>
 
-#include "codec/base/utf8.h"
+#include "codec/base/text/utf8.h"
 #include "extension/archive/archiver.h"
 #include "extension/node/advice/files_status.h"
 #include "extension/node/health/node_condition.h"

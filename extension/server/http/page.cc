@@ -2,7 +2,7 @@
 #include <map>
 #include <vector>
 
-#include "codec/base/utf8.h"
+#include "codec/base/text/utf8.h"
 #include "extension/archive/archiver.h"
 #include "extension/node/advice/files_status.h"
 #include "extension/node/health/failover.h"

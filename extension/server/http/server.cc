@@ -10,11 +10,11 @@
 #include <system_error>
 #include <vector>
 
-#include "codec/base/descriptor_table.h"
 #include "codec/base/fork.h"
-#include "codec/base/log_queue.h"
-#include "codec/base/memory_retry.h"
-#include "codec/base/thread.h"
+#include "codec/base/io/descriptor_table.h"
+#include "codec/base/log/log_queue.h"
+#include "codec/base/threads/memory_retry.h"
+#include "codec/base/threads/thread.h"
 #include "extension/node/start/backoff.h"
 #include "raft/net/address.h"
 #include "raft/net/listener.h"

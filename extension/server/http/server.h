@@ -15,8 +15,8 @@
 #include <thread>
 
 #include "codec/base/clock.h"
-#include "codec/base/mutex.h"
 #include "codec/base/status.h"
+#include "codec/base/threads/mutex.h"
 #include "codec/bytes.h"
 #include "extension/server/http/message.h"
 #include "vfs/link/held_descriptor.h"

@@ -7,10 +7,10 @@
 #include <exception>
 #include <thread>
 
-#include "codec/base/log_queue.h"
-#include "codec/base/memory_retry.h"
-#include "codec/base/node_files.h"
-#include "codec/base/thread.h"
+#include "codec/base/io/node_files.h"
+#include "codec/base/log/log_queue.h"
+#include "codec/base/threads/memory_retry.h"
+#include "codec/base/threads/thread.h"
 #include "extension/node/health/node_condition.h"
 #include "extension/node/start/backoff.h"
 #include "extension/server/process/process_handlers.h"

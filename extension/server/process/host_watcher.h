@@ -15,8 +15,8 @@
 #include <string>
 #include <vector>
 
-#include "codec/base/mutex.h"
-#include "codec/base/worker.h"
+#include "codec/base/threads/mutex.h"
+#include "codec/base/threads/worker.h"
 #include "extension/server/process/node_server.h"
 #include "extension/server/sharing/generation_file.h"
 #include "extension/server/sharing/guest_socket.h"

@@ -14,8 +14,8 @@
 #include <thread>
 #include <utility>
 
-#include "codec/base/descriptor_table.h"
-#include "codec/base/node_files.h"
+#include "codec/base/io/descriptor_table.h"
+#include "codec/base/io/node_files.h"
 #include "extension/server/process/host_watcher.h"
 #include "extension/server/process/node_server.h"
 

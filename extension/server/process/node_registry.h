@@ -1,7 +1,7 @@
 // All nodes of this process, one for each directory. The first open of a database starts the node of its
 // directory, or attaches to the process that runs it. Either lasts until the process exits, or until nobody uses the
 // node and it is stopped, its directory is gone, or resources are short (unused_node_limit.h). It also ends if the
-// program closes its descriptors (codec/base/descriptor_table.h). The thread `dqlite-sweep` and each start of a node check that.
+// program closes its descriptors (codec/base/io/descriptor_table.h). The thread `dqlite-sweep` and each start of a node check that.
 //
 // The VFS asks for the node of a database (vfs::NodeProvider), SQL functions for that of a connection, and
 // the handlers of exit() and fork() for all of them. Any thread. The registry and the nodes that are in use are
@@ -15,7 +15,7 @@
 #include <string>
 #include <vector>
 
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "extension/server/process/ended_nodes.h"
 #include "extension/server/process/node_entry.h"
 #include "vfs/sqlite/sqlite_vfs.h"

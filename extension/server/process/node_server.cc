@@ -2,9 +2,9 @@
 
 #include <exception>
 
-#include "codec/base/descriptor_table.h"
-#include "codec/base/memory_retry.h"
-#include "codec/base/thread.h"
+#include "codec/base/io/descriptor_table.h"
+#include "codec/base/threads/memory_retry.h"
+#include "codec/base/threads/thread.h"
 #include "extension/node/leader_dialer.h"
 #include "vfs/replica/checkpointer.h"
 

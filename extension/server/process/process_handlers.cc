@@ -8,8 +8,8 @@
 #include <memory>
 
 #include "codec/base/clock.h"
-#include "codec/base/event_log.h"
 #include "codec/base/fork.h"
+#include "codec/base/log/event_log.h"
 #include "extension/server/process/node_registry.h"
 #include "raft/log/disk.h"
 #include "vfs/link/held_descriptor.h"

@@ -8,7 +8,7 @@
 #include <csignal>
 
 #include "codec/base/fork.h"
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 
 namespace dqlite::extension {
 namespace {

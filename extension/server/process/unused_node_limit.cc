@@ -6,9 +6,9 @@
 #include <algorithm>
 #include <cerrno>
 
-#include "codec/base/descriptor_table.h"
-#include "codec/base/memory_budget.h"
-#include "codec/base/posix_io.h"
+#include "codec/base/io/descriptor_table.h"
+#include "codec/base/io/posix_io.h"
+#include "codec/base/system/memory_budget.h"
 #include "raft/net/libuv_calls.h"
 
 namespace dqlite::extension {

@@ -9,10 +9,10 @@
 #include <cerrno>
 #include <cstring>
 
-#include "codec/base/file_error.h"
 #include "codec/base/fork.h"
-#include "codec/base/node_files.h"
-#include "codec/base/posix_io.h"
+#include "codec/base/io/file_error.h"
+#include "codec/base/io/node_files.h"
+#include "codec/base/io/posix_io.h"
 
 namespace dqlite::extension {
 namespace {

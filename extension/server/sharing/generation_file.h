@@ -15,8 +15,8 @@
 #include <string>
 #include <vector>
 
-#include "codec/base/mutex.h"
 #include "codec/base/status.h"
+#include "codec/base/threads/mutex.h"
 #include "extension/server/sharing/resignation.h"
 #include "vfs/link/held_descriptor.h"
 

@@ -10,14 +10,14 @@
 #include <string_view>
 #include <system_error>
 
-#include "codec/base/descriptor_table.h"
-#include "codec/base/descriptors.h"
-#include "codec/base/file_error.h"
 #include "codec/base/fork.h"
-#include "codec/base/memory_retry.h"
-#include "codec/base/node_files.h"
-#include "codec/base/thread.h"
-#include "codec/base/unix_socket.h"
+#include "codec/base/io/descriptor_table.h"
+#include "codec/base/io/descriptors.h"
+#include "codec/base/io/file_error.h"
+#include "codec/base/io/node_files.h"
+#include "codec/base/net/unix_socket.h"
+#include "codec/base/threads/memory_retry.h"
+#include "codec/base/threads/thread.h"
 #include "raft/log/directory_lock.h"
 
 namespace dqlite::extension {

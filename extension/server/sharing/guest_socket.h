@@ -12,7 +12,7 @@
 #include <string>
 #include <thread>
 
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "extension/server/sharing/generation_file.h"
 #include "vfs/link/held_descriptor.h"
 #include "vfs/link/link_pool.h"

@@ -4,7 +4,7 @@
 
 #include <string>
 
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 #include "extension/node/local_node.h"
 #include "vfs/options/open_request.h"
 #include "vfs/sharing/guest_node.h"

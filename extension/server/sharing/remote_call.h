@@ -7,7 +7,7 @@
 // codec/fields.h.
 #pragma once
 
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 #include "codec/bytes.h"
 #include "extension/server/admin/admin_command.h"
 #include "vfs/sharing/guest_node.h"

@@ -7,8 +7,8 @@
 #include <algorithm>
 #include <vector>
 
-#include "codec/base/descriptor_table.h"
 #include "codec/base/fork.h"
+#include "codec/base/io/descriptor_table.h"
 #include "raft/net/address.h"
 
 namespace dqlite::extension {

@@ -4,7 +4,7 @@
 
 #include <vector>
 
-#include "codec/base/check_evidence.h"
+#include "codec/base/log/check_evidence.h"
 
 using dqlite::Checks;
 using dqlite::Code;

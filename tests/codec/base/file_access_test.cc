@@ -1,5 +1,5 @@
 // Who may write a file, and how another file gets the same users.
-#include "codec/base/file_access.h"
+#include "codec/base/io/file_access.h"
 
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -7,7 +7,7 @@
 
 #include <filesystem>
 
-#include "codec/base/node_files.h"
+#include "codec/base/io/node_files.h"
 #include "tests/lib/temporary_directory.h"
 
 // CppUTest comes last, since it redefines `new`.

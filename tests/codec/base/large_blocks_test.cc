@@ -1,6 +1,6 @@
 // Large blocks of memory: how they are allocated, how many are kept for reuse, and that the rest goes back to
 // the system.
-#include "codec/base/large_blocks.h"
+#include "codec/base/system/large_blocks.h"
 
 #include <sys/mman.h>
 #include <sys/wait.h>

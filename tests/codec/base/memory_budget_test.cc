@@ -1,5 +1,5 @@
 // The memory limit of a machine or a cgroup, and the sizes of buffers under it.
-#include "codec/base/memory_budget.h"
+#include "codec/base/system/memory_budget.h"
 
 #include <filesystem>
 #include <fstream>

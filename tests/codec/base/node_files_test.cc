@@ -1,6 +1,6 @@
 // Files of a node: those that root creates belong to the directory's owner, no link is followed, and a few
 // descriptors are reserved for times when the process has none left.
-#include "codec/base/node_files.h"
+#include "codec/base/io/node_files.h"
 
 #include <fcntl.h>
 #include <sys/resource.h>
@@ -12,7 +12,7 @@
 #include <string>
 #include <vector>
 
-#include "codec/base/descriptors.h"
+#include "codec/base/io/descriptors.h"
 #include "tests/lib/sanitizers.h"
 #include "tests/lib/skip.h"
 #include "tests/lib/temporary_directory.h"

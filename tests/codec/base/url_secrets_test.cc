@@ -1,4 +1,4 @@
-#include "codec/base/url_secrets.h"
+#include "codec/base/text/url_secrets.h"
 
 #include <utility>
 

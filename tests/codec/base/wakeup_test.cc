@@ -1,4 +1,4 @@
-#include "codec/base/wakeup.h"
+#include "codec/base/threads/wakeup.h"
 
 #include <CppUTest/TestHarness.h>
 

@@ -1,4 +1,4 @@
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 
 #include <CppUTest/TestHarness.h>
 #include <pthread.h>

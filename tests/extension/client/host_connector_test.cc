@@ -2,7 +2,7 @@
 #include "extension/client/host_connector.h"
 
 #include "codec/base/clock.h"
-#include "codec/base/descriptor_table.h"
+#include "codec/base/io/descriptor_table.h"
 
 // clang-format off
 #include <arpa/inet.h>

@@ -1,6 +1,6 @@
 #include "raft/log/node_files.h"
 
-#include "codec/base/log_queue.h"
+#include "codec/base/log/log_queue.h"
 #include "tests/raft/log/check.h"
 
 using namespace dqlite;

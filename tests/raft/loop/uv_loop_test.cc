@@ -4,7 +4,7 @@
 #include <semaphore>
 #include <thread>
 
-#include "codec/base/wakeup.h"
+#include "codec/base/threads/wakeup.h"
 #include "tests/raft/node/test_node.h"
 
 using namespace dqlite;

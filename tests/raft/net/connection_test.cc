@@ -5,7 +5,7 @@
 
 #include <chrono>
 
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "tests/raft/net/silent_listener.h"
 
 using namespace dqlite;

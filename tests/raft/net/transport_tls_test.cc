@@ -5,7 +5,7 @@
 #include <cstdlib>
 #include <list>
 
-#include "codec/base/log_queue.h"
+#include "codec/base/log/log_queue.h"
 #include "codec/client_response.h"
 #include "tests/raft/net/transport_fixture.h"
 #include "tests/raft/tls/key_folder.h"

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <new>
 
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "codec/checksum.h"
 
 namespace dqlite::raft {

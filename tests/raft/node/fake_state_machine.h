@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 #include "raft/state_machine.h"
 
 namespace dqlite::raft {

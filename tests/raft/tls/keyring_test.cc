@@ -6,7 +6,7 @@
 
 #include <filesystem>
 
-#include "codec/base/log_queue.h"
+#include "codec/base/log/log_queue.h"
 #include "tests/raft/tls/key_folder.h"
 
 using namespace dqlite;

@@ -3,7 +3,7 @@
 
 #include <thread>
 
-#include "codec/base/log_queue.h"
+#include "codec/base/log/log_queue.h"
 #include "tests/lib/fault_file_system.h"
 #include "tests/vfs/database_image.h"
 

@@ -1,6 +1,6 @@
 // Transactions on a follower, and in a guest of one. `host` leads.
 
-#include "codec/base/log_queue.h"
+#include "codec/base/log/log_queue.h"
 #include "tests/vfs/sharing/machines.h"
 
 using namespace dqlite;

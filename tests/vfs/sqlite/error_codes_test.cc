@@ -6,7 +6,7 @@
 #include <cstdarg>
 #include <utility>
 
-#include "codec/base/log_queue.h"
+#include "codec/base/log/log_queue.h"
 #include "tests/vfs/fixture.h"
 
 using namespace dqlite;

@@ -5,7 +5,7 @@
 #include <fstream>
 
 #include "tests/vfs/fixture.h"
-#include "vfs/sqlite/call_stack.h"
+#include "vfs/os/call_stack.h"
 
 using namespace dqlite;
 using namespace dqlite::vfs;

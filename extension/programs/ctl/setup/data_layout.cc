@@ -10,10 +10,10 @@
 #include <ranges>
 #include <sstream>
 
-#include "codec/base/node_files.h"
-#include "codec/base/posix_io.h"
-#include "codec/base/quoting.h"
-#include "codec/base/utf8.h"
+#include "codec/base/io/node_files.h"
+#include "codec/base/io/posix_io.h"
+#include "codec/base/text/quoting.h"
+#include "codec/base/text/utf8.h"
 #include "extension/programs/ctl/setup/local_processes.h"
 #include "extension/programs/ctl/setup/setup_files.h"
 #include "vfs/options/path_values.h"

@@ -8,7 +8,7 @@
 #include <algorithm>
 #include <cerrno>
 
-#include "codec/base/key_text.h"
+#include "codec/base/text/key_text.h"
 #include "extension/programs/common/own_address.h"
 #include "extension/programs/ctl/target.h"
 

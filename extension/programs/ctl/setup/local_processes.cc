@@ -15,7 +15,7 @@
 #include <set>
 #include <sstream>
 
-#include "codec/base/posix_io.h"
+#include "codec/base/io/posix_io.h"
 #include "extension/programs/common/kernel_sockets.h"
 #include "extension/programs/ctl/setup/setup_files.h"
 #include "extension/programs/ctl/wording.h"

@@ -8,9 +8,9 @@
 #include <ctime>
 #include <set>
 
-#include "codec/base/node_files.h"
-#include "codec/base/posix_io.h"
-#include "codec/base/quoting.h"
+#include "codec/base/io/node_files.h"
+#include "codec/base/io/posix_io.h"
+#include "codec/base/text/quoting.h"
 #include "codec/bytes.h"
 #include "codec/setup_warning.h"
 #include "extension/programs/common/active_run.h"

@@ -7,8 +7,8 @@
 #include <cerrno>
 #include <cstring>
 
-#include "codec/base/node_files.h"
-#include "codec/base/posix_io.h"
+#include "codec/base/io/node_files.h"
+#include "codec/base/io/posix_io.h"
 #include "extension/programs/common/installed_files.h"
 #include "extension/programs/common/rollback_journal.h"
 #include "extension/programs/ctl/setup/local_processes.h"

@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <iostream>
 
-#include "codec/base/name_list.h"
-#include "codec/base/quoting.h"
-#include "codec/base/utf8.h"
+#include "codec/base/text/name_list.h"
+#include "codec/base/text/quoting.h"
+#include "codec/base/text/utf8.h"
 #include "codec/cluster_lock.h"
 #include "extension/programs/common/command_line.h"
 #include "extension/programs/ctl/setup/data_layout.h"

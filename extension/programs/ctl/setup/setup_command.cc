@@ -4,9 +4,9 @@
 #include <algorithm>
 #include <iostream>
 
-#include "codec/base/name_list.h"
-#include "codec/base/quoting.h"
-#include "codec/base/url_secrets.h"
+#include "codec/base/text/name_list.h"
+#include "codec/base/text/quoting.h"
+#include "codec/base/text/url_secrets.h"
 #include "codec/file_store.h"
 #include "extension/programs/common/rollback_journal.h"
 #include "extension/programs/ctl/setup/final_check.h"

@@ -10,9 +10,9 @@
 #include <fstream>
 #include <sstream>
 
-#include "codec/base/file_error.h"
-#include "codec/base/node_files.h"
-#include "codec/base/posix_io.h"
+#include "codec/base/io/file_error.h"
+#include "codec/base/io/node_files.h"
+#include "codec/base/io/posix_io.h"
 #include "vfs/options/path_values.h"
 #include "vfs/os/database_path.h"
 

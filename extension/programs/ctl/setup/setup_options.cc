@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <functional>
 
-#include "codec/base/utf8.h"
+#include "codec/base/text/utf8.h"
 #include "codec/cluster_lock.h"
 #include "extension/programs/common/node_place.h"
 #include "extension/programs/common/own_address.h"

@@ -5,9 +5,9 @@
 #include <algorithm>
 #include <set>
 
-#include "codec/base/key_text.h"
-#include "codec/base/name_list.h"
-#include "codec/base/quoting.h"
+#include "codec/base/text/key_text.h"
+#include "codec/base/text/name_list.h"
+#include "codec/base/text/quoting.h"
 #include "extension/programs/common/installed_files.h"
 #include "extension/programs/ctl/setup/drop_in.h"
 #include "extension/programs/ctl/setup/listed_machines.h"

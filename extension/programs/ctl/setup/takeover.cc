@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "codec/base/node_files.h"
+#include "codec/base/io/node_files.h"
 #include "codec/key_choice.h"
 #include "extension/programs/common/command_line.h"
 #include "extension/programs/ctl/setup/trial.h"

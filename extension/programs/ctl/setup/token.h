@@ -26,7 +26,7 @@ std::string encode_token(const Token& token);
 Result<Token> decode_token(std::string_view text);
 bool contains_token(std::string_view text);
 
-// Returns a new cluster key as one line of text (codec/base/key_text.h).
+// Returns a new cluster key as one line of text (codec/base/text/key_text.h).
 Result<std::string> new_key_text();
 
 }  // namespace dqlite::ctl

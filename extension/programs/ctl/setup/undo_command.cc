@@ -4,8 +4,8 @@
 #include <algorithm>
 #include <iostream>
 
-#include "codec/base/node_files.h"
-#include "codec/base/quoting.h"
+#include "codec/base/io/node_files.h"
+#include "codec/base/text/quoting.h"
 #include "codec/file_store.h"
 #include "extension/programs/ctl/setup/node_unit.h"
 #include "extension/programs/ctl/setup/service_data.h"

@@ -3,7 +3,7 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-#include "codec/base/node_files.h"
+#include "codec/base/io/node_files.h"
 #include "vfs/options/path_values.h"
 
 namespace dqlite::launcher::files {

@@ -7,8 +7,8 @@
 
 #include <algorithm>
 
-#include "codec/base/node_files.h"
-#include "codec/base/unix_socket.h"
+#include "codec/base/io/node_files.h"
+#include "codec/base/net/unix_socket.h"
 #include "codec/bytes.h"
 
 namespace dqlite::launcher::files {

@@ -6,7 +6,7 @@
 #include <string>
 
 #include "codec/base/clock.h"
-#include "codec/base/file_barrier.h"
+#include "codec/base/net/file_barrier.h"
 #include "extension/programs/run/files/directory.h"
 
 namespace dqlite::launcher::files {

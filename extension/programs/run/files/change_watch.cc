@@ -8,7 +8,7 @@
 #include <cstdlib>
 #include <cstring>
 
-#include "codec/base/node_files.h"
+#include "codec/base/io/node_files.h"
 
 namespace dqlite::launcher::files {
 namespace {

@@ -17,8 +17,8 @@
 #include <filesystem>
 #include <memory>
 
-#include "codec/base/file_error.h"
-#include "codec/base/posix_io.h"
+#include "codec/base/io/file_error.h"
+#include "codec/base/io/posix_io.h"
 #include "codec/checksum.h"
 #include "codec/fields.h"
 #include "extension/programs/run/files/owners.h"

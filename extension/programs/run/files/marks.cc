@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "codec/base/quoting.h"
+#include "codec/base/text/quoting.h"
 #include "extension/programs/run/files/selection.h"
 
 namespace dqlite::launcher::files {

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <ctime>
 
-#include "codec/base/check_evidence.h"
+#include "codec/base/log/check_evidence.h"
 #include "extension/programs/run/files/patch.h"
 #include "extension/programs/run/files/placeholder.h"
 #include "extension/programs/run/files/placement.h"

@@ -6,7 +6,7 @@
 #include <map>
 #include <memory>
 
-#include "codec/base/quoting.h"
+#include "codec/base/text/quoting.h"
 #include "vfs/options/path_values.h"
 
 namespace dqlite::launcher::files {

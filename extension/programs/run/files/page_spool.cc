@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <cerrno>
 
-#include "codec/base/posix_io.h"
+#include "codec/base/io/posix_io.h"
 #include "extension/programs/run/files/placement.h"
 #include "extension/programs/run/files/selection.h"
 

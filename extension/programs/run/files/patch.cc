@@ -7,7 +7,7 @@
 #include <cerrno>
 #include <csignal>
 
-#include "codec/base/posix_io.h"
+#include "codec/base/io/posix_io.h"
 #include "codec/checksum.h"
 #include "codec/fields.h"
 #include "extension/programs/run/files/placement.h"

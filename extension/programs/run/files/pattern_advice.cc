@@ -7,7 +7,7 @@
 #include <deque>
 #include <optional>
 
-#include "codec/base/quoting.h"
+#include "codec/base/text/quoting.h"
 #include "vfs/options/path_values.h"
 
 namespace dqlite::launcher::files {

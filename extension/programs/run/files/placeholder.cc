@@ -5,7 +5,7 @@
 #include <cerrno>
 #include <vector>
 
-#include "codec/base/posix_io.h"
+#include "codec/base/io/posix_io.h"
 #include "extension/programs/run/files/patch.h"
 #include "extension/programs/run/files/placement.h"
 

@@ -10,7 +10,7 @@
 #include <chrono>
 #include <cstdio>
 
-#include "codec/base/posix_io.h"
+#include "codec/base/io/posix_io.h"
 #include "codec/base/random.h"
 #include "extension/programs/run/files/owners.h"
 #include "extension/programs/run/files/selection.h"

@@ -5,7 +5,7 @@
 
 #include <algorithm>
 
-#include "codec/base/check_evidence.h"
+#include "codec/base/log/check_evidence.h"
 #include "codec/checksum.h"
 #include "codec/fields.h"
 #include "extension/programs/run/files/local_content.h"

@@ -8,7 +8,7 @@
 #include <cerrno>
 #include <fstream>
 
-#include "codec/base/posix_io.h"
+#include "codec/base/io/posix_io.h"
 
 namespace dqlite::launcher::files {
 namespace {

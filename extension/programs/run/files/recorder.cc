@@ -6,7 +6,7 @@
 
 #include <algorithm>
 
-#include "codec/base/node_files.h"
+#include "codec/base/io/node_files.h"
 #include "codec/checksum.h"
 
 namespace dqlite::launcher::files {

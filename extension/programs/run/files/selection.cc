@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "codec/base/quoting.h"
+#include "codec/base/text/quoting.h"
 #include "vfs/options/path_values.h"
 
 namespace dqlite::launcher::files {

@@ -8,7 +8,7 @@
 #include <cerrno>
 #include <cstring>
 
-#include "codec/base/posix_io.h"
+#include "codec/base/io/posix_io.h"
 #include "codec/big_endian.h"
 
 namespace dqlite::launcher::files {

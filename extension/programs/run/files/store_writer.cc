@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "codec/base/megabytes.h"
 #include "codec/base/random.h"
+#include "codec/base/text/megabytes.h"
 
 namespace dqlite::launcher::files {
 namespace {

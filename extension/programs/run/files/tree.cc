@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "codec/base/node_files.h"
+#include "codec/base/io/node_files.h"
 #include "vfs/options/path_values.h"
 
 namespace dqlite::launcher::files {

@@ -5,8 +5,8 @@
 
 #include <filesystem>
 
-#include "codec/base/posix_io.h"
-#include "codec/base/quoting.h"
+#include "codec/base/io/posix_io.h"
+#include "codec/base/text/quoting.h"
 #include "codec/unprotected_path_text.h"
 #include "extension/programs/run/files/marks.h"
 #include "extension/programs/run/files/sqlite_files.h"

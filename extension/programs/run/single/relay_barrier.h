@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "codec/base/file_barrier.h"
+#include "codec/base/net/file_barrier.h"
 
 namespace dqlite::launcher {
 

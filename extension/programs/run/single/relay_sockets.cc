@@ -15,7 +15,7 @@
 #include <system_error>
 #include <utility>
 
-#include "codec/base/thread.h"
+#include "codec/base/threads/thread.h"
 
 namespace dqlite::launcher {
 namespace {

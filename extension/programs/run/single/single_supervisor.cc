@@ -6,7 +6,7 @@
 #include <cstdlib>
 #include <string>
 
-#include "codec/base/standard_streams.h"
+#include "codec/base/io/standard_streams.h"
 #include "extension/programs/run/files/mounts.h"
 #include "extension/programs/run/first_import.h"
 #include "extension/programs/run/first_restore.h"

@@ -1,6 +1,6 @@
 #include "extension/programs/run/single/wait_report.h"
 
-#include "codec/base/utf8.h"
+#include "codec/base/text/utf8.h"
 #include "extension/programs/run/messages.h"
 #include "extension/programs/run/supervisor/service_program.h"
 

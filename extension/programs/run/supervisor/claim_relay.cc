@@ -5,7 +5,7 @@
 #include <charconv>
 #include <utility>
 
-#include "codec/base/quoting.h"
+#include "codec/base/text/quoting.h"
 #include "codec/fields.h"
 #include "extension/programs/common/installed_files.h"
 #include "extension/programs/run/node_calls.h"

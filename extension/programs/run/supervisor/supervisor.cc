@@ -7,7 +7,7 @@
 #include <cstdlib>
 #include <utility>
 
-#include "codec/base/standard_streams.h"
+#include "codec/base/io/standard_streams.h"
 #include "extension/programs/run/messages.h"
 #include "extension/programs/run/supervisor/child_program.h"
 #include "extension/programs/run/supervisor/process_setup.h"

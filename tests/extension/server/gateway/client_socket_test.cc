@@ -8,7 +8,7 @@
 #include <memory>
 #include <thread>
 
-#include "codec/base/descriptors.h"
+#include "codec/base/io/descriptors.h"
 
 using namespace dqlite;
 using namespace dqlite::extension;

@@ -8,7 +8,7 @@
 #include <algorithm>
 #include <cerrno>
 
-#include "codec/base/node_files.h"
+#include "codec/base/io/node_files.h"
 #include "codec/fields.h"
 #include "extension/programs/run/files/keeper/holder_process.h"
 #include "extension/programs/run/files/keeper/status_file.h"

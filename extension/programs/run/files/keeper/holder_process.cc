@@ -7,8 +7,8 @@
 #include <algorithm>
 #include <array>
 
-#include "codec/base/large_blocks.h"
-#include "codec/base/quoting.h"
+#include "codec/base/system/large_blocks.h"
+#include "codec/base/text/quoting.h"
 #include "codec/fields.h"
 #include "codec/unprotected_path_text.h"
 #include "extension/programs/run/files/barrier_server.h"

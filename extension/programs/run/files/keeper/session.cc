@@ -6,8 +6,8 @@
 #include <cstdio>
 #include <cstdlib>
 
-#include "codec/base/node_files.h"
-#include "codec/base/quoting.h"
+#include "codec/base/io/node_files.h"
+#include "codec/base/text/quoting.h"
 #include "codec/fields.h"
 #include "extension/programs/common/installed_files.h"
 #include "extension/programs/run/messages.h"

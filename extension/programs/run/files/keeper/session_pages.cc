@@ -8,7 +8,7 @@
 #include <cstdio>
 #include <utility>
 
-#include "codec/base/quoting.h"
+#include "codec/base/text/quoting.h"
 #include "codec/fields.h"
 #include "extension/programs/run/files/keeper/page_readers.h"
 #include "extension/programs/run/files/keeper/session.h"

@@ -4,8 +4,8 @@
 
 #include <algorithm>
 
-#include "codec/base/node_files.h"
-#include "codec/base/posix_io.h"
+#include "codec/base/io/node_files.h"
+#include "codec/base/io/posix_io.h"
 #include "codec/fields.h"
 #include "codec/unprotected_path_text.h"
 #include "extension/archive/settings/utc_time.h"

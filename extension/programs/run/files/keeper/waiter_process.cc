@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "codec/base/large_blocks.h"
+#include "codec/base/system/large_blocks.h"
 #include "codec/fields.h"
 #include "extension/programs/run/files/change_watch.h"
 #include "extension/programs/run/files/first_content.h"

@@ -1,4 +1,4 @@
-#include "codec/base/posix_io.h"
+#include "codec/base/io/posix_io.h"
 
 #include <dirent.h>
 #include <fcntl.h>
@@ -7,7 +7,7 @@
 
 #include <cerrno>
 
-#include "codec/base/descriptor_table.h"
+#include "codec/base/io/descriptor_table.h"
 
 namespace dqlite::base {
 

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "codec/base/event_log.h"
+#include "codec/base/log/event_log.h"
 
 namespace dqlite::base {
 

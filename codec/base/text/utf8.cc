@@ -1,6 +1,6 @@
-#include "codec/base/utf8.h"
+#include "codec/base/text/utf8.h"
 
-#include "codec/base/utf8_character.h"
+#include "codec/base/text/utf8_character.h"
 
 namespace dqlite::base {
 namespace {

@@ -1,12 +1,12 @@
 // Opens and creates the files of a node, for the log and for the databases alike.
 //
-// If the process has no descriptor left, these functions use a reserve (codec/base/descriptors.h).
+// If the process has no descriptor left, these functions use a reserve (codec/base/io/descriptors.h).
 // What root creates is given to the owner of its directory, as SQLite does with its journals: a command that
 // was run once with `sudo` must not lock out the service's own user. A file is given away by the descriptor
 // that has just created it, never by its name: the owner of a directory can put a link there that leads to
 // any file of root's.
 //
-// Descriptors are close-on-exec, and entered in codec/base/descriptor_table.h. After a failure the functions
+// Descriptors are close-on-exec, and entered in codec/base/io/descriptor_table.h. After a failure the functions
 // return -1 or null, with errno; no call ends with EINTR. Any thread may call them.
 #pragma once
 
@@ -15,9 +15,9 @@
 #include <memory>
 #include <string>
 
-#include "codec/base/descriptor_table.h"
-#include "codec/base/descriptors.h"
-#include "codec/base/file_access.h"
+#include "codec/base/io/descriptor_table.h"
+#include "codec/base/io/descriptors.h"
+#include "codec/base/io/file_access.h"
 
 namespace dqlite::base {
 

@@ -1,4 +1,4 @@
-#include "codec/base/memory_retry.h"
+#include "codec/base/threads/memory_retry.h"
 
 #include <chrono>
 #include <exception>

@@ -1,4 +1,4 @@
-#include "codec/base/descriptor_table.h"
+#include "codec/base/io/descriptor_table.h"
 
 #include <fcntl.h>
 #include <sys/resource.h>

@@ -1,4 +1,4 @@
-#include "codec/base/worker.h"
+#include "codec/base/threads/worker.h"
 
 #include <sys/resource.h>
 #include <sys/syscall.h>
@@ -8,8 +8,8 @@
 #include <system_error>
 #include <thread>
 
-#include "codec/base/memory_retry.h"
-#include "codec/base/thread.h"
+#include "codec/base/threads/memory_retry.h"
+#include "codec/base/threads/thread.h"
 
 namespace dqlite::base {
 

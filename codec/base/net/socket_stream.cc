@@ -1,4 +1,4 @@
-#include "codec/base/socket_stream.h"
+#include "codec/base/net/socket_stream.h"
 
 #include <poll.h>
 #include <sys/socket.h>
@@ -7,7 +7,7 @@
 #include <cerrno>
 #include <cstring>
 
-#include "codec/base/descriptor_table.h"
+#include "codec/base/io/descriptor_table.h"
 
 namespace dqlite::base {
 namespace {

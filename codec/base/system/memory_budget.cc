@@ -1,4 +1,4 @@
-#include "codec/base/memory_budget.h"
+#include "codec/base/system/memory_budget.h"
 
 #include <fcntl.h>
 
@@ -6,8 +6,8 @@
 #include <charconv>
 #include <string_view>
 
-#include "codec/base/descriptor_table.h"
-#include "codec/base/posix_io.h"
+#include "codec/base/io/descriptor_table.h"
+#include "codec/base/io/posix_io.h"
 
 namespace dqlite::base {
 namespace {

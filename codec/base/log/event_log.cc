@@ -1,4 +1,4 @@
-#include "codec/base/event_log.h"
+#include "codec/base/log/event_log.h"
 
 #include <fcntl.h>
 #include <sys/file.h>
@@ -23,15 +23,15 @@
 #include <utility>
 #include <vector>
 
-#include "codec/base/descriptor_table.h"
 #include "codec/base/fork.h"
-#include "codec/base/journal.h"
-#include "codec/base/mutex.h"
-#include "codec/base/node_files.h"
+#include "codec/base/io/descriptor_table.h"
+#include "codec/base/io/node_files.h"
+#include "codec/base/log/journal.h"
 #include "codec/base/status.h"
-#include "codec/base/thread.h"
-#include "codec/base/utf8.h"
-#include "codec/base/worker.h"
+#include "codec/base/text/utf8.h"
+#include "codec/base/threads/mutex.h"
+#include "codec/base/threads/thread.h"
+#include "codec/base/threads/worker.h"
 
 namespace dqlite::base {
 namespace {

@@ -7,7 +7,7 @@
 #include <cstring>
 #include <string>
 
-#include "codec/base/descriptor_table.h"
+#include "codec/base/io/descriptor_table.h"
 
 namespace dqlite::base {
 

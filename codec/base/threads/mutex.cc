@@ -1,4 +1,4 @@
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 
 #include <pthread.h>
 

@@ -1,4 +1,4 @@
-#include "codec/base/unix_socket.h"
+#include "codec/base/net/unix_socket.h"
 
 #include <fcntl.h>
 #include <sys/un.h>
@@ -7,9 +7,9 @@
 #include <cerrno>
 #include <cstring>
 
-#include "codec/base/descriptor_table.h"
-#include "codec/base/descriptors.h"
-#include "codec/base/node_files.h"
+#include "codec/base/io/descriptor_table.h"
+#include "codec/base/io/descriptors.h"
+#include "codec/base/io/node_files.h"
 
 namespace dqlite::base {
 namespace {

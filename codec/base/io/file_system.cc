@@ -1,4 +1,4 @@
-#include "codec/base/file_system.h"
+#include "codec/base/io/file_system.h"
 
 namespace dqlite::base {
 

@@ -5,7 +5,7 @@
 //   run_detached   makes one blocking call, for which the caller waits only as long as it wants
 //
 // Each has a thread of its own, because they block on different things. These threads block every signal
-// (codec/base/thread.h).
+// (codec/base/threads/thread.h).
 #pragma once
 
 #include <atomic>
@@ -18,9 +18,9 @@
 #include <utility>
 
 #include "codec/base/clock.h"
-#include "codec/base/mutex.h"
 #include "codec/base/status.h"
-#include "codec/base/thread.h"
+#include "codec/base/threads/mutex.h"
+#include "codec/base/threads/thread.h"
 
 namespace dqlite {
 
@@ -48,7 +48,7 @@ inline Status interrupted() {
 
 namespace base {
 
-// A thread that waits when memory is short (codec/base/memory_retry.h). Any number of threads can wait for its end,
+// A thread that waits when memory is short (codec/base/threads/memory_retry.h). Any number of threads can wait for its end,
 // with a deadline.
 class Thread {
  public:
@@ -80,7 +80,7 @@ class Worker {
   static constexpr Deadline kWhenWoken = Deadline::max();
   // The pause after a step that has thrown an exception, usually for lack of memory. `wake` does not shorten it.
   static constexpr std::chrono::seconds kPauseAfterException{1};
-  // What `new` does on the thread if there is no memory (codec/base/memory_retry.h).
+  // What `new` does on the thread if there is no memory (codec/base/threads/memory_retry.h).
   enum class OnNoMemory : uint8_t { kWait, kThrow };
 
   // `name`: a literal of at most 15 characters.

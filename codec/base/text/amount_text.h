@@ -4,7 +4,7 @@
 #include <cstdint>
 #include <string>
 
-#include "codec/base/megabytes.h"
+#include "codec/base/text/megabytes.h"
 
 namespace dqlite::base {
 

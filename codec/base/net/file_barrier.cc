@@ -1,4 +1,4 @@
-#include "codec/base/file_barrier.h"
+#include "codec/base/net/file_barrier.h"
 
 #include <poll.h>
 #include <sys/ioctl.h>
@@ -11,10 +11,10 @@
 #include <cstring>
 #include <new>
 
-#include "codec/base/descriptor_table.h"
-#include "codec/base/descriptors.h"
-#include "codec/base/node_files.h"
-#include "codec/base/unix_socket.h"
+#include "codec/base/io/descriptor_table.h"
+#include "codec/base/io/descriptors.h"
+#include "codec/base/io/node_files.h"
+#include "codec/base/net/unix_socket.h"
 
 namespace dqlite::base {
 namespace {

@@ -1,4 +1,4 @@
-#include "codec/base/node_files.h"
+#include "codec/base/io/node_files.h"
 
 #include <dirent.h>
 #include <fcntl.h>
@@ -12,10 +12,10 @@
 #include <optional>
 #include <string_view>
 
-#include "codec/base/descriptor_table.h"
-#include "codec/base/file_access.h"
-#include "codec/base/mutex.h"
-#include "codec/base/posix_io.h"
+#include "codec/base/io/descriptor_table.h"
+#include "codec/base/io/file_access.h"
+#include "codec/base/io/posix_io.h"
+#include "codec/base/threads/mutex.h"
 
 namespace dqlite::base {
 

@@ -11,7 +11,7 @@
 #include <string>
 
 #include "codec/base/check.h"
-#include "codec/base/log_queue.h"
+#include "codec/base/log/log_queue.h"
 #include "codec/base/status.h"
 
 // Returns a Status, which is kPoisoned if `condition` is false.

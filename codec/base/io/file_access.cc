@@ -1,4 +1,4 @@
-#include "codec/base/file_access.h"
+#include "codec/base/io/file_access.h"
 
 #include <endian.h>
 #include <fcntl.h>

@@ -1,4 +1,4 @@
-#include "codec/base/large_blocks.h"
+#include "codec/base/system/large_blocks.h"
 
 #include <malloc.h>
 #include <sys/mman.h>
@@ -8,7 +8,7 @@
 #include <bit>
 #include <cstdint>
 
-#include "codec/base/memory_budget.h"
+#include "codec/base/system/memory_budget.h"
 
 namespace dqlite::base {
 

@@ -1,4 +1,4 @@
-#include "vfs/sqlite/call_stack.h"
+#include "vfs/os/call_stack.h"
 
 #include <unwind.h>
 

@@ -1,4 +1,4 @@
-#include "codec/base/log_queue.h"
+#include "codec/base/log/log_queue.h"
 
 #include <atomic>
 #include <deque>
@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "codec/base/fork.h"
-#include "codec/base/mutex.h"
+#include "codec/base/threads/mutex.h"
 
 namespace dqlite::base {
 namespace {

@@ -4,7 +4,7 @@
 #include <string>
 #include <string_view>
 
-#include "codec/base/utf8.h"
+#include "codec/base/text/utf8.h"
 
 namespace dqlite::base {
 

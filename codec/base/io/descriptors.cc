@@ -1,4 +1,4 @@
-#include "codec/base/descriptors.h"
+#include "codec/base/io/descriptors.h"
 
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -8,7 +8,7 @@
 #include <atomic>
 #include <cerrno>
 
-#include "codec/base/descriptor_table.h"
+#include "codec/base/io/descriptor_table.h"
 
 namespace dqlite::base {
 namespace {
