@@ -1,4 +1,4 @@
-// What a node and dqlite-ctl know of `dqlite-run --files` (extension/programs/run/files/README.md). Pure.
+// What a node and dqlite-ctl know of `dqlite-run --files` (extension/programs/files/README.md). Pure.
 #pragma once
 
 #include <cstdint>

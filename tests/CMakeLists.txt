@@ -28,8 +28,16 @@ function(dqlite_classify)
   return(PROPAGATE tests helpers)
 endfunction()
 
+# The tests of --files are a program of their own, because they fork, which is unsafe beside the threads of a node.
+set(files_tests extension/programs/files)
+
 function(dqlite_tests module part_count)
-  file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${module}/*.cc)
+  if(module STREQUAL "files")
+    file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${files_tests}/*.cc)
+  else()
+    file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${module}/*.cc)
+    list(FILTER sources EXCLUDE REGEX "/${files_tests}/")
+  endif()
   dqlite_classify(${sources})
   if(tests)
     add_executable(test_${module} ${tests} ${CMAKE_CURRENT_SOURCE_DIR}/main.cc)

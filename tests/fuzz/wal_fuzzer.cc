@@ -12,8 +12,8 @@
 #include <filesystem>
 #include <fstream>
 
-#include "extension/programs/run/files/database_reader.h"
-#include "extension/programs/run/files/local_content.h"
+#include "extension/programs/files/holder/database_reader.h"
+#include "extension/programs/files/tree/local_content.h"
 
 using namespace dqlite;
 using namespace dqlite::launcher::files;

@@ -26,14 +26,17 @@ FOLDERS = {
                   "extension/server/admin", "extension/server/gateway", "extension/server/http", "extension/server/sharing",
                   "extension/server/process", "extension/sql", "extension",
                   "extension/programs/common/binaries", "extension/programs/common", "extension/programs/preload",
+                  *(f"extension/programs/files/{part}" for part in ("tree", "store", "local", "holder", "waiter")),
                   "extension/programs/run", "extension/programs/ctl", "extension/programs"),
 }
+# The holder's code comes before the waiter's only because the order needs one. Neither may include the other.
+INDEPENDENT = {"extension/programs/files/waiter": {"extension/programs/files/holder"}}
 USES = {"codec": (), "raft": ("codec",), "vfs": ("codec",), "extension": ("codec", "raft", "vfs")}
 # These folders count as a part of another one.
 PART_OF = {
     "extension/archive/settings": "extension/archive/store",
     "extension/programs/ctl/setup": "extension/programs/ctl",
-    **{f"extension/programs/run/{part}": "extension/programs/run" for part in ("supervisor", "single", "unit", "files", "files/keeper")},
+    **{f"extension/programs/run/{part}": "extension/programs/run" for part in ("supervisor", "single", "unit", "files")},
 }
 # The programs link only codec and extension_support, so they can use only what is inline in the other headers.
 HEADERS_FOR_PROGRAMS = {
@@ -72,7 +75,7 @@ def allowed_for(folder: str) -> set[str]:
     """Returns the folders that files in `folder` may include."""
     module = folder.split("/")[0]
     own = FOLDERS[module][:FOLDERS[module].index(folder) + 1]
-    return {*own, *(part for used in USES[module] for part in FOLDERS[used])}
+    return {*own, *(part for used in USES[module] for part in FOLDERS[used])} - INDEPENDENT.get(folder, set())
 
 
 def folder_of(name: str) -> str:

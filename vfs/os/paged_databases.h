@@ -1,4 +1,4 @@
-// Tells which files of a node's directory `dqlite-run --files` stores page by page (extension/programs/run/files/README.md). They are
+// Tells which files of a node's directory `dqlite-run --files` stores page by page (extension/programs/files/README.md). They are
 // plain files, so the node must neither adopt them nor create databases under their names.
 //
 // The launcher of a lock lists their names in the file LOCK.paged, each followed by a NUL. The list counts only while the lock's

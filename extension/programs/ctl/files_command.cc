@@ -15,9 +15,9 @@
 #include "extension/programs/ctl/subcommand.h"
 #include "extension/programs/ctl/terminal.h"
 #include "extension/programs/ctl/wording.h"
-#include "extension/programs/run/files/marks.h"
-#include "extension/programs/run/files/placement.h"
-#include "extension/programs/run/files/selection.h"
+#include "extension/programs/files/local/placement.h"
+#include "extension/programs/files/store/marks.h"
+#include "extension/programs/files/tree/selection.h"
 #include "vfs/options/path_values.h"
 #include "vfs/os/database_path.h"
 

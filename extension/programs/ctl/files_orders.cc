@@ -11,8 +11,8 @@
 #include "codec/base/io/posix_io.h"
 #include "codec/file_store.h"
 #include "codec/unprotected_path_text.h"
-#include "extension/programs/run/files/directory.h"
-#include "extension/programs/run/files/marks.h"
+#include "extension/programs/files/store/marks.h"
+#include "extension/programs/files/tree/directory.h"
 #include "vfs/options/path_values.h"
 
 namespace dqlite::ctl {

@@ -5,7 +5,7 @@
 #include <string>
 
 #include "extension/programs/ctl/subcommand.h"
-#include "extension/programs/run/files/store.h"
+#include "extension/programs/files/store/store.h"
 
 namespace dqlite::ctl {
 

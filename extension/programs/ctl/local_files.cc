@@ -12,7 +12,7 @@
 #include "codec/unprotected_path_text.h"
 #include "extension/node/advice/files_status.h"
 #include "extension/programs/ctl/terminal.h"
-#include "extension/programs/run/files/directory.h"
+#include "extension/programs/files/tree/directory.h"
 
 namespace dqlite::ctl {
 namespace {

@@ -7,7 +7,7 @@
 
 #include "codec/cluster_lock.h"
 #include "extension/programs/common/rollback_journal.h"
-#include "extension/programs/run/files/keeper/unreached_database.h"
+#include "extension/programs/run/files/unreached_database.h"
 #include "extension/programs/run/first_import.h"
 #include "vfs/options/path_values.h"
 #include "vfs/os/database_path.h"

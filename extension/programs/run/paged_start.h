@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "extension/programs/run/check.h"
-#include "extension/programs/run/files/keeper/session.h"
+#include "extension/programs/run/files/session.h"
 #include "extension/programs/run/run_options.h"
 
 namespace dqlite::launcher {

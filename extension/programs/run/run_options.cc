@@ -11,7 +11,7 @@
 #include "extension/programs/common/command_line.h"
 #include "extension/programs/common/node_place.h"
 #include "extension/programs/common/parameter_options.h"
-#include "extension/programs/run/files/pattern_advice.h"
+#include "extension/programs/files/tree/pattern_advice.h"
 #include "vfs/options/parameter_names.h"
 #include "vfs/options/parameter_values.h"
 #include "vfs/options/path_values.h"

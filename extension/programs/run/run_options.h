@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "codec/base/status.h"
-#include "extension/programs/run/files/selection.h"
+#include "extension/programs/files/tree/selection.h"
 #include "extension/programs/run/single/single_options.h"
 #include "extension/programs/run/unit/unit_description.h"
 #include "vfs/options/settings.h"

@@ -1,4 +1,4 @@
-// The admin commands for `dqlite-run --files` (extension/programs/run/files/README.md).
+// The admin commands for `dqlite-run --files` (extension/programs/files/README.md).
 #pragma once
 
 #include "codec/file_store.h"

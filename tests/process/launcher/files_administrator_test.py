@@ -194,7 +194,7 @@ class WaiterTest(TwoUsersTest):
 
 
 class RandomAdministratorTest(TwoUsersTest):
-    """A short form of tests/files/administrator_test.cc. `self.expected` has the files that the program must find."""
+    """A short form of tests/extension/programs/files/administrator_test.cc. `self.expected` has the files that the program must find."""
 
     def edit(self, holder, others):
         """Changes one file on the holder, and copies it to some of the others, or writes another content there."""

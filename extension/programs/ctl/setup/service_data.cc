@@ -13,7 +13,7 @@
 #include "extension/programs/common/rollback_journal.h"
 #include "extension/programs/ctl/setup/local_processes.h"
 #include "extension/programs/ctl/setup/setup_files.h"
-#include "extension/programs/run/files/sql_database.h"
+#include "extension/programs/files/store/sql_database.h"
 #include "vfs/options/path_values.h"
 
 namespace dqlite::ctl {

@@ -15,7 +15,7 @@
 #include "extension/programs/ctl/subcommand.h"
 #include "extension/programs/ctl/terminal.h"
 #include "extension/programs/ctl/wording.h"
-#include "extension/programs/run/files/applied_state.h"
+#include "extension/programs/files/local/applied_state.h"
 #include "vfs/os/database_path.h"
 
 namespace dqlite::ctl {

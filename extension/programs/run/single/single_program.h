@@ -6,7 +6,7 @@
 #include <optional>
 #include <string>
 
-#include "extension/programs/run/files/keeper/files_keeper.h"
+#include "extension/programs/run/files/files_keeper.h"
 #include "extension/programs/run/single/claimant.h"
 #include "extension/programs/run/single/port_forwarder.h"
 #include "extension/programs/run/single/service_watch.h"

@@ -7,7 +7,7 @@
 #include <string>
 
 #include "codec/base/io/standard_streams.h"
-#include "extension/programs/run/files/mounts.h"
+#include "extension/programs/files/tree/mounts.h"
 #include "extension/programs/run/first_import.h"
 #include "extension/programs/run/first_restore.h"
 #include "extension/programs/run/messages.h"

@@ -5,7 +5,7 @@
 
 #include "codec/base/status.h"
 #include "extension/programs/common/active_run.h"
-#include "extension/programs/run/files/keeper/session.h"
+#include "extension/programs/run/files/session.h"
 #include "extension/programs/run/single/single_options.h"
 #include "extension/programs/run/supervisor/node_child.h"
 

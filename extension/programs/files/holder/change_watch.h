@@ -1,0 +1,66 @@
+// Learns from inotify which keys have changed. One thread.
+#pragma once
+
+#include <map>
+#include <set>
+#include <string>
+
+#include "extension/programs/files/tree/tree.h"
+
+namespace dqlite::launcher::files {
+
+struct Changes {
+  std::set<std::string> keys;
+  // The prefixes below which anything may have changed, and directories may lack a watch.
+  std::set<std::string> trees;
+
+  [[nodiscard]] bool empty() const { return keys.empty() && trees.empty(); }
+};
+
+class ChangeWatch {
+ public:
+  using Divert = std::function<bool(const std::string& key, uint32_t mask)>;
+
+  static Result<ChangeWatch> open(const Tree& tree);
+
+  // It is readable while events are queued.
+  [[nodiscard]] int descriptor() const { return events_.get(); }
+  // Watches all directories below `prefix`, and visits them. Replaces `visitor.directory`.
+  Status watch(const std::string& prefix, Tree::Visitor visitor);
+  // Adds all changes that have happened so far. `divert` first gets each event, also of a key that is not tracked. If it returns
+  // true, the event is no change.
+  void drain(Changes& changes, const Divert& divert = {});
+  // Returns kPoisoned if a file system was mounted or unmounted at a watched directory, which causes no event.
+  [[nodiscard]] Status check_mounts() const;
+
+  // True if the file was written, and has not been closed since.
+  [[nodiscard]] bool is_being_written(const std::string& key) const { return written_.contains(key); }
+  // Returns the keys of all such files, and takes them for closed.
+  std::set<std::string> take_written() { return std::exchange(written_, {}); }
+  // True if such a file was first written after the previous call.
+  bool take_new_writer() { return !std::exchange(newly_written_, {}).empty(); }
+  [[nodiscard]] size_t overflows() const { return overflows_; }
+
+ private:
+  struct Watch {
+    int number = 0;
+    uint64_t mount = 0;
+  };
+
+  ChangeWatch(const Tree& tree, Descriptor events) : tree_(tree), events_(std::move(events)) {}
+
+  Status add_watch(const std::string& prefix, const Descriptor& directory);
+  void remove_watches(const std::string& prefix);
+  void handle_overflow(Changes& changes);
+  void handle_event(const std::string& key, uint32_t mask, bool is_diverted, Changes& changes);
+
+  const Tree& tree_;
+  Descriptor events_;
+  std::map<std::string, Watch> watches_;  // by prefix
+  std::map<int, std::string> prefixes_;   // by the number of the watch
+  std::set<std::string> written_;
+  std::set<std::string> newly_written_;
+  size_t overflows_ = 0;
+};
+
+}  // namespace dqlite::launcher::files

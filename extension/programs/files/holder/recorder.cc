@@ -1,0 +1,643 @@
+#include "extension/programs/files/holder/recorder.h"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <sys/inotify.h>
+
+#include <algorithm>
+
+#include "codec/base/io/node_files.h"
+#include "codec/checksum.h"
+
+namespace dqlite::launcher::files {
+namespace {
+
+// The kernel queues an event just after its change is visible. A round without any event is right in spite of that, so the first
+// rounds wait for one. Later rounds accept events of other keys, because a busy program always changes some file.
+constexpr int kSilentRounds = 3;
+// A larger file that is mapped for writing is marked, because comparing it would delay each response.
+constexpr off_t kMaxPolledBytes = 64 << 10;
+
+using Form = FollowedDatabases::Form;
+using Use = FollowedDatabases::Use;
+
+// truncate() and utimensat() cause the event of a write, but none of a close. The kernel refuses a lease if the file has a writer,
+// and also to other users than its owner.
+bool may_have_writer(const Place& place) {
+  FileInfo info{};
+  const Result<Descriptor> file = place.open_file(info);
+  if (!file.is_ok() || ::fcntl(file->get(), F_SETLEASE, F_RDLCK) != 0) return true;
+  ::fcntl(file->get(), F_SETLEASE, F_UNLCK);
+  return false;
+}
+
+}  // namespace
+
+void Recorder::drain() {
+  const size_t overflows = watch_.overflows();
+  watch_.drain(changes_, [this](const std::string& key, uint32_t mask) {
+    if ((mask & (IN_MODIFY | IN_ATTRIB)) == 0) open_files_.forget(key);
+    return databases_.note_event(key, mask);
+  });
+  if (watch_.overflows() != overflows) open_files_.forget_all();
+}
+
+Status Recorder::watch(const std::string& prefix, const std::function<void(const std::string&)>& take) {
+  const auto hold = [this](const std::string& key) { hold_back(key, Cause::kUnreadable, Scope::kTree); };
+  return watch_.watch(prefix, {.key = take, .unreadable = hold});
+}
+
+Status Recorder::load_last_run() {
+  DQLITE_TRY_VALUE(const StoredMarks stored, read_marks(store_));
+  for (const auto& [key, mark] : stored.marks) {
+    if (mark.cause == Cause::kOutsideLink) links_.note_marked_link(key, mark.detail);
+  }
+  return held_.load();
+}
+
+// Something may have changed since the comparison, which also keeps unknown directories with excluded content.
+Status Recorder::begin(const std::set<std::string>& kept) {
+  DQLITE_TRY(load_last_run());
+  changes_.keys = kept;
+
+  const auto check = [this](const std::string& key) {
+    if (!is_as_compared(key)) changes_.keys.insert(key);
+  };
+  for (const Root& root : tree_.selection().roots()) DQLITE_TRY(watch(root.prefix, check));
+  return resume_databases();
+}
+
+// A database that may differ from the store is compared in the first round instead.
+Status Recorder::resume_databases() {
+  DQLITE_TRY_VALUE(const std::set<std::string> keys, store_.paged_keys());
+  for (const std::string& key : keys) {
+    if (!tree_.is_tracked(key) || held_.covers(key) || main_file_of(key) != key) continue;
+
+    const std::array<std::string, 4> members = database_files_of(key);
+    const bool may_differ = std::ranges::any_of(
+        members, [this](const std::string& each) { return changes_.keys.contains(each); });
+    DQLITE_TRY_VALUE(const bool is_resumed, may_differ ? Result<bool>(false) : databases_.resume(key));
+    if (!is_resumed) changes_.keys.insert(members.begin(), members.end());
+  }
+
+  // The program's database may have been stored before it took that form.
+  const std::string& own = databases_.settings().program_database;
+  if (!own.empty() && !databases_.covers(own) && tree_.is_tracked(own) && tree_.find(own)) read_again(own);
+  return Status::ok();
+}
+
+bool Recorder::is_as_compared(const std::string& key) {
+  const Result<std::optional<AppliedVersion>> applied = applied_.find(key);
+  const std::optional<Tree::Found> found = tree_.find(key);
+  if (!applied.is_ok() || !found) return false;
+
+  if (S_ISLNK(found->info.st_mode)) links_.note_symbolic_link(key);
+  if (*applied)
+    return (*applied)->signature == (S_ISDIR(found->info.st_mode) ? 0 : signature_of(found->info));
+
+  // The comparison has left this database, because the node may still import it.
+  const std::optional<std::string> database = tree_.plain_database_of(key);
+  if (!database || !S_ISREG(found->info.st_mode) || database == databases_.settings().program_database)
+    return false;
+
+  const Result<std::optional<Entry>> stored = store_.find(*database);
+  if (!stored.is_ok() || *stored) return false;
+
+  hold_back(main_file_of(key), Cause::kLocalDatabase, Scope::kFile);
+  return true;
+}
+
+Status Recorder::begin_with_own_files() {
+  DQLITE_TRY(load_last_run());
+  for (const Root& root : tree_.selection().roots()) changes_.trees.insert(root.prefix);
+  DQLITE_TRY(applied_.check_mounts(tree_));
+  DQLITE_TRY(applied_.forget_files());
+  return store_.list(
+      "", [this](const std::string& key, const std::optional<Entry>&) { changes_.keys.insert(key); });
+}
+
+void Recorder::close_files() {
+  has_program_ended_ = true;
+  notice_changes();
+  changes_.keys.merge(watch_.take_written());
+  changes_.keys.merge(links_.other_hard_links());
+  set_mapped({});
+  review();
+}
+
+void Recorder::set_mapped(const std::set<std::string>& keys) {
+  for (const std::string& key : std::exchange(mapped_, keys)) {
+    if (!keys.contains(key)) read_again(key);
+  }
+  poll();
+}
+
+void Recorder::set_other_marks(const Marks& marks) {
+  must_publish_ |= std::exchange(other_marks_, marks) != marks;
+}
+
+// Notices the changes that cause no event.
+void Recorder::poll() {
+  std::set<std::string> large;
+  small_mapped_.clear();
+  for (const std::string& key : mapped_) {
+    const std::optional<Tree::Found> found = tree_.find(key);
+    if (found) (found->info.st_size > kMaxPolledBytes ? large : small_mapped_).insert(key);
+  }
+  changes_.keys.insert(small_mapped_.begin(), small_mapped_.end());
+  must_publish_ |= held_.set_mapped(large);
+
+  links_.poll();
+  must_publish_ |= held_.set_links(links_.data_links());
+}
+
+Status Recorder::flush(Deadline deadline) {
+  notice_changes();
+  if (needs_polling()) poll();
+  if (!has_changes()) return Status::ok();
+
+  for (int round = 0;; round++) {
+    DQLITE_TRY_VALUE(const bool is_consistent, read_round(round < kSilentRounds));
+    if (is_consistent) return publish();
+    if (round < kSilentRounds) continue;
+
+    // The end of a transaction may cause no event.
+    const bool awaits_database = databases_.covers(unstable_key_);
+    if (Clock::now() < deadline) {
+      if (pollfd events{watch_.descriptor(), POLLIN, 0}; awaits_database) ::poll(&events, 1, 1);
+      continue;
+    }
+    if (awaits_database)
+      return {
+          Code::kTimeout,
+          "cannot store " + tree_.path_of(unstable_key_) +
+              ": it is in a transaction, awaits its recovery after a crash, or changes faster than it can be read; "
+              "open it with SQLite to recover it, and prefer PRAGMA journal_mode = WAL without locking_mode = EXCLUSIVE"};
+    return {
+        Code::kTimeout,
+        "cannot store " + tree_.path_of(unstable_key_) +
+            ": it changes faster than it can be read; if it is a log or a cache, leave it out with --files-exclude"};
+  }
+}
+
+// True if a change of the key does not affect the batch.
+bool Recorder::is_left_out(const std::string& key) const {
+  const bool was_closed = uploads_.contains(key) && !watch_.is_being_written(key);
+  return held_.covers(key) && !was_closed;
+}
+
+// Returns true if the batch is a state that the directories had.
+Result<bool> Recorder::read_round(bool wants_silence) {
+  for (const std::string& key : databases_.lost_keys(has_program_ended_)) stop_following(key, changes_.keys);
+  DQLITE_TRY(databases_.read_ahead(has_published_));
+  DQLITE_TRY_VALUE(std::set<std::string> unstable, databases_.fix_moment(batch_));
+
+  Changes taken = std::exchange(changes_, {});
+  has_new_database_ = false;
+  Status outcome = read_changes(taken);
+  if (!outcome.is_ok()) {
+    changes_.keys.merge(taken.keys);
+    changes_.trees.merge(taken.trees);
+    return outcome;
+  }
+
+  notice_changes();
+  const bool has_consistent_files = is_consistent(taken, wants_silence);
+  if (has_consistent_files && unstable.empty()) return true;
+
+  if (!unstable.empty()) unstable_key_ = *unstable.begin();
+  for (const std::string& key : changes_.keys) {
+    if (open_files_.is_read(key) && taken.keys.contains(key)) unstable.insert(key);
+  }
+  hold_back_unstable_files(std::move(unstable));
+  return false;
+}
+
+bool Recorder::is_consistent(const Changes& taken, bool wants_silence) {
+  if (changes_.trees.empty() &&
+      std::ranges::all_of(changes_.keys, std::bind_front(&Recorder::is_left_out, this)))
+    return true;
+
+  const auto changed = std::ranges::find_if(
+      changes_.keys, [&](const std::string& key) { return taken.keys.contains(key) && !is_left_out(key); });
+  unstable_key_ = changed != changes_.keys.end()
+                      ? *changed
+                      : *(changes_.keys.empty() ? changes_.trees : changes_.keys).begin();
+  return !wants_silence && changed == changes_.keys.end() && changes_.trees.empty() && taken.trees.empty();
+}
+
+// Adds the keys below the changed trees. A directory stays held back only if the scan fails again.
+Status Recorder::scan_trees(Changes& taken) {
+  for (const std::string& key : taken.keys) {
+    const auto hold = held_.holds().find(key);
+    if (hold == held_.holds().end() || !hold->second.is_directory) continue;
+
+    held_.release(key);
+    taken.trees.insert(key + "/");
+  }
+
+  const auto add = [&taken](const std::string& key) { taken.keys.insert(key); };
+  for (const std::string& prefix : taken.trees) {
+    for (const std::string& key : databases_.keys_below(prefix)) stop_following(key, taken.keys);
+    for (const std::string& key : keys_below(batch_, prefix)) add(key);
+    for (const std::string& key : keys_below(held_.holds(), prefix)) {
+      add(key);
+      if (held_.holds().at(key).is_directory) held_.release(key);
+    }
+
+    DQLITE_TRY(watch(prefix, add));
+    DQLITE_TRY(
+        store_.list(prefix, [&add](const std::string& key, const std::optional<Entry>&) { add(key); }));
+  }
+  return Status::ok();
+}
+
+Status Recorder::read_changes(Changes& taken) {
+  if (taken.empty()) return Status::ok();
+
+  DQLITE_TRY(tree_.check_in_place());
+  DQLITE_TRY(scan_trees(taken));
+  DQLITE_TRY(tree_.refresh_databases());
+  if (!taken.trees.empty()) DQLITE_TRY(check_volume(taken.keys));
+
+  DQLITE_TRY(review_held_files(taken.keys));
+  for (const std::string& key : taken.keys) {
+    if (!held_.covers(key)) DQLITE_TRY(read_key(key));
+    notice_changes();  // so that the kernel's queue does not overflow
+  }
+  return Status::ok();
+}
+
+// Refuses a directory that is far beyond the limits before any of it is stored.
+Status Recorder::check_volume(const std::set<std::string>& keys) const {
+  Head totals;
+  for (const std::string& key : keys) {
+    const std::optional<Tree::Found> found = tree_.is_tracked(key) ? tree_.find(key) : std::nullopt;
+    if (!found || held_.covers(key)) continue;
+
+    const auto size = static_cast<uint64_t>(S_ISREG(found->info.st_mode) ? found->info.st_size : 0);
+    if (size > kLargeFileBytes && why_unstorable(tree_, *found, writer_.limits())) continue;
+
+    totals.count++;
+    totals.bytes += size;
+  }
+  return check_totals(writer_.limits(), totals, {});
+}
+
+// A key that has vanished meanwhile counts as deleted. Its event makes the next round read it again.
+Status Recorder::read_key(const std::string& key) {
+  links_.forget_symbolic_link(key);
+  const Result<std::optional<Tree::Found>> examined =
+      tree_.is_tracked(key) ? tree_.examine(key) : std::optional<Tree::Found>();
+  if (const std::string parent = tree_.selection().parent_of(key);
+      is_unreadable(examined.status()) && !parent.empty()) {
+    hold_back(parent, Cause::kUnreadable, Scope::kTree);
+    return Status::ok();
+  }
+  DQLITE_TRY(examined);
+
+  const std::optional<Tree::Found>& found = *examined;
+  const bool is_directory = found && S_ISDIR(found->info.st_mode);
+  if (!is_directory && tree_.selection().is_beside_excluded_database(key)) {
+    batch_[key] = std::nullopt;
+    return Status::ok();
+  }
+  if (found && (is_directory || !databases_.covers(key))) {
+    DQLITE_TRY_VALUE(const bool is_held, maybe_hold_back(key, *found));
+    if (is_held) return Status::ok();
+  }
+  if (databases_.covers(key) && !is_directory) {
+    if (main_file_of(key) != key) batch_[key] = std::nullopt;
+    return Status::ok();
+  }
+
+  if (found && S_ISREG(found->info.st_mode)) return read_file(key, found->place);
+  if (found && S_ISLNK(found->info.st_mode)) return read_link(key, *found);
+
+  // The node's key may be in the store, but its deletion must not be published.
+  if (tree_.secrets().contains(key)) return Status::ok();
+
+  batch_[key] = is_directory ? std::optional(attributes_of(found->info)) : std::nullopt;
+  return Status::ok();
+}
+
+Status Recorder::read_link(const std::string& key, const Tree::Found& found) {
+  // A directory that was moved to another disk keeps its stored files.
+  links_.note_symbolic_link(key);
+  DQLITE_TRY_VALUE(const std::optional<Entry> stored, store_.find(key));
+  if (stored && stored->is_directory() && links_.leads_outside(key)) {
+    hold_back(key, Cause::kOutsideLink, Scope::kTree);
+    return Status::ok();
+  }
+
+  Result<std::string> target = found.place.read_link();
+  batch_[key] = std::nullopt;
+  if (target.status().code() == Code::kNotFound) return Status::ok();
+
+  Entry entry = attributes_of(found.info);
+  DQLITE_TRY_VALUE(entry.target, std::move(target));
+  batch_[key] = std::move(entry);
+  return Status::ok();
+}
+
+Status Recorder::read_file(const std::string& key, const Place& place) {
+  FileInfo info{};
+  const Result<Descriptor> file = place.open_file(info);
+  if (file.status().code() == Code::kNotFound) {
+    batch_[key] = std::nullopt;
+    return Status::ok();
+  }
+
+  DQLITE_TRY_VALUE(const Entry last, last_content(key, info.st_ino));
+  const std::vector<ChunkRef>& likely = last.chunks;
+  const size_t unchanged = file.is_ok() ? open_files_.unchanged_chunks(key, *file, info, last) : 0;
+  Entry entry = attributes_of(info);
+  entry.chunks.assign(likely.begin(), likely.begin() + static_cast<ptrdiff_t>(unchanged));
+  Status stored;
+  const auto store_chunk = [&](ByteView data) {
+    const size_t index = entry.chunks.size();
+    const uint64_t checksum = codec::checksum(data);
+    const bool is_unchanged = index < likely.size() && likely[index].checksum == checksum;
+    const Result<ChunkRef> chunk = is_unchanged ? likely[index] : writer_.add_chunk(data, checksum);
+    if (chunk.is_ok()) writer_.keep_chunk(entry.chunks.emplace_back(*chunk));
+    stored = chunk.status();
+    return stored;
+  };
+
+  // The file may have changed since it was examined.
+  const auto size = static_cast<uint64_t>(info.st_size);
+  const uint64_t wanted = size > writer_.limits().file_bytes ? 0 : size;
+  const Result<uint64_t> read =
+      file.is_ok() ? read_chunks(*file, place.path, unchanged * kChunkBytes, wanted, store_chunk)
+                   : file.status();
+  DQLITE_TRY(stored);
+  if (is_unreadable(read.status()) || wanted != size) {
+    hold_back(key, wanted != size ? Cause::kTooLarge : Cause::kUnreadable, Scope::kFile);
+    return Status::ok();
+  }
+  DQLITE_TRY(read);
+
+  // Linking or renaming a file changes only its ctime.
+  const bool was_rewritten =
+      !likely.empty() && entry.chunks != likely && mtime_ns_of(info) == ctime_ns_of(info);
+  if (was_rewritten || watch_.is_being_written(key)) links_.note_write(key, info);
+
+  open_files_.note_read(key);
+  entry.size = *read;
+  batch_[key] = std::move(entry);
+  return Status::ok();
+}
+
+// Returns the size and the chunks that the same file had last. At the same offset, an equal checksum is taken for equal content.
+Result<Entry> Recorder::last_content(const std::string& key, ino_t inode) {
+  if (std::optional<Entry> ahead = uploads_.content_of(key, inode)) return std::move(*ahead);
+
+  const auto read = batch_.find(key);
+  DQLITE_TRY_VALUE(const std::optional<Entry> last,
+                   read != batch_.end() && read->second ? Result(read->second) : store_.find(key));
+  return last && !last->is_paged() ? *last : Entry();
+}
+
+Status Recorder::publish() {
+  // All that was read would look deleted.
+  DQLITE_TRY(tree_.check_in_place());
+  must_publish_ = true;
+  DQLITE_TRY(writer_.write_spooled_pages([this] { notice_changes(); }));
+
+  held_.set_links(links_.data_links());
+  DQLITE_TRY_VALUE(Marks marks, held_.prepare_marks(batch_));
+  marks.insert(other_marks_.begin(), other_marks_.end());
+  const Position before = writer_.head().position;
+  DQLITE_TRY(writer_.publish(batch_, marks));
+  has_marks_ = !marks.empty();
+  const bool is_new = !has_published_ || writer_.head().position != before;
+  if (!has_published_) DQLITE_TRY(RunRecord(applied_).remove_clean_stop());
+  has_published_ = true;
+  must_publish_ = false;
+
+  std::erase_if(unstable_since_, [this](const auto& each) { return !held_.covers(each.first); });
+  writer_.release_chunks();
+  uploads_.note_published();
+  const Batch published = std::exchange(batch_, {});
+  may_have_garbage_ |= !published.empty() || uploads_.keys().empty();
+
+  // Without this record, the files would later be moved aside instead of being deleted.
+  if (is_new) (void)record_applied(published);
+  // The next publication retries. Without this record, a restart would move the held files aside.
+  (void)held_.save();
+  return Status::ok();
+}
+
+// The program has not synced the files, so they get no signature.
+Status Recorder::record_applied(const Batch& published) {
+  return applied_.database().write([&] {
+    for (const auto& [key, entry] : published)
+      DQLITE_TRY(applied_.set(key, entry ? std::optional(AppliedVersion{entry->digest()}) : std::nullopt));
+    return applied_.set_position(writer_.head().position);
+  });
+}
+
+// --- databases that are stored page by page ---
+
+// Returns kPaged if the key belongs to a followed database now. Its side files leave the store with the first publication of its pages.
+Result<Form> Recorder::maybe_follow(const std::string& key, Use use) {
+  const std::string main = main_file_of(key);
+  if (main != key && use == Use::kClosed) return Form::kOrdinary;
+  if (main_file_of(main) != main) return Form::kOrdinary;  // such as "a-wal-wal"
+
+  DQLITE_TRY_VALUE(const Form form, databases_.maybe_follow(main, use));
+  if (form != Form::kPaged) return form;
+
+  has_new_database_ = true;
+  unstable_key_ = main;
+  batch_.erase(main);
+  for (const std::string& member : database_files_of(main)) {
+    uploads_.abandon(member);
+    held_.release(member);
+    read_again(member);
+  }
+  return form;
+}
+
+void Recorder::stop_following(const std::string& key, std::set<std::string>& changed_keys) {
+  databases_.stop_following(key);
+  batch_.erase(key);
+  for (const std::string& member : database_files_of(key)) changed_keys.insert(member);
+}
+
+// --- files that are held back ---
+
+void Recorder::hold_back(const std::string& key, Cause cause, Scope scope) {
+  held_.hold(key, cause, scope);
+  open_files_.note_unread(key);
+  for (const std::string& each : databases_.keys_below(main_file_of(key))) {
+    if (held_.covers(each)) databases_.stop_following(each);
+  }
+  if (cause != Cause::kLargeOpenFile) uploads_.abandon(key);
+
+  for (const std::string& each : keys_below(batch_, main_file_of(key))) {
+    if (held_.covers(each)) batch_.erase(each);
+  }
+}
+
+// Returns true if the key is held back now.
+Result<bool> Recorder::maybe_hold_back(const std::string& key, const Tree::Found& found) {
+  if (const std::optional<Cause> cause = why_unstorable(tree_, found, writer_.limits());
+      cause && cause != Cause::kTooLarge) {
+    hold_back(key, *cause, S_ISDIR(found.info.st_mode) ? Scope::kTree : Scope::kFile);
+    return true;
+  }
+
+  if (!S_ISREG(found.info.st_mode)) return false;
+
+  const auto size = static_cast<uint64_t>(found.info.st_size);
+  const bool is_large = size > databases_.settings().large_bytes;
+  const bool exceeds_limit = size > writer_.limits().file_bytes;
+  const auto is_database = [&] { return base::has_sqlite_header(tree_.path_of(main_file_of(key))); };
+  const bool is_open = watch_.is_being_written(key) &&
+                       (is_large || (databases_.are_pages_in_use() && is_database())) &&
+                       may_have_writer(found.place);
+  const Use use = exceeds_limit || (is_open && is_large) ? Use::kLarge
+                  : is_open                              ? Use::kSmallAndOpen
+                                                         : Use::kClosed;
+  DQLITE_TRY_VALUE(const Form form, maybe_follow(key, use));
+  if (form == Form::kPaged) return false;
+
+  if (form == Form::kTooLarge || exceeds_limit) {
+    hold_back(form == Form::kTooLarge ? main_file_of(key) : key, Cause::kTooLarge, Scope::kFile);
+    return true;
+  }
+  if (use != Use::kLarge) return false;
+
+  // Comparing a whole database at each commit would take too long.
+  if (!is_database()) {
+    const auto last = [&] { return last_content(key, found.info.st_ino); };
+    DQLITE_TRY_VALUE(const bool is_read, open_files_.is_read_at_each_change(key, found.place, last));
+    if (is_read) return false;
+  }
+
+  uploads_.begin(key, found.info.st_ino);
+  hold_back(key, Cause::kLargeOpenFile, Scope::kFile);
+  return true;
+}
+
+// Releases the files that can be stored again, and adds them and their side files to the changed `keys`.
+Status Recorder::review_held_files(std::set<std::string>& keys) {
+  if (held_.holds().empty()) return Status::ok();
+
+  std::set<std::string> affected;
+  for (const std::string& key : keys) {
+    for (const std::string& member : database_files_of(key)) {
+      const auto hold = held_.holds().find(member);
+      if (hold != held_.holds().end() && !hold->second.is_directory) affected.insert(member);
+    }
+  }
+
+  for (const std::string& key : affected) {
+    const std::optional<Tree::Found> found = tree_.is_tracked(key) ? tree_.find(key) : std::nullopt;
+    if (found && S_ISREG(found->info.st_mode) && !databases_.covers(key)) {
+      const bool is_unstable =
+          held_.holds().at(key).cause == Cause::kUnstable && due_retries_.erase(key) == 0;
+      if (is_unstable && !has_program_ended_ && may_have_writer(found->place)) continue;
+
+      DQLITE_TRY_VALUE(const bool is_held, maybe_hold_back(key, *found));
+      if (is_held) continue;
+    }
+
+    uploads_.end(key);
+    held_.release(key);
+    for (const std::string& member : database_files_of(key)) keys.insert(member);
+  }
+  return Status::ok();
+}
+
+// Takes the keys of the databases and large files of which a round has had no consistent read.
+void Recorder::hold_back_unstable_files(std::set<std::string> keys) {
+  keys.erase(databases_.settings().program_database);
+  std::erase_if(keys, [this](const std::string& key) { return databases_.is_at_commit(key); });
+  if (!has_new_database_)
+    std::erase_if(unstable_since_,
+                  [&](const auto& each) { return !keys.contains(each.first) && !held_.covers(each.first); });
+
+  const Deadline now = Clock::now();
+  for (const std::string& key : keys) {
+    const auto [since, is_first] = unstable_since_.try_emplace(key, now);
+    if (is_first || now < since->second + databases_.settings().read_timeout) continue;
+
+    if (databases_.make_ordinary(key)) {
+      stop_following(key, changes_.keys);
+    } else {
+      hold_back(key, Cause::kUnstable, Scope::kFile);
+    }
+  }
+}
+
+// --- between the flushes ---
+
+void Recorder::review(Deadline now) {
+  (void)databases_.compare_some(now);  // the next review retries
+  for (const auto& [key, hold] : held_.holds()) {
+    // A large database may have become readable without an event, the cluster may allow its form now, or the store may have room.
+    if (hold.cause == Cause::kUnstable) due_retries_.insert(key);
+    const bool may_take_pages = hold.cause == Cause::kLargeOpenFile || hold.cause == Cause::kTooLarge;
+    if (hold.cause == Cause::kUnstable ||
+        (may_take_pages && base::has_sqlite_header(tree_.path_of(main_file_of(key)))))
+      read_again(key);
+    if (hold.cause != Cause::kUnreadable && hold.cause != Cause::kCopyOfKey) continue;
+
+    const std::optional<Tree::Found> found = tree_.find(key);
+    if (!found || !why_unstorable(tree_, *found, writer_.limits())) read_again(key);
+  }
+  links_.review();
+  poll();
+}
+
+Result<std::set<std::string>> Recorder::secrets_with_stored_copies() {
+  std::set<std::string> keys = tree_.secrets();
+  const auto add_copy = [&](const std::string& key, const std::optional<Entry>&) {
+    const std::optional<Tree::Found> found = tree_.is_tracked(key) ? tree_.find(key) : std::nullopt;
+    if (found && why_unstorable(tree_, *found, writer_.limits()) == Cause::kCopyOfKey) keys.insert(key);
+  };
+  for (const std::string& secret : tree_.secret_contents())
+    DQLITE_TRY(store_.list_with_size(secret.size(), add_copy));
+  return keys;
+}
+
+Status Recorder::erase_secrets() {
+  DQLITE_TRY_VALUE(const std::set<std::string> keys, secrets_with_stored_copies());
+  for (const std::string& key : keys) {
+    batch_.erase(key);
+    DQLITE_TRY(applied_.set(key, std::nullopt));
+    DQLITE_TRY(writer_.erase(key));
+    read_again(key);
+  }
+  return Status::ok();
+}
+
+Result<bool> Recorder::do_background_work() {
+  DQLITE_TRY_VALUE(const bool has_written, uploads_.write_some());
+  if (has_written || !may_have_garbage_) return has_written;
+
+  DQLITE_TRY_VALUE(const bool has_more_garbage, writer_.collect_garbage());
+  if (has_more_garbage) return true;
+
+  DQLITE_TRY_VALUE(may_have_garbage_, writer_.shrink());
+  return may_have_garbage_;
+}
+
+std::vector<std::string> Recorder::delayed_paths() const {
+  std::vector<std::string> paths;
+  for (const std::string& key : uploads_.keys()) {
+    if (watch_.is_being_written(key)) paths.push_back(tree_.path_of(key));
+  }
+  return paths;
+}
+
+UnprotectedList Recorder::unprotected(Deadline now) const {
+  UnprotectedList list;
+  links_.add_to(list);
+  held_.add_to(list, now);
+  return list;
+}
+
+}  // namespace dqlite::launcher::files

@@ -1,0 +1,132 @@
+// Stores the changes of the holder's directories, and publishes only states that the directories really had. One thread.
+//
+// A *round* takes the keys that have changed so far, and reads them. If none of them has changed again by its end, the batch is the
+// state at its beginning. Otherwise the next round reads what has changed. A directory that was not watched yet may have changed
+// unseen, so a round that has scanned one counts only if nothing at all has changed. Databases that are stored page by page need not
+// stay unchanged, because their WAL keeps the commit of that beginning.
+#pragma once
+
+#include <map>
+#include <set>
+#include <string>
+
+#include "codec/base/clock.h"
+#include "extension/programs/files/holder/change_watch.h"
+#include "extension/programs/files/holder/followed_databases.h"
+#include "extension/programs/files/holder/held_back.h"
+#include "extension/programs/files/holder/link_survey.h"
+#include "extension/programs/files/holder/open_files.h"
+#include "extension/programs/files/holder/store_writer.h"
+#include "extension/programs/files/holder/uploads.h"
+#include "extension/programs/files/local/applied_state.h"
+
+namespace dqlite::launcher::files {
+
+class Recorder {
+ public:
+  Recorder(Tree& tree, Store& store, StoreWriter& writer, ChangeWatch& watch, AppliedState& applied)
+      : tree_(tree), store_(store), writer_(writer), watch_(watch), applied_(applied) {}
+
+  // Without this call, no further database is stored page by page.
+  void use_pages(PageSettings settings) { databases_.configure(std::move(settings)); }
+  // Without this call, a log counts as an upload.
+  void set_append_test(OpenFiles::IsOnlyAppended test) { open_files_.set_append_test(std::move(test)); }
+
+  // One of these two is called next: the directories have the stored state except for the keys `kept`, or are to replace it.
+  Status begin(const std::set<std::string>& kept);
+  Status begin_with_own_files();
+
+  // Takes the queued events.
+  void notice_changes() { databases_.keep_up(); }
+  [[nodiscard]] bool has_changes() const {
+    return !changes_.empty() || !batch_.empty() || must_publish_ || databases_.has_changes();
+  }
+  // Returns when all changes before the call are published, except those that are held back. Returns kTimeout if files are still
+  // changing at `deadline`. After a failure, the next call continues.
+  Status flush(Deadline deadline);
+  // Called when the program has ended, so that no file is open any more.
+  void close_files();
+  // Makes the next flush read a key.
+  void read_again(const std::string& key) { changes_.keys.insert(key); }
+  // Takes the keys of the files that are mapped for writing.
+  void set_mapped(const std::set<std::string>& keys);
+  // Takes the marks of paths that are not tracked.
+  void set_other_marks(const Marks& marks);
+  // True if some changes cause no event, so that each barrier needs a flush.
+  [[nodiscard]] bool needs_polling() const { return !small_mapped_.empty() || links_.needs_polling(); }
+  // Called every few seconds. Notices the changes of unprotected paths that cause no event.
+  void review(Deadline now = Clock::now());
+  // Returns the keys of the node's secrets, and of their copies in the store.
+  Result<std::set<std::string>> secrets_with_stored_copies();
+  // Removes those keys from the store. No machine deletes its own for that.
+  Status erase_secrets();
+
+  // Writes some chunks of large open files ahead, deletes some garbage, or shrinks the store. Returns true if more of that is left.
+  Result<bool> do_background_work();
+
+  // Returns the paths of the large open files, including those that are not listed as unprotected yet.
+  [[nodiscard]] std::vector<std::string> delayed_paths() const;
+  [[nodiscard]] UnprotectedList unprotected(Deadline now) const;
+  // True if the last publication had marks, including those whose loss is accepted.
+  [[nodiscard]] bool has_marks() const { return has_marks_; }
+  [[nodiscard]] const FollowedDatabases& databases() const { return databases_; }
+
+ private:
+  using Scope = HeldBack::Scope;
+
+  void drain();
+  void poll();
+  Status load_last_run();
+  Status resume_databases();
+  Status watch(const std::string& prefix, const std::function<void(const std::string&)>& take);
+  bool is_as_compared(const std::string& key);
+  [[nodiscard]] bool is_left_out(const std::string& key) const;
+  Result<bool> read_round(bool wants_silence);
+  bool is_consistent(const Changes& taken, bool wants_silence);
+  Status read_changes(Changes& taken);
+  Status scan_trees(Changes& taken);
+  Status check_volume(const std::set<std::string>& keys) const;
+  Status read_key(const std::string& key);
+  Status read_link(const std::string& key, const Tree::Found& found);
+  Status read_file(const std::string& key, const Place& place);
+  Result<Entry> last_content(const std::string& key, ino_t inode);
+  Status publish();
+  Status record_applied(const Batch& published);
+
+  Result<FollowedDatabases::Form> maybe_follow(const std::string& key, FollowedDatabases::Use use);
+  void stop_following(const std::string& key, std::set<std::string>& changed_keys);
+
+  void hold_back(const std::string& key, Cause cause, Scope scope);
+  Result<bool> maybe_hold_back(const std::string& key, const Tree::Found& found);
+  Status review_held_files(std::set<std::string>& keys);
+  void hold_back_unstable_files(std::set<std::string> keys);
+
+  Tree& tree_;
+  Store& store_;
+  StoreWriter& writer_;
+  ChangeWatch& watch_;
+  AppliedState& applied_;
+
+  HeldBack held_{tree_, store_, applied_};
+  LinkSurvey links_{tree_};
+  FollowedDatabases databases_{tree_, store_, writer_, watch_, [this] { drain(); }};
+  OpenFiles open_files_;
+  Uploads uploads_{tree_, writer_};
+  std::set<std::string> mapped_;
+  std::set<std::string> small_mapped_;  // those that each flush reads
+  Marks other_marks_;
+  bool has_marks_ = false;
+  Changes changes_;
+  Batch batch_;
+  bool must_publish_ = true;
+  bool has_published_ = false;
+  bool has_program_ended_ = false;
+  bool has_new_database_ = false;  // true if this round has begun to follow one
+  // By key: since when a large file has given no consistent read. A file that is held back for that reason keeps its time.
+  std::map<std::string, Deadline> unstable_since_;
+  std::set<std::string> due_retries_;  // the keys of such files that get another round
+  std::string unstable_key_;           // the last that has changed while it was read
+  bool may_have_garbage_ = true;
+};
+
+}  // namespace dqlite::launcher::files

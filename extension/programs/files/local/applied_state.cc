@@ -1,0 +1,103 @@
+#include "extension/programs/files/local/applied_state.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include "codec/base/io/node_files.h"
+#include "vfs/options/path_values.h"
+
+namespace dqlite::launcher::files {
+namespace {
+
+// The last three tables belong to RunRecord.
+constexpr const char* kAppliedTables = R"(
+    PRAGMA locking_mode = EXCLUSIVE;
+    PRAGMA journal_mode = WAL;
+    PRAGMA synchronous = NORMAL;
+    CREATE TABLE IF NOT EXISTS position(store_id, version, nonce);
+    CREATE TABLE IF NOT EXISTS file(key BLOB PRIMARY KEY, digest, signature) WITHOUT ROWID;
+    CREATE TABLE IF NOT EXISTS mount_point(path BLOB PRIMARY KEY) WITHOUT ROWID;
+    CREATE TABLE IF NOT EXISTS tenure(id);
+    CREATE TABLE IF NOT EXISTS clean_stop(content);
+    CREATE TABLE IF NOT EXISTS held_file(key BLOB PRIMARY KEY, content) WITHOUT ROWID)";
+
+}  // namespace
+
+Result<AppliedState> AppliedState::open_once(const std::string& path) {
+  // SQLite would let other users read the names of the files.
+  (void)Descriptor(base::create_file(path, O_WRONLY, S_IRUSR | S_IWUSR));
+
+  DQLITE_TRY_VALUE(SqlDatabase database, SqlDatabase::open(path, "vfs=unix", SqlDatabase::Links::kRefuse));
+  DQLITE_TRY(database.run_script(kAppliedTables));
+
+  std::string verdict;
+  DQLITE_TRY(
+      database.run("PRAGMA quick_check(1)", {}, [&verdict](const SqlRow& row) { verdict = row.text(0); }));
+  if (verdict != "ok") return Status(Code::kCorrupt, path + " is corrupt: " + verdict);
+  return AppliedState(std::move(database), path);
+}
+
+// The directory belongs to the node's user, whose links must not direct the writes of root.
+Result<AppliedState> AppliedState::open(const std::string& path) {
+  const std::string resolved = vfs::without_links(parent_prefix(path));
+  DQLITE_TRY_VALUE(const Directory directory, Directory::open(parent_prefix(path)));
+  DQLITE_TRY_VALUE(const Place place, directory.locate(path.substr(directory.path().size())));
+  if (!place.read_link().is_ok()) {
+    Result<AppliedState> state = open_once(resolved + place.name);
+    if (state.status().code() != Code::kCorrupt) return state;
+  }
+
+  ::unlinkat(directory.descriptor(), (place.name + "-wal").c_str(), 0);
+  ::unlinkat(directory.descriptor(), place.name.c_str(), 0);
+  return open_once(resolved + place.name);
+}
+
+Result<Position> AppliedState::position() {
+  Position position;
+  DQLITE_TRY(database_.run("SELECT * FROM position", {}, [&](const SqlRow& row) {
+    position = {row.bits(0), row.number(1), row.bits(2)};
+  }));
+  return position;
+}
+
+Status AppliedState::set_position(const Position& position) {
+  return database_.run("REPLACE INTO position(rowid, store_id, version, nonce) VALUES(1, ?, ?, ?)",
+                       {position.store_id, position.version, position.nonce});
+}
+
+Result<std::optional<AppliedVersion>> AppliedState::find(const std::string& key) {
+  std::optional<AppliedVersion> version;
+  DQLITE_TRY(
+      database_.run("SELECT digest, signature FROM file WHERE key = ?", {key}, [&version](const SqlRow& row) {
+        version = AppliedVersion{row.bits(0), row.bits(1)};
+      }));
+  return version;
+}
+
+Status AppliedState::set(const std::string& key, const std::optional<AppliedVersion>& version) {
+  if (!version) return database_.run("DELETE FROM file WHERE key = ?", {key});
+  return database_.run("REPLACE INTO file VALUES(?, ?, ?)", {key, version->digest, version->signature});
+}
+
+Status AppliedState::for_each_key(const std::function<void(const std::string&)>& take) {
+  return database_.run("SELECT key FROM file", {}, [&take](const SqlRow& row) { take(row.text(0)); });
+}
+
+Status AppliedState::check_mounts(const Tree& tree) {
+  for (const Root& root : tree.selection().roots()) {
+    if (tree.directory_of(root).is_mount_point()) {
+      DQLITE_TRY(database_.run("INSERT OR IGNORE INTO mount_point VALUES(?)", {root.path}));
+      continue;
+    }
+
+    DQLITE_TRY_VALUE(const int64_t was_mounted,
+                     database_.number("SELECT 1 FROM mount_point WHERE path = ?", {root.path}));
+    if (was_mounted == 0) continue;
+    return {Code::kRefused, "the directory " + root.path +
+                                " of --files is no longer mounted; mount it or, if that is intended, " +
+                                "stop dqlite-run and delete " + path_};
+  }
+  return Status::ok();
+}
+
+}  // namespace dqlite::launcher::files

@@ -1,0 +1,48 @@
+// Which stored version each file on this machine had last. It is a plain SQLite file, and losing any of it is safe: files are
+// then read again, or moved aside instead of being deleted. One thread.
+#pragma once
+
+#include <optional>
+#include <string>
+
+#include "extension/programs/files/store/store.h"
+#include "extension/programs/files/tree/tree.h"
+
+namespace dqlite::launcher::files {
+
+struct AppliedVersion {
+  uint64_t digest = 0;
+  // That of the file when it had this content on the disk. 0 if the content must be read, as after the program has written it.
+  uint64_t signature = 0;
+
+  bool operator==(const AppliedVersion&) const = default;
+};
+
+class AppliedState {
+ public:
+  // Replaces a corrupt file or a link.
+  static Result<AppliedState> open(const std::string& path);
+
+  [[nodiscard]] SqlDatabase& database() { return database_; }
+  Result<Position> position();
+  Status set_position(const Position& position);
+
+  Result<std::optional<AppliedVersion>> find(const std::string& key);
+  Status set(const std::string& key, const std::optional<AppliedVersion>& version);
+  Status for_each_key(const std::function<void(const std::string&)>& take);
+  Status forget_files() { return database_.run("DELETE FROM file"); }
+
+  // Fails if a selected directory was a mount point before, and is none now.
+  Status check_mounts(const Tree& tree);
+
+ private:
+  AppliedState(SqlDatabase database, std::string path)
+      : database_(std::move(database)), path_(std::move(path)) {}
+
+  static Result<AppliedState> open_once(const std::string& path);
+
+  SqlDatabase database_;
+  std::string path_;
+};
+
+}  // namespace dqlite::launcher::files

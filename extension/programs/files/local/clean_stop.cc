@@ -1,0 +1,96 @@
+#include "extension/programs/files/local/clean_stop.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+
+#include "codec/checksum.h"
+#include "codec/fields.h"
+#include "extension/programs/files/tree/mounts.h"
+
+namespace dqlite::launcher::files {
+namespace {
+
+uint64_t directory_checksum(const std::string& key, const Birth& birth) {
+  return codec::checksum(write_fields(key, birth));
+}
+
+Result<std::vector<uint64_t>> mount_checksums(const Tree& tree) {
+  std::vector<uint64_t> checksums;
+  for (const Mount& mount : mounts_of(tree)) {
+    const std::optional<Tree::Found> found =
+        mount.is_selected_directory() ? std::nullopt : tree.find(mount.key);
+    const Root& root = *tree.selection().root_of(mount.key);
+    const Birth birth = found ? found->place.birth() : birth_of(tree.directory_of(root).descriptor());
+    if (birth.time_ns == 0)
+      return Status(Code::kUnsupported,
+                    "the file system of " + tree.path_of(mount.key) + " has no birth times");
+    checksums.push_back(directory_checksum(mount.key, birth));
+  }
+  return checksums;
+}
+
+// A mount point may be a file. An unreadable one is not stored, so it needs no sync. A network file system
+// syncs each file when it is closed, and may hang.
+Status sync_mount(const Tree& tree, const Mount& mount) {
+  if (mount.is_network()) return Status::ok();
+
+  Result<Descriptor> opened =
+      tree.open_directory(mount.is_selected_directory() ? mount.key : mount.key + "/");
+  if (std::optional<Tree::Found> file = opened.is_ok() ? std::nullopt : tree.find(mount.key))
+    opened = file->place.open_file(file->info);
+  if (opened.status().code() == Code::kFull) return opened.status();
+
+  begin_step();
+  if (opened.is_ok() && ::syncfs(opened->get()) != 0) return failed_to("sync", tree.path_of(mount.key));
+  return Status::ok();
+}
+
+}  // namespace
+
+Result<StoreHistory> StoreHistory::of(Store& store, const Head& head, uint64_t lineage) {
+  DQLITE_TRY_VALUE(const int64_t schema_version, store.database().number("PRAGMA schema_version"));
+  return StoreHistory{head.position, head.run, schema_version, lineage};
+}
+
+Result<CleanStop> CleanStop::create(const Tree& tree, const StoreHistory& history, int64_t time_ns) {
+  CleanStop stop;
+  stop.history_ = history;
+  stop.time_ns_ = time_ns;
+  DQLITE_TRY_VALUE(stop.mounts_, mount_checksums(tree));
+
+  const auto add = [&stop](const std::string& prefix, const Descriptor& directory) {
+    stop.directories_.push_back(directory_checksum(prefix, birth_of(directory.get())));
+    return Status::ok();
+  };
+  for (const Root& root : tree.selection().roots()) DQLITE_TRY(tree.walk(root.prefix, {.directory = add}));
+  std::ranges::sort(stop.directories_);
+
+  for (const Mount& mount : mounts_of(tree)) DQLITE_TRY(sync_mount(tree, mount));
+  return stop;
+}
+
+bool CleanStop::applies_to(const Tree& tree, const StoreHistory& history) const {
+  const Result<std::vector<uint64_t>> mounts = mount_checksums(tree);
+  return history == history_ && mounts.is_ok() && *mounts == mounts_;
+}
+
+bool CleanStop::has_changed(const Tree& tree, const std::string& key) const {
+  bool is_nearest = true;
+  for (std::string each = key; !each.empty(); each = tree.selection().parent_of(each)) {
+    const std::optional<Tree::Found> found = tree.find(each);
+    if (!found) continue;
+
+    // Moving a directory does not change the times of its files.
+    const bool counts = is_nearest || !std::ranges::binary_search(
+                                          directories_, directory_checksum(each + "/", found->place.birth()));
+    if (counts && ctime_ns_of(found->info) >= time_ns_) return true;
+    is_nearest = false;
+  }
+
+  FileInfo root{};
+  const Directory& directory = tree.directory_of(*tree.selection().root_of(key));
+  return is_nearest && ::fstat(directory.descriptor(), &root) == 0 && ctime_ns_of(root) >= time_ns_;
+}
+
+}  // namespace dqlite::launcher::files

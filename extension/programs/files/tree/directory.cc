@@ -1,0 +1,262 @@
+#include "extension/programs/files/tree/directory.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+#ifndef STATX_BTIME  // musl declares statx from 1.2.5 on
+#include <linux/stat.h>
+#endif
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <climits>
+#include <cstring>
+#include <ctime>
+#include <filesystem>
+#include <memory>
+
+#include "codec/base/io/file_error.h"
+#include "codec/base/io/posix_io.h"
+#include "codec/checksum.h"
+#include "codec/fields.h"
+#include "extension/programs/files/tree/owners.h"
+#include "extension/programs/files/tree/selection.h"
+
+namespace dqlite::launcher::files {
+namespace {
+
+constexpr int64_t kNanosecondsPerSecond = 1000000000;
+constexpr int kDirectoryFlags = O_RDONLY | O_DIRECTORY | O_CLOEXEC;
+
+int64_t nanoseconds_of(const timespec& time) {
+  constexpr int64_t kMaxSeconds = INT64_MAX / kNanosecondsPerSecond - 1;
+  return std::clamp<int64_t>(time.tv_sec, -kMaxSeconds, kMaxSeconds) * kNanosecondsPerSecond + time.tv_nsec;
+}
+
+// A file of another type counts as missing, because that happens whenever the program replaces a file.
+Status failed_to_find(const char* action, const std::string& path) {
+  const bool has_other_type = errno == ENOTDIR || errno == ELOOP || errno == ENXIO || errno == EINVAL;
+  if (has_other_type) errno = ENOENT;
+  return failed_to(action, path);
+}
+
+// Opens one component of `path`.
+Result<Descriptor> enter_directory(const Descriptor& parent, const std::string& name,
+                                   const std::string& path) {
+  constexpr int kFlags = O_PATH | O_DIRECTORY | O_CLOEXEC;
+  Descriptor plain(::openat(parent.get(), name.c_str(), kFlags | O_NOFOLLOW));
+  if (plain.is_open()) return plain;
+
+  FileInfo link{};
+  FileInfo target{};
+  Descriptor followed(::openat(parent.get(), name.c_str(), kFlags));
+  if (!followed.is_open() || ::fstat(followed.get(), &target) != 0 ||
+      ::fstatat(parent.get(), name.c_str(), &link, AT_SYMLINK_NOFOLLOW) != 0)
+    return failed_to("open the directory", path);
+
+  const bool is_trusted = S_ISLNK(link.st_mode) && (link.st_uid == 0 || link.st_uid == target.st_uid);
+  if (is_trusted || ::geteuid() != 0) return followed;
+  return Status(
+      Code::kRefused,
+      "cannot open the directory " + path + ": '" + name + "' is a link of the user " +
+          user_name(link.st_uid) +
+          " to a directory of another user; remove the link or, if it is intended, give it to root with chown -h");
+}
+
+}  // namespace
+
+Status failed_to(const char* action, const std::string& path) {
+  const int error = errno;
+  const Code code = error == ENOENT ? Code::kNotFound : base::code_of(error);
+  const std::string remedy =
+      error == EACCES ? "; give the user " + user_name(::geteuid()) + " access to it and to its directory"
+                      : "";
+  return {code,
+          std::string("cannot ") + action + " " + path + ": " + base::file_error_text(error, path) + remedy};
+}
+
+Descriptor::~Descriptor() {
+  if (number_ >= 0) ::close(number_);
+}
+
+int64_t mtime_ns_of(const FileInfo& file) {
+  return nanoseconds_of(file.st_mtim);
+}
+
+int64_t ctime_ns_of(const FileInfo& file) {
+  return nanoseconds_of(file.st_ctim);
+}
+
+int64_t file_clock_ns() {
+  timespec now{};
+  ::clock_gettime(CLOCK_REALTIME_COARSE, &now);
+  return nanoseconds_of(now);
+}
+
+Birth birth_of(int directory, const std::string& name) {
+  constexpr int kFlags = AT_EMPTY_PATH | AT_SYMLINK_NOFOLLOW;
+  struct statx found {};
+  if (::syscall(SYS_statx, directory, name.c_str(), kFlags, STATX_INO | STATX_BTIME, &found) == 0 &&
+      (found.stx_mask & STATX_BTIME) != 0)
+    return {found.stx_ino, nanoseconds_of({found.stx_btime.tv_sec, found.stx_btime.tv_nsec})};
+
+  FileInfo file{};
+  return {::fstatat(directory, name.c_str(), &file, kFlags) == 0 ? file.st_ino : 0};
+}
+
+uint64_t signature_of(const FileInfo& file) {
+  return codec::checksum(write_fields(uint64_t{file.st_ino}, int64_t{file.st_size}, mtime_ns_of(file),
+                                      ctime_ns_of(file))) |
+         1;
+}
+
+Entry attributes_of(const FileInfo& file) {
+  return {file.st_mode, user_name(file.st_uid), group_name(file.st_gid),
+          S_ISDIR(file.st_mode) ? 0 : mtime_ns_of(file)};
+}
+
+// --- Place ---
+
+Result<std::optional<FileInfo>> Place::info() const {
+  FileInfo file{};
+  if (::fstatat(parent.get(), name.c_str(), &file, AT_SYMLINK_NOFOLLOW) == 0) return std::optional(file);
+  if (errno == ENOENT || errno == ENAMETOOLONG) return std::optional<FileInfo>();
+  return failed_to("examine", path);
+}
+
+Result<Descriptor> Place::open_file(FileInfo& file) const {
+  Descriptor opened(
+      ::openat(parent.get(), name.c_str(), O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC));
+  if (!opened.is_open()) return failed_to_find("read", path);
+  if (::fstat(opened.get(), &file) != 0) return failed_to("examine", path);
+  if (!S_ISREG(file.st_mode)) return Status(Code::kNotFound, path + " is no longer a regular file");
+  return opened;
+}
+
+Result<std::string> Place::read_link() const {
+  std::array<char, PATH_MAX> target{};
+  const ssize_t size = ::readlinkat(parent.get(), name.c_str(), target.data(), target.size());
+  if (size < 0) return failed_to_find("read the link", path);
+  return std::string(target.data(), static_cast<size_t>(size));
+}
+
+// --- Directory ---
+
+Result<Directory> Directory::open(const std::string& path) {
+  Descriptor current(AT_FDCWD);
+  for (const std::filesystem::path& name : std::filesystem::path(path)) {
+    if (name.empty()) continue;
+    DQLITE_TRY_VALUE(current, enter_directory(current, name, path));
+  }
+
+  Descriptor root(::openat(current.get(), path.empty() ? "" : ".", kDirectoryFlags));
+  if (!root.is_open()) return failed_to("open the directory", path);
+  return Directory(std::move(root), path);
+}
+
+Result<Directory> Directory::open_or_create(const std::string& path) {
+  const std::string above = parent_prefix(path);
+  DQLITE_TRY_VALUE(const Directory parent, open(above));
+  if (::mkdirat(parent.descriptor(), &path[above.size()], S_IRWXU) == 0) {
+    ::fsync(parent.descriptor());
+  } else if (errno != EEXIST) {
+    return failed_to("create", path);
+  }
+  return open(path);
+}
+
+bool Directory::is_in_place() const {
+  FileInfo opened{};
+  FileInfo named{};
+  return ::fstat(root_.get(), &opened) == 0 && ::stat(path_.c_str(), &named) == 0 && opened.st_nlink != 0 &&
+         opened.st_dev == named.st_dev && opened.st_ino == named.st_ino;
+}
+
+bool Directory::is_mount_point() const {
+  FileInfo own{};
+  FileInfo parent{};
+  return ::fstat(root_.get(), &own) == 0 && ::fstatat(root_.get(), "..", &parent, 0) == 0 &&
+         own.st_dev != parent.st_dev;
+}
+
+// A directory can have only shared record locks. flock() is left to the programs, some of which lock their directories with it.
+bool Directory::reserve() const {
+  struct flock whole {};
+  whole.l_type = F_RDLCK;
+  if (::fcntl(root_.get(), F_OFD_SETLK, &whole) != 0) return true;
+
+  whole.l_type = F_WRLCK;
+  return ::fcntl(root_.get(), F_OFD_GETLK, &whole) != 0 || whole.l_type == F_UNLCK;
+}
+
+Result<Descriptor> Directory::open_directory(const std::string& relative, mode_t missing_mode) const {
+  Descriptor current(::openat(root_.get(), ".", kDirectoryFlags));
+  if (!current.is_open()) return failed_to("open the directory", path_);
+
+  for (size_t begin = 0, end = 0; (end = relative.find('/', begin)) != std::string::npos; begin = end + 1) {
+    const std::string name = relative.substr(begin, end - begin);
+    const auto path = [&] { return path_ + "/" + relative.substr(0, end); };
+    if (missing_mode != 0 && ::mkdirat(current.get(), name.c_str(), missing_mode) == 0) {
+      ::fsync(current.get());
+    } else if (missing_mode != 0 && errno != EEXIST) {
+      return failed_to("create", path());
+    }
+
+    Descriptor next(::openat(current.get(), name.c_str(), kDirectoryFlags | O_NOFOLLOW));
+    if (!next.is_open()) return failed_to_find("open the directory", path());
+    current = std::move(next);
+  }
+  return current;
+}
+
+Result<Place> Directory::locate(const std::string& relative, mode_t parent_mode) const {
+  begin_step();
+  if (!is_plain_path(relative))
+    return Status(Code::kInvalid, "the path '" + relative + "' would lead out of " + path_);
+
+  const std::string parent = parent_prefix(relative);
+  DQLITE_TRY_VALUE(Descriptor opened, open_directory(parent, parent_mode));
+  return Place{std::move(opened), relative.substr(parent.size()), path_ + "/" + relative};
+}
+
+Result<std::vector<ListedName>> list_directory(const Descriptor& directory, const std::string& path) {
+  begin_step();
+  const int copy = ::openat(directory.get(), ".", kDirectoryFlags);
+  const std::unique_ptr<DIR, int (*)(DIR*)> stream(copy < 0 ? nullptr : ::fdopendir(copy), ::closedir);
+  if (stream == nullptr) return failed_to("list", path);
+
+  std::vector<ListedName> names;
+  for (;;) {
+    errno = 0;
+    const dirent* next = ::readdir(stream.get());
+    if (next == nullptr && errno != 0) return failed_to("list", path);
+    if (next == nullptr) return names;
+    if (!is_plain_path(next->d_name)) continue;
+
+    FileInfo file{};
+    const bool is_examined =
+        next->d_type == DT_UNKNOWN && ::fstatat(copy, next->d_name, &file, AT_SYMLINK_NOFOLLOW) == 0;
+    names.push_back({next->d_name, is_examined ? S_ISDIR(file.st_mode) : next->d_type == DT_DIR});
+  }
+}
+
+Result<uint64_t> read_chunks(const Descriptor& file, const std::string& path, uint64_t offset, uint64_t size,
+                             const std::function<Status(ByteView)>& take) {
+  Bytes chunk(std::min<uint64_t>(size, kChunkBytes));
+  while (offset < size) {
+    begin_step();
+    const std::span wanted = std::span(chunk).first(std::min<uint64_t>(size - offset, kChunkBytes));
+    const base::Transferred got = base::read_at(file.get(), offset, wanted);
+    errno = got.error;
+    if (got.error != 0) return failed_to("read", path);
+
+    if (got.bytes != 0) DQLITE_TRY(take(wanted.first(got.bytes)));
+    offset += got.bytes;
+    if (got.bytes < wanted.size()) break;
+  }
+  return offset;
+}
+
+}  // namespace dqlite::launcher::files

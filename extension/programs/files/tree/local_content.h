@@ -1,0 +1,26 @@
+// Reads the digest of a local file, in both forms that the store has for files. One thread; calls block on the disk.
+#pragma once
+
+#include <optional>
+
+#include "extension/programs/files/tree/directory.h"
+
+namespace dqlite::launcher::files {
+
+// Returns the digest of what is at `place`, and syncs a file. Returns nothing if it cannot be read.
+std::optional<uint64_t> read_digest(const Place& place, const FileInfo& info);
+
+struct SideFiles {
+  bool has_commits = false;  // true if SQLite would recover any from the WAL
+  bool has_hot_journal = false;
+
+  [[nodiscard]] bool change_main_file() const { return has_commits || has_hot_journal; }
+};
+// An unreadable WAL counts as having commits, and an unreadable journal as hot.
+SideFiles side_files_of(const Place& main);
+
+// Returns the digest that the last commit of a database has page by page, and syncs its main file. Returns nothing if it is no database,
+// or cannot be read.
+std::optional<uint64_t> read_paged_digest(const Place& main, uint64_t max_bytes);
+
+}  // namespace dqlite::launcher::files

@@ -1,0 +1,87 @@
+#include "extension/programs/files/tree/mounts.h"
+
+#include <mntent.h>
+
+#include <algorithm>
+#include <map>
+#include <memory>
+
+#include "codec/base/text/quoting.h"
+#include "vfs/options/path_values.h"
+
+namespace dqlite::launcher::files {
+namespace {
+
+// Returns the type of each mount by its path, which ends with a slash.
+std::map<std::string, std::string> read_mount_table() {
+  std::map<std::string, std::string> types;
+  const std::unique_ptr<FILE, int (*)(FILE*)> table(::setmntent("/proc/self/mounts", "re"), ::endmntent);
+  if (table == nullptr) return types;
+
+  while (const mntent* mount = ::getmntent(table.get())) {
+    const std::string path = mount->mnt_dir;
+    types[path.ends_with('/') ? path : path + "/"] = mount->mnt_type;
+  }
+  return types;
+}
+
+// `path` ends with a slash.
+std::string type_of_mount_at(const std::map<std::string, std::string>& table, const std::string& path) {
+  std::string innermost;
+  for (const auto& [mount_point, type] : table) {
+    if (path.starts_with(mount_point)) innermost = type;
+  }
+  return innermost;
+}
+
+}  // namespace
+
+// Other types of FUSE, 9p and virtiofs are often the local disks of containers and virtual machines.
+bool Mount::is_network() const {
+  constexpr std::string_view kTypes[] = {
+      "nfs",          "nfs4",        "cifs",      "smb3",           "ceph",         "afs",
+      "lustre",       "gfs2",        "ocfs2",     "fuse.ceph-fuse", "fuse.gcsfuse", "fuse.glusterfs",
+      "fuse.juicefs", "fuse.rclone", "fuse.s3fs", "fuse.sshfs"};
+  return std::ranges::count(kTypes, type) != 0;
+}
+
+bool Mount::may_be_shared() const {
+  constexpr std::string_view kLocalTypes[] = {"btrfs",   "ext2",  "ext3", "ext4", "f2fs",
+                                              "overlay", "tmpfs", "xfs",  "zfs"};
+  return !is_selected_directory() || std::ranges::count(kLocalTypes, type) == 0;
+}
+
+std::vector<Mount> mounts_of(const Tree& tree) {
+  const std::map<std::string, std::string> table = read_mount_table();
+  std::vector<Mount> mounts;
+  for (const Root& root : tree.selection().roots())
+    mounts.push_back({root.prefix, type_of_mount_at(table, vfs::without_links(root.path))});
+
+  for (const auto& [path, type] : table) {
+    const std::optional<std::string> key = tree.key_of(path.substr(0, path.size() - 1));
+    if (key && tree.is_tracked(*key)) mounts.push_back({*key, type});
+  }
+  std::ranges::sort(mounts, {}, &Mount::key);
+  return mounts;
+}
+
+bool may_be_remote(const std::string& path) {
+  const Mount mount{"", type_of_mount_at(read_mount_table(), path + "/")};
+  return mount.is_network() || mount.type == "autofs";
+}
+
+std::vector<std::string> mount_notes(const Tree& tree) {
+  std::vector<std::string> notes;
+  for (const Mount& mount : mounts_of(tree)) {
+    if (mount.is_selected_directory()) continue;
+
+    const std::string path = tree.path_of(mount.key);
+    notes.push_back(
+        path +
+        " is a mount point: if the machines share this storage, their first start is refused; in that case add --files-exclude " +
+        base::shell_word(path));
+  }
+  return notes;
+}
+
+}  // namespace dqlite::launcher::files

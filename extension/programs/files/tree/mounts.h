@@ -1,0 +1,28 @@
+// Finds the file systems of the selected directories, as far as /proc shows them. One thread.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "extension/programs/files/tree/tree.h"
+
+namespace dqlite::launcher::files {
+
+struct Mount {
+  std::string key;  // of the mount point, or the prefix of a selected directory
+  std::string type;
+
+  [[nodiscard]] bool is_selected_directory() const { return key.ends_with('/'); }
+  [[nodiscard]] bool is_network() const;
+  // False for a selected directory on a local disk, which Directory::reserve protects.
+  [[nodiscard]] bool may_be_shared() const;
+};
+
+// Returns one mount for each selected directory and for each tracked mount point, in the order of their keys.
+std::vector<Mount> mounts_of(const Tree& tree);
+// True if an absolute path is on a network file system, or would be mounted on demand. Only the mount table is read.
+bool may_be_remote(const std::string& path);
+// Returns a line for each tracked mount point, because only running launchers can recognize storage that they share.
+std::vector<std::string> mount_notes(const Tree& tree);
+
+}  // namespace dqlite::launcher::files

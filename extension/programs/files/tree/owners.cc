@@ -1,0 +1,85 @@
+#include "extension/programs/files/tree/owners.h"
+
+#include <grp.h>
+#include <pwd.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <charconv>
+#include <cstdint>
+#include <map>
+#include <vector>
+
+namespace dqlite::launcher::files {
+namespace {
+
+// Each `look_up` has a type, and so a cache, of its own.
+template <typename Key, typename LookUp>
+const auto& cached(const Key& key, const LookUp& look_up) {
+  static std::map<Key, decltype(look_up())> known;
+  const auto found = known.find(key);
+  return found != known.end() ? found->second : known.emplace(key, look_up()).first->second;
+}
+
+uint32_t numeric_id(const std::string& name) {
+  uint32_t id = 0;
+  const auto [end, error] = std::from_chars(name.data(), name.data() + name.size(), id);
+  return error == std::errc() && *end == '\0' ? id : UINT32_MAX;
+}
+
+// Only a trial tells what a filter allows.
+bool survives_chown() {
+  const pid_t child = ::fork();
+  if (child == 0) {
+    ::prctl(PR_SET_DUMPABLE, 0);
+    ::_exit(::fchownat(-1, "", 0, 0, 0));
+  }
+
+  int status = 0;
+  return child > 0 && ::waitpid(child, &status, 0) == child && WIFEXITED(status);
+}
+
+}  // namespace
+
+const std::string& user_name(uid_t id) {
+  return cached(id, [id] {
+    const passwd* user = ::getpwuid(id);
+    return user != nullptr ? user->pw_name : std::to_string(id);
+  });
+}
+
+const std::string& group_name(gid_t id) {
+  return cached(id, [id] {
+    const group* found = ::getgrgid(id);
+    return found != nullptr ? found->gr_name : std::to_string(id);
+  });
+}
+
+uid_t user_id(const std::string& name) {
+  return cached(name, [&name] {
+    const passwd* user = ::getpwnam(name.c_str());
+    return user != nullptr ? user->pw_uid : numeric_id(name);
+  });
+}
+
+gid_t group_id(const std::string& name) {
+  return cached(name, [&name] {
+    const group* found = ::getgrnam(name.c_str());
+    return found != nullptr ? found->gr_gid : numeric_id(name);
+  });
+}
+
+bool is_own_group(gid_t id) {
+  std::vector<gid_t> groups(static_cast<size_t>(std::max(::getgroups(0, nullptr), 0)));
+  const bool are_known = ::getgroups(static_cast<int>(groups.size()), groups.data()) >= 0;
+  return id == ::getegid() || (are_known && std::ranges::count(groups, id) != 0);
+}
+
+bool may_call_chown() {
+  static const bool is_allowed = ::prctl(PR_GET_SECCOMP) <= 0 || survives_chown();
+  return is_allowed;
+}
+
+}  // namespace dqlite::launcher::files

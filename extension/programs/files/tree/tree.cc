@@ -1,0 +1,171 @@
+#include "extension/programs/files/tree/tree.h"
+
+#include <algorithm>
+
+#include "codec/base/io/node_files.h"
+#include "vfs/options/path_values.h"
+
+namespace dqlite::launcher::files {
+namespace {
+
+// Returns the names of which `name` may be a side file, and `name` itself. extension/node/README.md lists the side files.
+std::vector<std::string> database_candidates(std::string name) {
+  std::vector<std::string> names{name};
+  name = names.emplace_back(main_file_of(name));
+  for (const char* mark : {".dqlite-adopting", ".changed-", ".aside-"}) {
+    if (const size_t at = name.rfind(mark); at != std::string::npos) names.push_back(name.substr(0, at));
+  }
+  return names;
+}
+
+}  // namespace
+
+Result<Tree> Tree::open(Selection selection, const std::string& node_directory,
+                        ListDatabases list_databases) {
+  Tree tree;
+  tree.selection_ = std::move(selection);
+  tree.node_directory_ = node_directory.ends_with('/') ? node_directory : node_directory + "/";
+  tree.list_databases_ = std::move(list_databases);
+
+  for (const Root& root : tree.selection_.roots()) {
+    Result<Directory> directory = Directory::open(root.path);
+    if (directory.status().code() == Code::kNotFound)
+      return Status(Code::kNotFound,
+                    "the directory " + root.path + " of --files does not exist; create or mount it");
+    DQLITE_TRY(directory);
+
+    const std::string resolved = vfs::without_links(root.path);
+    tree.overlaps_node_ |=
+        resolved.starts_with(tree.node_directory_) || tree.node_directory_.starts_with(resolved);
+    tree.directories_.emplace(root.prefix, OpenRoot{std::move(*directory), resolved});
+  }
+  DQLITE_TRY(tree.refresh_databases());
+  return tree;
+}
+
+std::optional<std::string> Tree::key_of(const std::string& path) const {
+  for (const auto& [prefix, root] : directories_) {
+    if (path.starts_with(root.resolved)) return prefix + path.substr(root.resolved.size());
+  }
+  return std::nullopt;
+}
+
+Status Tree::check_in_place() const {
+  for (const auto& [prefix, root] : directories_) {
+    if (root.directory.is_in_place()) continue;
+    return {
+        Code::kPoisoned,
+        "the directory " + root.directory.path() +
+            " of --files was deleted, moved, mounted or unmounted; the stored files are kept, except those whose deletion was seen first, which any waiting machines keep for a day in dqlite-node/files-deleted"};
+  }
+  return Status::ok();
+}
+
+Status Tree::refresh_databases() {
+  if (!overlaps_node_) return Status::ok();
+
+  DQLITE_TRY_VALUE(const std::vector<std::string> names, list_databases_());
+  databases_ = {names.begin(), names.end()};
+  return Status::ok();
+}
+
+void Tree::set_secrets(const std::vector<std::string>& paths) {
+  secrets_.clear();
+  secret_contents_.clear();
+  for (const std::string& path : paths) {
+    if (const std::optional<std::string> key = key_of(path); key && selection_.contains(*key))
+      secrets_.insert(*key);
+    if (std::string content = base::read_note(path); !content.empty() && !path.ends_with(".crt"))
+      secret_contents_.push_back(std::move(content));
+  }
+}
+
+std::string Tree::name_on_node(const std::string& key) const {
+  if (!overlaps_node_) return "";
+
+  const Root& root = *selection_.root_of(key);
+  const std::string path = directories_.at(root.prefix).resolved + key.substr(root.prefix.size());
+  return path.starts_with(node_directory_) ? path.substr(node_directory_.size()) : "";
+}
+
+bool Tree::is_tracked(const std::string& key) const {
+  if (!selection_.contains(key) || secrets_.contains(key)) return false;
+  if ((key + "/").starts_with(selection_.root_of(key)->prefix + "lost+found/")) return false;
+
+  const auto is_database = [this](const std::string& name) { return databases_.contains(name); };
+  return std::ranges::none_of(database_candidates(name_on_node(key)), is_database);
+}
+
+std::optional<std::string> Tree::plain_database_of(const std::string& key) const {
+  const std::string name = name_on_node(key);
+  if (name.empty()) return std::nullopt;
+
+  for (const std::string& candidate : database_candidates(name)) {
+    if (base::has_sqlite_header(node_directory_ + candidate))
+      return key.substr(0, key.size() - (name.size() - candidate.size()));
+  }
+  return std::nullopt;
+}
+
+Result<Place> Tree::locate(const std::string& key) const {
+  const Root& root = *selection_.root_of(key);
+  return directory_of(root).locate(key.substr(root.prefix.size()));
+}
+
+Result<std::optional<Tree::Found>> Tree::examine(const std::string& key) const {
+  Result<Place> place = locate(key);
+  if (place.status().code() == Code::kNotFound) return std::optional<Found>();
+  DQLITE_TRY(place);
+
+  DQLITE_TRY_VALUE(const std::optional<FileInfo> info, place->info());
+  if (!info) return std::optional<Found>();
+  return std::optional(Found{std::move(*place), *info});
+}
+
+std::optional<Tree::Found> Tree::find(const std::string& key) const {
+  Result<std::optional<Found>> found = examine(key);
+  if (!found.is_ok()) return std::nullopt;
+  return std::move(*found);
+}
+
+Result<Descriptor> Tree::open_directory(const std::string& prefix) const {
+  const Root& root = *selection_.root_of(prefix);
+  return directory_of(root).open_directory(prefix.substr(root.prefix.size()));
+}
+
+std::string Tree::path_of(const std::string& key) const {
+  const Root& root = *selection_.root_of(key);
+  return root.path + "/" + key.substr(root.prefix.size());
+}
+
+Status Tree::walk(const std::string& prefix, const Visitor& visitor) const {
+  for (std::vector<std::string> pending{prefix}; !pending.empty();) {
+    const std::string current = std::move(pending.back());
+    pending.pop_back();
+
+    const Result<Descriptor> directory = open_directory(current);
+    Status visited = directory.status();
+    if (visited.is_ok() && visitor.directory) visited = visitor.directory(current, *directory);
+
+    const Result<std::vector<ListedName>> names =
+        visited.is_ok() ? list_directory(*directory, path_of(current)) : visited;
+    if (names.status().code() == Code::kNotFound) continue;
+    if (is_unreadable(names.status()) && current != selection_.root_of(current)->prefix) {
+      if (visitor.unreadable) visitor.unreadable(current.substr(0, current.size() - 1));
+      continue;
+    }
+    DQLITE_TRY(names);
+
+    for (const ListedName& each : *names) {
+      const std::string key = current + each.name;
+      if (visitor.temporary && each.name.starts_with(kTemporaryPrefix)) visitor.temporary(key);
+      if (each.is_directory ? !is_tracked(key) : !is_tracked_file(key)) continue;
+
+      if (visitor.key) visitor.key(key);
+      if (each.is_directory) pending.push_back(key + "/");
+    }
+  }
+  return Status::ok();
+}
+
+}  // namespace dqlite::launcher::files

@@ -1,0 +1,101 @@
+// The selected directories of this machine, without the databases of its node. One thread; calls block on the disk.
+#pragma once
+
+#include <algorithm>
+#include <functional>
+#include <map>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "codec/base/clock.h"
+#include "extension/programs/files/tree/directory.h"
+#include "extension/programs/files/tree/selection.h"
+
+namespace dqlite::launcher::files {
+
+class Tree {
+ public:
+  // Returns the names of the node's databases, including those that have no content yet.
+  using ListDatabases = std::function<Result<std::vector<std::string>>()>;
+  struct Visitor {
+    // Called with the prefix of each directory, before it is listed.
+    std::function<Status(const std::string&, const Descriptor&)> directory{};
+    std::function<void(const std::string&)> key{};
+    std::function<void(const std::string&)> temporary{};   // gets the key of each file with kTemporaryPrefix
+    std::function<void(const std::string&)> unreadable{};  // gets the key of each skipped subdirectory
+  };
+  struct Found {
+    Place place;
+    FileInfo info;
+  };
+
+  static Result<Tree> open(Selection selection, const std::string& node_directory,
+                           ListDatabases list_databases);
+  static Result<Tree> open_without_node(const Selection& selection, const std::string& node_directory) {
+    return open(selection, node_directory, [] { return std::vector<std::string>(); });
+  }
+
+  [[nodiscard]] const Selection& selection() const { return selection_; }
+  [[nodiscard]] const Directory& directory_of(const Root& root) const {
+    return directories_.at(root.prefix).directory;
+  }
+  // Returns the key of a path without links, or nothing if the path is not below a selected directory.
+  [[nodiscard]] std::optional<std::string> key_of(const std::string& path) const;
+  // Returns kPoisoned if a selected directory is no longer at its path.
+  [[nodiscard]] Status check_in_place() const;
+
+  // A node knows a database before it creates its file. So a file that was seen before this call is judged correctly after it.
+  Status refresh_databases();
+  // Takes codec::FilesDetails::key_paths.
+  void set_secrets(const std::vector<std::string>& paths);
+  // Returns the keys of those files, as far as they are selected.
+  [[nodiscard]] const std::set<std::string>& secrets() const { return secrets_; }
+  [[nodiscard]] const std::vector<std::string>& secret_contents() const { return secret_contents_; }
+  // True if the key is selected, and is not `lost+found`, a secret or database of the node, or a side file of such a database.
+  [[nodiscard]] bool is_tracked(const std::string& key) const;
+  // Like `is_tracked`, for a key that is known to be no directory.
+  [[nodiscard]] bool is_tracked_file(const std::string& key) const {
+    return is_tracked(key) && !selection_.is_beside_excluded_database(key);
+  }
+  // If the key is below the node's directory, and is a SQLite file or a side file of one, returns the key of that SQLite file.
+  [[nodiscard]] std::optional<std::string> plain_database_of(const std::string& key) const;
+
+  // These five take a key that is in a selected directory.
+  [[nodiscard]] Result<Place> locate(const std::string& key) const;
+  // Returns nothing if the key does not exist.
+  [[nodiscard]] Result<std::optional<Found>> examine(const std::string& key) const;
+  // Like `examine`, but also returns nothing after a failure.
+  [[nodiscard]] std::optional<Found> find(const std::string& key) const;
+  [[nodiscard]] Result<Descriptor> open_directory(const std::string& prefix) const;
+  [[nodiscard]] std::string path_of(const std::string& key) const;
+  // Visits all that is tracked below `prefix`. A directory that has vanished, or an unreadable subdirectory, is no error.
+  Status walk(const std::string& prefix, const Visitor& visitor) const;
+
+ private:
+  struct OpenRoot {
+    Directory directory;
+    std::string resolved;  // without links; ends with a slash
+  };
+
+  Tree() = default;
+  // Returns an empty name if the key is not below the node's directory.
+  [[nodiscard]] std::string name_on_node(const std::string& key) const;
+
+  Selection selection_;
+  std::map<std::string, OpenRoot> directories_;  // by prefix
+  std::string node_directory_;                   // ends with a slash
+  bool overlaps_node_ = false;
+  ListDatabases list_databases_;
+  std::set<std::string> databases_;
+  std::set<std::string> secrets_;
+  std::vector<std::string> secret_contents_;
+};
+
+// Returns when to repeat a scan that has just ended. Scans of a large tree take at most a twentieth of the time.
+inline Deadline next_scan_time(Deadline began, Clock::duration interval) {
+  const Deadline now = Clock::now();
+  return now + std::max(interval, 20 * (now - began));
+}
+
+}  // namespace dqlite::launcher::files

@@ -1,0 +1,346 @@
+#include "extension/programs/files/waiter/mirror.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <ctime>
+
+#include "codec/base/log/check_evidence.h"
+#include "extension/programs/files/local/placement.h"
+#include "extension/programs/files/waiter/patch.h"
+#include "extension/programs/files/waiter/placeholder.h"
+
+namespace dqlite::launcher::files {
+namespace {
+
+constexpr uint64_t kLongWorkBytes = 32 << 20;
+constexpr uint64_t kBytesForEachCreation = 128 << 10;  // take as long as a sync
+// An update is delayed by at most this time to delete kept files.
+constexpr std::chrono::seconds kExpiryTime{1};
+
+// A patch writes at least this much, unless the file must be replaced after all.
+uint64_t bytes_to_write(const Plan::Item& item, const Entry& stored) {
+  const bool is_patch =
+      is_worth_patching(stored) && (item.disposal == Disposal::kDelete || item.has_unstored_commits);
+  if (!is_patch) return stored.size;
+  if (!stored.pages) return stored.size - std::min(stored.size, item.local_size);
+  return item.changed_pages ? std::min(stored.size, item.changed_pages->size() * stored.pages->page_size)
+                            : stored.size;
+}
+
+// Returns the size of what must be written, with `extra_bytes` for each file.
+uint64_t bytes_to_write(const Plan& plan, uint64_t extra_bytes) {
+  uint64_t bytes = 0;
+  for (const auto& [key, item] : plan.items) {
+    if (item.needs_creation()) bytes += bytes_to_write(item, *item.stored) + extra_bytes;
+  }
+  return bytes;
+}
+
+// Returns a new directory that is named after the time. Only its owner may enter it.
+Result<Directory> create_aside_directory(const std::string& parent) {
+  DQLITE_TRY(Directory::open_or_create(parent));
+  DQLITE_TRY_VALUE(const std::string name, unique_time_name());
+  return Directory::open_or_create(parent + "/" + name);
+}
+
+// Removes the empty directories above `path`, up to and including `top`.
+void remove_empty_parents(const std::string& path, const std::string& top) {
+  const Result<Directory> above = Directory::open(parent_prefix(top));
+  if (!above.is_ok()) return;
+
+  for (std::string relative = path.substr(above->path().size()); relative.find('/') != std::string::npos;) {
+    relative.erase(relative.rfind('/'));
+    if (const Result<Place> place = above->locate(relative); place.is_ok()) (void)remove_if_empty(*place);
+  }
+}
+
+// True if the local file has the content that the store has now.
+bool has_stored_content(const Plan::Item& item) {
+  return item.stored && item.local.digest == item.stored->digest();
+}
+
+// True if the local file has the content that this machine last got from the store, or gave to it.
+bool has_applied_content(const Plan::Item& item) {
+  return item.applied && item.local.digest == item.applied->digest;
+}
+
+// What is left in the directory is excluded, or a database.
+Status clear_directory(const Place& place, bool is_name_needed) {
+  DQLITE_TRY(remove_if_empty(place));
+  DQLITE_TRY_VALUE(const std::optional<FileInfo> left, place.info());
+  if (!left || !is_name_needed) return Status::ok();
+  return {Code::kRefused,
+          "cannot replace the directory " + place.path +
+              " with the stored file or link: it has files that are not replicated; move it away"};
+}
+
+}  // namespace
+
+bool is_long_work(const Plan& plan) {
+  return bytes_to_write(plan, kBytesForEachCreation) > kLongWorkBytes;
+}
+
+Result<Plan> Mirror::update(Comparison comparison, const std::function<void(const Plan&)>& announce) {
+  release_placeholders();
+  DQLITE_TRY(tree_.check_in_place());
+  DQLITE_TRY(store_.database().read([&] {
+    DQLITE_TRY_VALUE(plan_, Planner(tree_, store_, applied_, settings_.plan).make(comparison));
+    announce(plan_);
+    return carry_out();
+  }));
+
+  plan_.items.clear();
+  plan_.deleted_files.clear();
+  return std::move(plan_);
+}
+
+// The intended versions are recorded between the two passes, so that a file is known whenever a crash may leave it.
+Status Mirror::carry_out() {
+  // After a crash, a half-done update would look like edits.
+  RunRecord run(applied_);
+  if (std::ranges::any_of(plan_.items, [](const auto& each) { return each.second.differs(); }))
+    DQLITE_TRY(run.remove_clean_stop());
+
+  report_.why_not_kept = deleted_.keep_stored(plan_.deleted_files, store_).message();
+  DQLITE_TRY(clear_places());
+  deleted_.expire(::time(nullptr), Clock::now() + kExpiryTime, bytes_to_write(plan_, 0));
+  DQLITE_TRY(record(false));
+  for (auto& [key, item] : plan_.items) DQLITE_TRY(fill(key, item));
+  DQLITE_TRY(sync_directories());
+  DQLITE_TRY(record(true));
+  return plan_.has_stale_record ? run.clear() : Status::ok();
+}
+
+// --- the first pass removes ---
+
+Status Mirror::clear_places() {
+  std::multiset<uint64_t> wanted_files;
+  for (const auto& [key, item] : plan_.items) {
+    if (item.needs_creation() && item.stored->is_file()) wanted_files.insert(item.stored->digest());
+  }
+
+  // A database loses its name before its WAL. A file that the holder has renamed is reused whole.
+  for (const auto& [key, item] : plan_.items) {
+    const bool is_renamed = !item.local.needs_wal && wanted_files.contains(item.local.digest.value_or(0));
+    if (!item.needs_removal() || is_renamed) continue;
+
+    DQLITE_TRY(maybe_begin_patch(key, item));
+    if (!patched_.contains(key)) DQLITE_TRY(maybe_begin_replacement(key, item));
+  }
+  if (!patched_.empty()) DQLITE_TRY(sync_directories());
+
+  for (auto each = plan_.items.rbegin(); each != plan_.items.rend(); ++each) {
+    const auto& [key, item] = *each;
+    if (item.needs_removal() && !displaced_.contains(key)) DQLITE_TRY(clear(key, item, wanted_files));
+  }
+  return Status::ok();
+}
+
+// If this does nothing, the file is replaced.
+Status Mirror::maybe_begin_patch(const std::string& key, const Item& item) {
+  if (!item.stored || !is_worth_patching(*item.stored) || !item.is_file_or_link()) return Status::ok();
+  if (item.disposal != Disposal::kDelete && !item.has_unstored_commits) return Status::ok();
+
+  DQLITE_TRY_VALUE(const Place place, tree_.locate(key));
+  FileInfo info{};
+  const Descriptor file = open_for_patch(place, info);
+  if (!file.is_open() || identity_of(info) != item.local_identity) return Status::ok();
+
+  if (item.disposal == Disposal::kDelete) {
+    DQLITE_TRY(DQLITE_CHECK_EVIDENCE(has_stored_content(item) || has_applied_content(item)));
+  } else {
+    DQLITE_TRY_VALUE(const Place target, place_aside(key + kDifferingPagesEnding));
+    if (!save_differing_pages(file, place.path, *item.stored, store_, target).is_ok()) return Status::ok();
+    report_.moved_aside.push_back(key + kDifferingPagesEnding);
+  }
+
+  DQLITE_TRY_VALUE(const Place temporary, patch_place_of(place));
+  const Status moved = item.stored->is_paged() ? displace_database(place, temporary, *item.stored)
+                                               : rename_place(place, temporary);
+  if (!moved.is_ok()) return Status::ok();
+
+  patched_.insert(key);
+  displaced_.insert(key);
+  changed_directories_.insert(parent_prefix(key));
+  return Status::ok();
+}
+
+// Deletes a known version of a database that cannot be patched, and leaves a placeholder. If this does nothing, `clear` removes the file.
+Status Mirror::maybe_begin_replacement(const std::string& key, const Item& item) {
+  if (!item.stored || !item.stored->is_paged() || item.disposal != Disposal::kDelete) return Status::ok();
+
+  DQLITE_TRY_VALUE(const std::optional<Tree::Found> found, tree_.examine(key));
+  if (!found || identity_of(found->info) != item.local_identity) return Status::ok();
+
+  DQLITE_TRY(DQLITE_CHECK_EVIDENCE(has_stored_content(item) || has_applied_content(item)));
+  DQLITE_TRY_VALUE(const Place temporary, temporary_beside(found->place));
+  if (!displace_database(found->place, temporary, *item.stored).is_ok()) return Status::ok();
+
+  displaced_.insert(key);
+  changed_directories_.insert(parent_prefix(key));
+  return delete_file(temporary);
+}
+
+Status Mirror::clear(const std::string& key, const Item& item, std::multiset<uint64_t>& wanted_files) {
+  DQLITE_TRY_VALUE(const std::optional<Tree::Found> found, tree_.examine(key));
+  changed_directories_.insert(parent_prefix(key));
+  if (!found) return Status::ok();
+
+  const auto& [place, info] = *found;
+  if (item.disposal == Disposal::kRemoveIfEmpty) return clear_directory(place, item.needs_creation());
+  // A tool that only reads the database creates these two files anew each time.
+  if (item.is_redundant && item.disposal == Disposal::kDelete && (key.ends_with("-shm") || info.st_size == 0))
+    return delete_file(place);
+  if (item.disposal == Disposal::kMoveAside || identity_of(info) != item.local_identity)
+    return move_aside(key, item, place);
+
+  DQLITE_TRY(
+      DQLITE_CHECK_EVIDENCE(has_stored_content(item) || has_applied_content(item) || item.is_redundant));
+
+  // The file was renamed on the holder, so it waits in the selected directory, whose subdirectories may all be removed.
+  const uint64_t digest = item.local.digest.value_or(0);
+  const auto wanted = wanted_files.find(digest);
+  if (wanted == wanted_files.end() || info.st_nlink > 1 || item.local.needs_wal || item.is_redundant)
+    return discard(key, item, *found);
+
+  const std::string prefix = tree_.selection().root_of(key)->prefix;
+  DQLITE_TRY_VALUE(const Place top, tree_.locate(prefix + place.name));
+  DQLITE_TRY_VALUE(const Place temporary, temporary_beside(top));
+  if (!rename_place(place, temporary).is_ok()) return delete_file(place);
+
+  wanted_files.erase(wanted);
+  reusable_.emplace(digest, prefix + temporary.name);
+  return Status::ok();
+}
+
+Result<Place> Mirror::place_aside(const std::string& key) {
+  if (!aside_) {
+    DQLITE_TRY_VALUE(aside_, create_aside_directory(settings_.aside_directory));
+    report_.aside_directory = aside_->path();
+  }
+  return aside_->locate(relative_path_of(key), S_IRWXU);
+}
+
+Status Mirror::move_aside(const std::string& key, const Item& item, const Place& place) {
+  // The node may just have got a database with this name.
+  DQLITE_TRY(tree_.refresh_databases());
+  if (!tree_.is_tracked(key)) return Status::ok();
+
+  DQLITE_TRY_VALUE(const Place target, place_aside(key));
+  Status moved = move_place(place, target);
+  if (moved.is_ok()) {
+    report_.moved_aside.push_back(key);
+    return moved;
+  }
+
+  // Each retry would otherwise leave a directory, and the node would warn of files that were moved aside.
+  remove_empty_parents(target.path, settings_.aside_directory);
+  if (report_.moved_aside.empty()) aside_.reset();
+  if (item.stored || !item.unstorable || main_file_of(key) != key) return moved;
+
+  // The file cannot be copied to another file system. It may stay, because no stored file needs its name.
+  plan_.unprotected.add(tree_, key, *item.unstorable);
+  return Status::ok();
+}
+
+// Takes a file with a known version. The file is kept unless a newer version replaces it.
+Status Mirror::discard(const std::string& key, const Item& item, const Tree::Found& found) {
+  const auto main = plan_.items.find(main_file_of(key));
+  const bool is_replaced = item.stored && (item.stored->mode & S_IFMT) == (found.info.st_mode & S_IFMT);
+  if (is_replaced || (item.is_redundant && main->second.stored)) return delete_file(found.place);
+
+  const Status kept = deleted_.keep(key, found.place, found.info);
+  if (kept.is_ok()) return Status::ok();
+
+  DQLITE_TRY(delete_file(found.place));
+  report_.why_not_kept = kept.message();
+  return Status::ok();
+}
+
+// --- the second pass creates ---
+
+Status Mirror::fill(const std::string& key, Item& item) {
+  if (!item.needs_creation() && !item.needs_attributes) return Status::ok();
+
+  DQLITE_TRY_VALUE(const Place place, tree_.locate(key));
+  DQLITE_TRY(item.needs_creation() ? create(key, place, item) : correct_attributes(place, item));
+  changed_directories_.insert(parent_prefix(key));
+
+  DQLITE_TRY_VALUE(const std::optional<FileInfo> info, place.info());
+  const bool is_as_written = info && mtime_ns_of(*info) == item.stored->mtime_ns;
+  item.signature = is_as_written ? signature_of(*info) : 0;
+  return Status::ok();
+}
+
+// Only the owner can set the attributes of a file, so another user's is replaced. If that is impossible too, the right content suffices.
+Status Mirror::correct_attributes(const Place& place, const Item& item) {
+  DQLITE_TRY_VALUE(const std::optional<FileInfo> info, place.info());
+  if (!info || (!item.is_directory() && identity_of(*info) != item.local_identity))
+    return {Code::kBusy, place.path + " has changed while it was compared"};
+
+  if (!has_foreign_owner(*info, *item.stored)) {
+    if (Status changed = set_attributes(place, *item.stored); changed.code() != Code::kRefused)
+      return changed;
+  }
+  if (item.is_directory()) return Status::ok();
+
+  DQLITE_TRY(DQLITE_CHECK_EVIDENCE(has_stored_content(item)));
+  if (!delete_file(place).is_ok()) return Status::ok();
+  return create_entry(place, *item.stored, store_);
+}
+
+Status Mirror::create(const std::string& key, const Place& place, const Item& item) {
+  const Entry& entry = *item.stored;
+  const auto reusable = reusable_.find(entry.digest());
+  if (patched_.contains(key) || item.is_half_patched) {
+    DQLITE_TRY_VALUE(const Place temporary, patch_place_of(place));
+    FileInfo info{};
+    const Descriptor file = reusable == reusable_.end() ? open_for_patch(temporary, info) : Descriptor();
+    if (file.is_open()) {
+      // SQLite would apply a side file that a power failure brings back.
+      if (::fsync(place.parent.get()) != 0) return failed_to("sync", place.path);
+
+      const bool is_exact = item.disposal == Disposal::kDelete && !item.local.needs_wal && item.changed_pages;
+      const KnownVersion known{item.local.digest.value_or(0), is_exact ? &*item.changed_pages : nullptr};
+      DQLITE_TRY(patch_file(file, place.path, entry, known, store_));
+      return adopt_file(temporary, place, entry);
+    }
+    DQLITE_TRY(delete_file(temporary));
+  }
+  if (reusable == reusable_.end()) return create_entry(place, entry, store_);
+
+  DQLITE_TRY_VALUE(const Place source, tree_.locate(reusable->second));
+  reusable_.erase(reusable);
+  if (adopt_file(source, place, entry).is_ok()) return Status::ok();
+
+  // The place may be on another file system.
+  DQLITE_TRY(delete_file(source));
+  return create_entry(place, entry, store_);
+}
+
+Status Mirror::sync_directories() {
+  for (const std::string& prefix : changed_directories_) {
+    const Result<Descriptor> directory = tree_.open_directory(prefix);
+    if (directory.is_ok() && ::fsync(directory->get()) != 0) return failed_to("sync", tree_.path_of(prefix));
+  }
+  return Status::ok();
+}
+
+Status Mirror::record(bool is_complete) {
+  return applied_.database().write([&] {
+    for (auto& [key, item] : plan_.items) {
+      std::optional<AppliedVersion> version;
+      const bool has_signature =
+          item.stored && !item.stored->is_directory() && (is_complete || !item.needs_creation());
+      if (item.stored) version = {item.stored->digest(), has_signature ? item.signature : 0};
+      if (std::exchange(item.applied, version) != version) DQLITE_TRY(applied_.set(key, version));
+    }
+
+    // After a downgrade, the launcher would otherwise delete them as known versions.
+    for (const std::string& key : tree_.secrets()) DQLITE_TRY(applied_.set(key, std::nullopt));
+    return is_complete ? applied_.set_position(plan_.head.position) : Status::ok();
+  });
+}
+
+}  // namespace dqlite::launcher::files

@@ -1,0 +1,219 @@
+#include "extension/programs/files/waiter/patch.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <csignal>
+
+#include "codec/base/io/posix_io.h"
+#include "codec/checksum.h"
+#include "codec/fields.h"
+#include "extension/programs/files/local/placement.h"
+#include "extension/programs/files/tree/selection.h"
+
+namespace dqlite::launcher::files {
+namespace {
+
+constexpr size_t kDiskBlockBytes = 4096;
+
+Status write_part(const Descriptor& file, const std::string& path, uint64_t offset, ByteView data) {
+  begin_step();
+  errno = base::write_at(file.get(), offset, data).error;
+  return errno == 0 ? Status::ok() : failed_to("write", path);
+}
+
+// One pass over a local file and a stored version.
+class Patch {
+ public:
+  Patch(const Descriptor& file, const std::string& path, const Entry& stored, Store& store)
+      : file_(file), path_(path), stored_(stored), pages_(stored.pages.value_or(Pages())), store_(store) {}
+
+  Status write_chunks() {
+    uint64_t offset = 0;
+    for (const ChunkRef& chunk : stored_.chunks) {
+      const size_t size = std::min<uint64_t>(stored_.size - offset, kChunkBytes);
+      DQLITE_TRY(read_local(offset, size));
+      if (codec::checksum(local_) != chunk.checksum) DQLITE_TRY(write_chunk(offset, chunk));
+      offset += size;
+    }
+    return Status::ok();
+  }
+
+  // Returns true if the file has the stored version now. `local_pages` is its size before.
+  Result<bool> write_changed_pages(const KnownVersion& known, uint64_t local_pages) {
+    uint64_t sum = known.digest;
+    for (uint64_t number = stored_.page_count() + 1; number <= local_pages; number++) {
+      DQLITE_TRY_VALUE(const uint64_t truncated, read_local_page(number));
+      sum -= truncated;
+    }
+
+    const auto replace = [&](uint32_t number, const ChunkRef& chunk) {
+      DQLITE_TRY_VALUE(const uint64_t local, read_local_page(number));
+      sum += chunk.checksum - (number <= local_pages ? local : 0);
+      return local == chunk.checksum ? Status::ok() : write_page(number, chunk);
+    };
+    for (const uint32_t number : *known.changed_pages) {
+      if (number != 0 && number <= stored_.page_count())
+        DQLITE_TRY(store_.list_pages(pages_.file, number, number, replace));
+    }
+    return sum == pages_.sum;
+  }
+
+  // Calls `take` with the number and the stored chunk of each page that differs, while `local` has that page.
+  Status compare_pages(const Store::TakePage& take) {
+    uint64_t sum = 0;
+    DQLITE_TRY(
+        store_.list_pages(pages_.file, 1, stored_.page_count(), [&](uint32_t number, const ChunkRef& chunk) {
+          DQLITE_TRY_VALUE(const uint64_t local, read_local_page(number));
+          sum += chunk.checksum;
+          return local == chunk.checksum ? Status::ok() : take(number, chunk);
+        }));
+    return sum == pages_.sum ? Status::ok() : pages_do_not_match(path_);
+  }
+
+  Status write_page(uint32_t number, const ChunkRef& chunk) {
+    const Result<Bytes> page = store_.read_page(pages_, number, chunk);
+    if (!page.is_ok()) return page.status().in("cannot write " + path_);
+    return write_part(file_, path_, offset_of(number), *page);
+  }
+
+  [[nodiscard]] uint64_t offset_of(uint64_t page) const { return (page - 1) * pages_.page_size; }
+  [[nodiscard]] ByteView local() const { return local_; }
+
+ private:
+  // The file reads as zeros beyond its end, as it does after it has been extended.
+  Status read_local(uint64_t offset, size_t size) {
+    begin_step();
+    local_.resize(size);
+    const base::Transferred got = base::read_at(file_.get(), offset, local_);
+    errno = got.error;
+    if (got.error != 0) return failed_to("read", path_);
+
+    std::ranges::fill(std::span(local_).subspan(got.bytes), 0);
+    return Status::ok();
+  }
+
+  // Returns its checksum.
+  Result<uint64_t> read_local_page(uint64_t number) {
+    DQLITE_TRY(read_local(offset_of(number), pages_.page_size));
+    return page_checksum(number, local_);
+  }
+
+  Status write_chunk(uint64_t offset, const ChunkRef& chunk) {
+    const Result<Bytes> data = store_.read_chunk(chunk);
+    if (!data.is_ok()) return data.status().in("cannot write " + path_);
+    if (data->size() != local_.size()) return pages_do_not_match(path_);
+
+    for (size_t at = 0; at < local_.size(); at += kDiskBlockBytes) {
+      const ByteView block = ByteView(*data).subspan(at, std::min(kDiskBlockBytes, local_.size() - at));
+      if (!std::ranges::equal(block, local().subspan(at, block.size())))
+        DQLITE_TRY(write_part(file_, path_, offset + at, block));
+    }
+    return Status::ok();
+  }
+
+  const Descriptor& file_;
+  const std::string& path_;
+  const Entry& stored_;
+  const Pages pages_;
+  Store& store_;
+  Bytes local_;
+};
+
+Status write_differing_pages(const Descriptor& file, const std::string& path, const Entry& stored,
+                             Store& store, const Descriptor& copy, const std::string& copy_path) {
+  FileInfo info{};
+  if (::fstat(file.get(), &info) != 0) return failed_to("examine", path);
+  const auto size = static_cast<uint64_t>(info.st_size);
+
+  Patch patch(file, path, stored, store);
+  DQLITE_TRY(patch.compare_pages([&](uint32_t number, const ChunkRef&) {
+    const uint64_t offset = patch.offset_of(number);
+    return offset < size ? write_part(copy, copy_path, offset, patch.local()) : Status::ok();
+  }));
+
+  uint64_t offset = stored.size;
+  return read_chunks(file, path, offset, size,
+                     [&](ByteView rest) {
+                       return write_part(copy, copy_path, std::exchange(offset, offset + rest.size()), rest);
+                     })
+      .status();
+}
+
+}  // namespace
+
+// The kernel refuses a lease if the file is open elsewhere, and to other users than its owner. Some file systems have no leases.
+bool is_sole_user(const Descriptor& file) {
+  ::fcntl(file.get(), F_SETSIG, SIGURG);  // unlike SIGIO, it is ignored
+  if (::fcntl(file.get(), F_SETLEASE, F_WRLCK) != 0) return errno == EINVAL;
+
+  ::fcntl(file.get(), F_SETLEASE, F_UNLCK);
+  return true;
+}
+
+bool is_worth_patching(const Entry& stored) {
+  return stored.is_paged() || stored.chunks.size() > 1;
+}
+
+std::string patch_name_of(const std::string& name) {
+  return std::string(kTemporaryPrefix) + "patch-" + std::to_string(codec::checksum(write_fields(name)));
+}
+
+Result<Place> patch_place_of(const Place& place) {
+  DQLITE_TRY_VALUE(Place temporary, temporary_beside(place));
+  temporary.name = patch_name_of(place.name);
+  temporary.path = parent_prefix(place.path) + temporary.name;
+  return temporary;
+}
+
+Descriptor open_for_patch(const Place& place, FileInfo& info) {
+  const Result<std::optional<FileInfo>> named = place.info();
+  if (!named.is_ok() || !*named || !S_ISREG((*named)->st_mode)) return Descriptor();
+
+  Descriptor file(::openat(place.parent.get(), place.name.c_str(),
+                           O_RDWR | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC));
+  if (!file.is_open() || ::fstat(file.get(), &info) != 0 || !S_ISREG(info.st_mode)) return Descriptor();
+
+  const bool is_own = ::geteuid() == 0 || info.st_uid == ::geteuid();
+  return is_own && info.st_nlink == 1 && is_sole_user(file) ? std::move(file) : Descriptor();
+}
+
+Status patch_file(const Descriptor& file, const std::string& path, const Entry& stored,
+                  const KnownVersion& known, Store& store) {
+  // The new content may be for fewer users.
+  FileInfo info{};
+  if (::fstat(file.get(), &info) != 0) return failed_to("examine", path);
+  if ((info.st_mode & 07777) != stored.permissions() && ::fchmod(file.get(), S_IRUSR | S_IWUSR) != 0)
+    return failed_to("change the mode of", path);
+
+  Patch patch(file, path, stored, store);
+  bool is_done = false;
+  if (stored.pages && known.changed_pages != nullptr) {
+    DQLITE_TRY_VALUE(is_done, patch.write_changed_pages(
+                                  known, static_cast<uint64_t>(info.st_size) / stored.pages->page_size));
+  }
+  if (!is_done)
+    DQLITE_TRY(stored.is_paged() ? patch.compare_pages(std::bind_front(&Patch::write_page, &patch))
+                                 : patch.write_chunks());
+
+  begin_step();
+  if (::ftruncate(file.get(), static_cast<off_t>(stored.size)) != 0) return failed_to("write", path);
+  return ::fsync(file.get()) == 0 ? Status::ok() : failed_to("sync", path);
+}
+
+Status save_differing_pages(const Descriptor& file, const std::string& path, const Entry& stored,
+                            Store& store, const Place& target) {
+  const Descriptor copy(::openat(target.parent.get(), target.name.c_str(),
+                                 O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, S_IRUSR | S_IWUSR));
+  if (!copy.is_open()) return failed_to("create", target.path);
+
+  Status saved = write_differing_pages(file, path, stored, store, copy, target.path);
+  if (saved.is_ok() && (::fsync(copy.get()) != 0 || ::fsync(target.parent.get()) != 0))
+    saved = failed_to("sync", target.path);
+  if (!saved.is_ok()) (void)delete_file(target);
+  return saved;
+}
+
+}  // namespace dqlite::launcher::files

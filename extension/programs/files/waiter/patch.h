@@ -1,0 +1,44 @@
+// Brings a large local file to a stored version in place, and writes only what differs. One thread; calls block on the disk.
+//
+// ▶ A file is patched only under a temporary name, which its caller has made durable. So no program, offer or publication ever meets a
+// half-patched file, and older launchers delete it.
+#pragma once
+
+#include <set>
+#include <string>
+
+#include "extension/programs/files/store/store.h"
+#include "extension/programs/files/tree/directory.h"
+
+namespace dqlite::launcher::files {
+
+// Follows the name of a database in the directory of the files that were moved aside.
+inline constexpr const char* kDifferingPagesEnding = ".pages";
+
+// True if no other process has the file open.
+bool is_sole_user(const Descriptor& file);
+
+bool is_worth_patching(const Entry& stored);
+// The temporary name depends only on the real one, so that a patch can continue after a crash.
+std::string patch_name_of(const std::string& name);
+Result<Place> patch_place_of(const Place& place);
+
+// Returns no descriptor if the file must be replaced instead: it has several links, another process has it open or runs it, or this user
+// may not change it. Sets `info`.
+Descriptor open_for_patch(const Place& place, FileInfo& info);
+
+// What the file has before its patch. If this is wrong, all of the file is compared.
+struct KnownVersion {
+  uint64_t digest = 0;
+  const std::set<uint32_t>* changed_pages = nullptr;  // since that version
+};
+
+// Syncs the file. `path` is for messages.
+Status patch_file(const Descriptor& file, const std::string& path, const Entry& stored,
+                  const KnownVersion& known, Store& store);
+// Creates a sparse file that has, at their own offsets, the pages of a database that a patch would overwrite or truncate. It is durable on
+// return. After a failure, it does not exist.
+Status save_differing_pages(const Descriptor& file, const std::string& path, const Entry& stored,
+                            Store& store, const Place& target);
+
+}  // namespace dqlite::launcher::files

@@ -1,0 +1,88 @@
+// Compares the directories of this machine with the newest stored state. It changes none of the user's files. One thread; calls block on
+// the disk.
+#pragma once
+
+#include <functional>
+#include <optional>
+#include <set>
+#include <string>
+
+#include "extension/programs/files/local/run_record.h"
+#include "extension/programs/files/store/store_limits.h"
+#include "extension/programs/files/waiter/plan.h"
+
+namespace dqlite::launcher::files {
+
+enum class Comparison : uint8_t {
+  kChanges,  // only what the store has changed since the last update, if that is enough
+  kAll,
+  kTakeover,  // like kAll, but the program is about to start
+};
+
+// What the file of --database is on this machine.
+enum class NamedDatabase : uint8_t { kMissing, kPlainFile, kReplicated };
+
+struct PlanSettings {
+  uint64_t lineage = 0;  // codec::FilesDetails::lineage
+  Limits limits{};
+  uint64_t large_bytes = kLargeFileBytes;  // a smaller database with unknown commits is moved aside whole
+  // Called only for a mark of that file.
+  std::function<Result<NamedDatabase>()> named_database = [] { return NamedDatabase::kMissing; };
+  std::set<std::string> shared_prefixes{};  // of the directories that a waiter shares with another machine
+  std::string command_options{};            // for `stale_copy_text`
+};
+
+// One object makes one plan, within a read transaction of the store.
+class Planner {
+ public:
+  Planner(Tree& tree, Store& store, AppliedState& applied, const PlanSettings& settings)
+      : tree_(tree), store_(store), applied_(applied), record_(applied), settings_(settings) {}
+
+  // Returns kRefused if the store has no content, or another selection. Also refuses a takeover with a stale copy.
+  Result<Plan> make(Comparison comparison);
+
+ private:
+  using Item = Plan::Item;
+
+  Status read_position();
+  Status read_record();
+  Status read_own_marks();
+  Status compare();
+  void leave_shared_storage();
+  Status examine_excluded_side_file(const std::string& key, Item& item);
+  bool take_vacant_name(const Tree::Found& found, const Item& item);
+  Status collect_changes();
+  Status collect_all();
+  void take_entry(const std::string& key, std::optional<Entry> entry, bool has_all_parents);
+  Status examine(const std::string& key, Item& item);
+  void read_local_digest(const Tree::Found& found, Item& item) const;
+  bool is_half_patched(const std::string& temporary_key);
+  Status examine_databases();
+  void dispose_of_side_files(const std::string& key, const Item& main);
+  Status skip_unreadable_directory(const std::string& key);
+
+  Result<bool> must_stay(const std::string& key);
+  Status leave_local_files();
+  void move_databases_whole();
+  void list_undone_changes();
+
+  Tree& tree_;
+  Store& store_;
+  AppliedState& applied_;
+  RunRecord record_;
+  const PlanSettings settings_;
+
+  Plan plan_;
+  bool is_waiter_ = false;
+  // True if this machine's last run has had no clean stop, and no update has followed.
+  bool has_crashed_ = false;
+  int64_t applied_version_ = 0;
+  Store::Ancestry ancestry_ = Store::Ancestry::kUnrelated;
+  std::optional<CleanStop> stop_;  // set if it applies
+  HeldFiles held_;
+};
+
+// Unlike a signature, this survives the deletion of another hard link.
+uint64_t identity_of(const FileInfo& file);
+
+}  // namespace dqlite::launcher::files

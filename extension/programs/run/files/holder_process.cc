@@ -1,0 +1,441 @@
+#include "extension/programs/run/files/holder_process.h"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+
+#include "codec/base/system/large_blocks.h"
+#include "codec/base/text/quoting.h"
+#include "codec/fields.h"
+#include "codec/unprotected_path_text.h"
+#include "extension/programs/files/holder/barrier_server.h"
+#include "extension/programs/files/holder/program_files.h"
+#include "extension/programs/files/holder/recorder.h"
+#include "extension/programs/files/local/shared_storage.h"
+#include "extension/programs/files/tree/mounts.h"
+#include "extension/programs/run/files/status_file.h"
+#include "extension/programs/run/files/unreached_database.h"
+#include "extension/programs/run/messages.h"
+#include "extension/programs/run/supervisor/process_setup.h"
+
+namespace dqlite::launcher::files {
+namespace {
+
+using std::chrono::milliseconds;
+
+// Changes that nobody waits for are gathered for this long.
+constexpr milliseconds kFlushDelay{50};
+// A flush of files that keep changing is interrupted after this time, to accept further requests.
+constexpr milliseconds kFlushSlice{500};
+// A request fails if a temporary obstacle lasts this long.
+constexpr std::chrono::seconds kBarrierTimeout{10};
+// A problem that no request meets is reported after this time.
+constexpr std::chrono::seconds kProblemDelay{2};
+constexpr std::chrono::seconds kCheckInterval{1};
+constexpr std::chrono::seconds kReviewInterval{10};
+// Looking for mapped files takes at most this part of the time.
+constexpr int kMappingTimeShare = 100;
+// Deleting the files that were kept delays a barrier by at most this time.
+constexpr milliseconds kExpirySlice{10};
+// A program gets this long to create a database that is to be stored page by page.
+constexpr std::chrono::seconds kCreationTime{10};
+constexpr size_t kMaxNamedPaths = 3;
+
+bool is_temporary(const Status& failure) {
+  return failure.code() == Code::kBusy || failure.code() == Code::kTimeout;
+}
+
+std::string rollback_journal_text(const std::string& path) {
+  return path +
+         " has a rollback journal, so all of it is read at each commit, which delays responses by about half a second for each GB; " +
+         "convert it once on the active machine, with: sqlite3 " + base::shell_word(path) +
+         " 'PRAGMA journal_mode = WAL'";
+}
+
+class Holder {
+ public:
+  Holder(const FilesTask& task, int supervisor, Session& session, StoreWriter& writer, ChangeWatch& watch,
+         BarrierServer& barrier)
+      : supervisor_(supervisor),
+        session_(session),
+        writer_(writer),
+        watch_(watch),
+        barrier_(barrier),
+        recorder_(session.tree(), session.store(), writer, watch, session.applied()),
+        unreached_(task, session),
+        status_(task),
+        deleted_(task.deleted_files()) {
+    recorder_.set_append_test([](const FileInfo& file) { return is_only_appended(file, ::getppid()); });
+    recorder_.use_pages({.program_database = session.program_database_key(),
+                         .enable = [&session] { return session.enable_pages(); },
+                         .is_for_node = std::bind_front(&Session::is_for_node, &session)});
+  }
+
+  // Without a `plan`, this machine's files replace the stored ones.
+  Status prepare(const std::optional<Plan>& plan) {
+    DQLITE_TRY(plan ? recorder_.begin(plan->kept) : recorder_.begin_with_own_files());
+    DQLITE_TRY(review_secrets());
+    DQLITE_TRY(unreached_.load());
+    DQLITE_TRY(flush_with_retries());
+    DQLITE_TRY(session_.list_paged_databases());
+    session_.forget_choice();
+    mounts_of_tree_ = mounts_of(session_.tree());
+    database_due_at_ = Clock::now() + kCreationTime;
+    return Status::ok();
+  }
+
+  // Returns when the program has ended, or must end.
+  Status run() {
+    for (;;) {
+      barrier_.set_state(is_idle() ? base::BarrierState::kIdle : base::BarrierState::kBusy);
+      std::array<pollfd, 4> watched{pollfd{supervisor_, POLLIN, 0}, pollfd{watch_.descriptor(), POLLIN, 0},
+                                    pollfd{barrier_.descriptor(), POLLIN, 0},
+                                    pollfd{mounts_.get(), POLLPRI, 0}};
+      ::poll(watched.data(), watched.size(), static_cast<int>(wait_time().count()));
+      if (watched[0].revents != 0) return finish();
+
+      if (watched[1].revents != 0 || watched[3].revents != 0) barrier_.set_state(base::BarrierState::kBusy);
+      if (watched[3].revents != 0) DQLITE_TRY(watch_.check_mounts());
+      if (watched[1].revents != 0) recorder_.notice_changes();
+      if (watched[2].revents != 0) barrier_.accept_requests();
+
+      Status outcome = step();
+      if (outcome.code() == Code::kPoisoned) return outcome;
+    }
+  }
+
+ private:
+  [[nodiscard]] bool is_idle() const {
+    return !recorder_.has_changes() && !recorder_.needs_polling() && !unreached_.needs_polling();
+  }
+
+  [[nodiscard]] milliseconds wait_time() const {
+    Deadline next = std::min(check_at_, flush_at_);
+    if (flush_at_ == Deadline::max() && has_background_work_) next = Clock::now();
+    return std::max(std::chrono::ceil<milliseconds>(next - Clock::now()), milliseconds(0));
+  }
+
+  Status step() {
+    const Deadline now = Clock::now();
+    if (now >= check_at_) DQLITE_TRY(check(now));
+    if (recorder_.has_changes() && flush_at_ == Deadline::max()) flush_at_ = now + kFlushDelay;
+    if (now >= flush_at_ || barrier_.has_requests()) return flush();
+    if (!has_background_work_) return Status::ok();
+
+    // A failure is not reported here, because the flush meets it too if it matters.
+    if (is_idle()) barrier_.set_state(base::BarrierState::kIdle);
+    const Result<bool> has_more = recorder_.do_background_work();
+    has_background_work_ = has_more.is_ok() && *has_more;
+    return has_more.status();
+  }
+
+  Status flush() {
+    barrier_.set_state(base::BarrierState::kBusy);
+    const Deadline began = Clock::now();
+    poll_program(began);
+    Status outcome = recorder_.flush(began + kFlushSlice);
+    const Deadline now = Clock::now();
+    has_background_work_ = true;
+    if (std::exchange(had_marks_, recorder_.has_marks()) != recorder_.has_marks()) check_at_ = now;
+
+    const bool may_pass = is_temporary(outcome);
+    if (!outcome.is_ok()) failing_since_ = std::min(failing_since_, began);
+    if (outcome.is_ok()) failing_since_ = Deadline::max();
+    set_problem(outcome.is_ok() || (may_pass && now < failing_since_ + kProblemDelay) ? ""
+                                                                                      : outcome.message());
+
+    barrier_.answer(outcome, may_pass ? now - kBarrierTimeout : Deadline::max());
+    flush_at_ = recorder_.has_changes() ? now + (outcome.is_ok() || may_pass ? kFlushDelay : kCheckInterval)
+                                        : Deadline::max();
+    return outcome;
+  }
+
+  void poll_named_database() {
+    unreached_.poll();
+    recorder_.set_other_marks(unreached_.marks());
+  }
+
+  // A program usually maps a file just after it has given the file its size.
+  void poll_program(Deadline now) {
+    poll_named_database();
+    recorder_.notice_changes();
+    if (now >= may_find_mappings_at_ && watch_.take_new_writer()) find_mappings(now);
+  }
+
+  void find_mappings(Deadline began) {
+    recorder_.set_mapped(mapped_files(session_.tree(), ::getppid()));
+    may_find_mappings_at_ = next_scan_time(began, {});
+    find_mappings_at_ =
+        began + std::min<Clock::duration>(kMappingTimeShare * (Clock::now() - began), kReviewInterval);
+  }
+
+  Status flush_with_retries() {
+    for (const Deadline deadline = Clock::now() + kBarrierTimeout;; ::poll(nullptr, 0, kFlushDelay.count())) {
+      poll_named_database();
+      Status outcome = recorder_.flush(deadline);
+      if (!is_temporary(outcome) || Clock::now() >= deadline) return outcome;
+    }
+  }
+
+  Status finish() {
+    barrier_.set_state(base::BarrierState::kBusy);
+    const int64_t stopped_ns = file_clock_ns();
+    recorder_.close_files();
+    DQLITE_TRY(flush_with_retries().in("the last changes of the files are not stored"));
+
+    barrier_.set_state(base::BarrierState::kFinished);
+    barrier_.accept_requests();
+    barrier_.answer(Status::ok());
+    warn_of_data_left_behind();
+
+    // The successor need not wait for the sync.
+    const Result<StoreHistory> history =
+        StoreHistory::of(session_.store(), writer_.head(), session_.details().lineage);
+    send_packet(supervisor_, write_fields(FilesReport{true}));
+    const Result<CleanStop> stop =
+        history.is_ok() ? CleanStop::create(session_.tree(), *history, stopped_ns) : history.status();
+    const Status recorded =
+        stop.is_ok() ? RunRecord(session_.applied()).set_clean_stop(*stop) : stop.status();
+    if (!recorded.is_ok())
+      print_problem(LOG_WARNING, "warning: edits of the files before the next run will be moved aside: " +
+                                     recorded.message() + "; edit them while the program runs");
+    return Status::ok();
+  }
+
+  void warn_of_data_left_behind() {
+    status_.set_unprotected(unprotected());
+
+    const UnprotectedList list = recorder_.unprotected(Clock::now());
+    std::vector<std::string> paths;
+    for (const auto& [key, each] : list.by_key()) paths.push_back(each.path);
+    if (!paths.empty())
+      print_problem(LOG_WARNING,
+                    "warning: the run has ended, and unprotected data is left behind on this machine: " +
+                        some_of(paths, kMaxNamedPaths));
+  }
+
+  // An upgraded node hides its key from an older launcher, but only within its own directory.
+  Result<bool> has_older_launchers() {
+    if (session_.details().has_older_members) return true;
+
+    for (const std::string& key : session_.tree().secrets()) {
+      DQLITE_TRY_VALUE(const std::optional<Entry> stored, session_.store().find(key));
+      if (!stored || key.starts_with("./")) continue;
+
+      DQLITE_TRY_VALUE(const codec::FilesFacts facts, session_.facts());
+      DQLITE_TRY_VALUE(const int64_t others, session_.store().other_launcher_count(facts.member));
+      return static_cast<uint64_t>(others) + 1 < facts.member_count;
+    }
+    return false;
+  }
+
+  // A launcher before 0.25 would remove its node's key if the store lacked it. Called after each `refresh_details`.
+  Status review_secrets() {
+    Tree& tree = session_.tree();
+    DQLITE_TRY_VALUE(const bool must_store, has_older_launchers());
+    stored_secrets_.clear();
+    if (!must_store) {
+      if (may_have_stored_secrets_) DQLITE_TRY(recorder_.erase_secrets());
+      may_have_stored_secrets_ = false;
+      return Status::ok();
+    }
+
+    may_have_stored_secrets_ = true;
+    DQLITE_TRY_VALUE(stored_secrets_, recorder_.secrets_with_stored_copies());
+    tree.set_secrets({});
+    for (const std::string& key : stored_secrets_) recorder_.read_again(key);
+    return Status::ok();
+  }
+
+  void set_problem(const std::string& problem) {
+    if (std::exchange(problem_, problem) == problem) return;
+
+    print_problem(problem.empty() ? LOG_INFO : LOG_WARNING,
+                  problem.empty() ? "the files are stored again"
+                                  : "warning: COMMITs and answers are blocked: " + problem);
+    check_at_ = Clock::now();
+  }
+
+  // Called about once a second.
+  Status check(Deadline now) {
+    check_at_ = now + kCheckInterval;
+    session_.forget_choice();  // so that it cannot apply to later options
+    base::trim_heap();         // because the heap keeps the size of the largest batch
+    deleted_.expire(::time(nullptr), now + kExpirySlice);
+    if (now >= review_at_) {
+      review_at_ = now + kReviewInterval;
+      // The next review retries.
+      const bool has_secrets = !session_.details().key_paths.empty();
+      if (has_secrets && session_.refresh_details().is_ok()) (void)review_secrets();
+      barrier_.set_state(base::BarrierState::kBusy);  // because the review may read events
+      recorder_.review();
+    }
+    if (now >= find_mappings_at_) find_mappings(Clock::now());
+    unreached_.review();
+    poll_named_database();
+    review_marks();
+    (void)answer_probes(session_.tree(), session_.store());  // the next check retries
+    warn_of_rollback_journals();
+    if (std::exchange(overflows_, watch_.overflows()) != watch_.overflows())
+      print_problem(
+          LOG_WARNING,
+          "warning: the queue of inotify has overflowed, so all files are read again; raise the sysctl fs.inotify.max_queued_events");
+
+    (void)session_.list_paged_databases();  // the next check retries
+    status_.set_head(writer_.head());
+    status_.set_behind(failing_since_ != Deadline::max());
+    status_.set_problem(problem_.empty() ? marks_problem_ : problem_, true);
+    status_.set_marked_machine(!marks_problem_.empty());
+    status_.set_unprotected(unprotected());
+    status_.set_notice(notice());
+    status_.save();
+
+    DQLITE_TRY(session_.tree().check_in_place());
+    const Status unchanged = writer_.check_unchanged();
+    return unchanged.code() == Code::kPoisoned ? unchanged : Status::ok();
+  }
+
+  // The store has the marks without those whose loss an order has accepted. After a failure, the next check retries.
+  void review_marks() {
+    const Result<StoredMarks> stored = recorder_.has_marks() ? read_marks(session_.store()) : StoredMarks();
+    if (!stored.is_ok()) return;
+
+    const std::string problem =
+        stored->empty() ? ""
+                        : marked_machine_text(*stored) + ", so no other machine may run the program; " +
+                              codec::unprotected_path_text(stored->marks.begin()->second) +
+                              "; or, to allow a failover that loses those changes, run: " +
+                              accept_loss_command(stored->marks, session_.command_options());
+    if (std::exchange(marks_problem_, problem) == problem) return;
+
+    print_problem(problem.empty() ? LOG_INFO : LOG_WARNING,
+                  problem.empty() ? "other machines may run the program again" : "warning: " + problem);
+  }
+
+  void warn_of_rollback_journals() {
+    for (const std::string& key : recorder_.databases().with_rollback_journal()) {
+      // The launcher's start has said so of the program's own database.
+      if (slow_databases_.insert(key).second && key != session_.program_database_key())
+        print_problem(LOG_WARNING, "warning: " + rollback_journal_text(session_.tree().path_of(key)));
+    }
+  }
+
+  [[nodiscard]] std::string notice() const {
+    const std::vector<std::string> paths = recorder_.delayed_paths();
+    if (!paths.empty())
+      return "changes of large open files may not be stored yet: " + some_of(paths, kMaxNamedPaths);
+
+    const std::vector<std::string> slow = recorder_.databases().with_rollback_journal();
+    return slow.empty() ? "" : rollback_journal_text(session_.tree().path_of(slow.front()));
+  }
+
+  [[nodiscard]] UnprotectedList unprotected() const {
+    UnprotectedList list = recorder_.unprotected(Clock::now());
+    list.add_network_mounts(session_.tree(), mounts_of_tree_);
+    for (const std::string& key : stored_secrets_) list.add(session_.tree(), key, Cause::kStoredKey);
+    for (const std::string& key : session_.omitted_databases())
+      list.add(session_.tree(), key, Cause::kReservedDatabase);
+    for (const auto& [key, mark] : unreached_.marks()) list.add(key, mark);
+    if (const std::string key = session_.program_database_key();
+        !key.empty() && Clock::now() >= database_due_at_ && !session_.tree().find(key))
+      list.add(session_.tree(), key, Cause::kMissingDatabase);
+    return list;
+  }
+
+  const int supervisor_;
+  Session& session_;
+  StoreWriter& writer_;
+  ChangeWatch& watch_;
+  BarrierServer& barrier_;
+  Recorder recorder_;
+  UnreachedDatabase unreached_;
+  StatusFile status_;
+  const DeletedFiles deleted_;
+  const Descriptor mounts_{::open("/proc/self/mounts", O_RDONLY | O_CLOEXEC)};
+
+  Deadline flush_at_ = Deadline::max();
+  Deadline check_at_{};
+  Deadline review_at_{};
+  Deadline find_mappings_at_{};
+  Deadline may_find_mappings_at_{};  // for a new writer
+  Deadline failing_since_ = Deadline::max();
+  bool has_background_work_ = true;
+  std::string problem_;
+  std::string marks_problem_;
+  bool had_marks_ = false;             // after the last flush; the status shows a change at once
+  std::vector<Mount> mounts_of_tree_;  // any change ends the run
+  std::set<std::string> stored_secrets_;
+  std::set<std::string> slow_databases_;  // the keys of those that have had their warning
+  bool may_have_stored_secrets_ = true;
+  size_t overflows_ = 0;
+  Deadline database_due_at_ = Deadline::max();
+};
+
+// Brings the directories to the stored state. Returns nothing if this machine's files are to replace it instead.
+Result<std::optional<Plan>> take_over(Session& session, const std::optional<Head>& head) {
+  const Status selection = head ? session.check_selection(*head) : Status::ok();
+  if (selection.code() != Code::kRefused) DQLITE_TRY(selection);
+
+  if (head) DQLITE_TRY(session.accept_losses(/*is_holder=*/false));
+  if (head && selection.is_ok() && !session.is_forced(*head)) {
+    DQLITE_TRY_VALUE(Plan plan, session.update_files(Comparison::kTakeover));
+    return std::optional(std::move(plan));
+  }
+
+  if (head) DQLITE_TRY(session.check_replacement(*head));
+  print_problem(LOG_INFO, "storing the files of this machine in the cluster");
+
+  // Until its first publication, the marked machine needs its record to start again.
+  RunRecord record(session.applied());
+  DQLITE_TRY_VALUE(const bool was_holder, head ? session.is_last_holder(*head) : false);
+  DQLITE_TRY(was_holder ? record.remove_clean_stop() : record.clear());
+  return std::optional<Plan>();
+}
+
+// Sets `is_fatal` if only other options can help.
+Status hold_files(const FilesTask& task, const codec::Fence& fence, int supervisor, bool& is_fatal) {
+  DQLITE_TRY(load_extension_for_files(task, fence));
+  DQLITE_TRY_VALUE(const std::unique_ptr<Session> session, Session::open(task));
+  DQLITE_TRY_VALUE(const std::optional<Head> head, session->store().head());
+  if (!head) {
+    Status checked = refuse_known_losses(session->tree(), task.accepted_losses);
+    is_fatal = checked.code() == Code::kRefused;
+    DQLITE_TRY(checked);
+  }
+
+  DQLITE_TRY_VALUE(std::optional<Plan> plan, take_over(*session, head));
+  DQLITE_TRY_VALUE(const RunId run, RunRecord(session->applied()).begin_run(fence.epoch));
+  DQLITE_TRY_VALUE(const codec::FilesFacts facts, session->facts());
+  DQLITE_TRY_VALUE(
+      StoreWriter writer,
+      StoreWriter::open(session->store(), {session->selection_text(), run, task.state_path(".spool"),
+                                           facts.home_member == facts.member ? facts.home_address : ""}));
+  DQLITE_TRY(session->accept_losses(/*is_holder=*/true));
+  DQLITE_TRY(list_own_mounts(session->tree(), session->store(), run));
+  DQLITE_TRY(session->prepare_pages());
+  DQLITE_TRY_VALUE(ChangeWatch watch, ChangeWatch::open(session->tree()));
+  DQLITE_TRY_VALUE(BarrierServer barrier,
+                   BarrierServer::open(task.state_path(".socket"), watch.descriptor()));
+  Holder holder(task, supervisor, *session, writer, watch, barrier);
+  DQLITE_TRY(holder.prepare(std::exchange(plan, {})));
+
+  send_packet(supervisor, write_fields(FilesReport{true}));
+  Status outcome = holder.run();
+  if (!outcome.is_ok()) barrier.set_state(base::BarrierState::kBusy);
+  return outcome;
+}
+
+}  // namespace
+
+void run_holder_process(const FilesTask& task, const codec::Fence& fence, int supervisor) {
+  bool is_fatal = false;
+  const Status outcome = hold_files(task, fence, supervisor, is_fatal);
+  if (!outcome.is_ok())
+    send_packet(supervisor, write_fields(FilesReport{.obstacle = outcome.message(), .is_fatal = is_fatal}));
+  ::_exit(outcome.is_ok() ? 0 : 1);
+}
+
+}  // namespace dqlite::launcher::files

@@ -1,0 +1,237 @@
+// The part of Session that concerns the databases which are stored page by page.
+#include <fcntl.h>
+#include <poll.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstdio>
+#include <utility>
+
+#include "codec/base/text/quoting.h"
+#include "codec/fields.h"
+#include "extension/programs/run/files/page_readers.h"
+#include "extension/programs/run/files/session.h"
+#include "extension/programs/run/messages.h"
+#include "vfs/options/path_values.h"
+#include "vfs/os/database_path.h"
+#include "vfs/os/paged_databases.h"
+
+namespace dqlite::launcher::files {
+namespace {
+
+// After the holder's start, waiters get this long to register. Responses may wait meanwhile.
+constexpr std::chrono::seconds kRegistrationTime{3};
+constexpr int kRegistrationPollMs = 50;
+// A failure is repeated for this long.
+constexpr std::chrono::seconds kEnablePause{5};
+// An attempt may wait for a silent member, and responses wait meanwhile. So the pause is also this many times as long as the attempt.
+constexpr int kEnablePauseFactor = 50;
+
+}  // namespace
+
+// --- the list for the node ---
+
+Status Session::list_as_paged(std::set<std::string> names) {
+  if (names == paged_names_) return Status::ok();
+
+  std::string text;
+  for (const std::string& name : names) text += name + '\0';
+
+  DQLITE_TRY(task_.open_state_directory());
+  const std::string path = task_.state_path(vfs::kPagedListEnding);
+  const std::string temporary = path + "-new";
+  ::unlink(temporary.c_str());
+  const Descriptor file(base::create_node_file(temporary, O_WRONLY));
+  if (!file.is_open()) return failed_to("create", temporary);
+
+  errno = base::write_at(file.get(), 0, Bytes(text.begin(), text.end())).error;
+  if (errno != 0 || ::fsync(file.get()) != 0 || ::rename(temporary.c_str(), path.c_str()) != 0)
+    return failed_to("write", path);
+
+  paged_names_ = std::move(names);
+  return Status::ok();
+}
+
+Status Session::list_paged_databases() {
+  std::set<std::string> names;
+  const std::string prefix = task_.database_directory() + "/";
+  DQLITE_TRY_VALUE(const std::set<std::string> keys, store_.paged_keys());
+  for (const std::string& key : keys) {
+    const std::string path = task_.selection.contains(key) ? vfs::without_links(tree_->path_of(key)) : "";
+    if (path.starts_with(prefix)) names.insert(path.substr(prefix.size()));
+  }
+
+  if (has_program_database_) names.insert(named_database_);
+  return list_as_paged(std::move(names));
+}
+
+// --- the program's database ---
+
+Result<bool> Session::replicates_named_database() {
+  DQLITE_TRY_VALUE(const codec::FilesFacts known, facts());
+  const auto first = std::ranges::find(known.databases, codec::FilesFacts::kEndOfReserved);
+  return std::find(first, known.databases.end(), named_database_) != known.databases.end();
+}
+
+// This machine's file may be older than that of the machine on which the files were chosen.
+Status Session::check_adopted() {
+  if (has_program_database_ || !paged_names_.contains(named_database_) || is_chosen()) return Status::ok();
+
+  DQLITE_TRY_VALUE(const bool is_replicated, replicates_named_database());
+  if (is_replicated) return Status::ok();
+  return {Code::kBusy,
+          "the conversion of " + named_database_ +
+              " is incomplete; start the program on the machine whose files were chosen, so that it opens "
+              "the database, or, to use this machine's copy, which may be older, run: " +
+              choose_command()};
+}
+
+// The name is listed first, so that the node cannot adopt the file after the check.
+Status Session::claim_program_database() {
+  paged_names_ = vfs::read_paged_list(task_.directory, task_.lock);
+  if (task_.paging == Paging::kOff) return Status::ok();
+
+  std::set<std::string> names = paged_names_;
+  DQLITE_TRY_VALUE(const bool was_replicated, replicates_named_database());
+  if (!was_replicated) names.insert(named_database_);
+  DQLITE_TRY(list_as_paged(names));
+
+  DQLITE_TRY_VALUE(const bool is_replicated, replicates_named_database());
+  has_program_database_ = !is_replicated;
+  if (!is_replicated) return Status::ok();
+
+  names.erase(named_database_);
+  DQLITE_TRY(list_as_paged(names));
+  return task_.paging == Paging::kRequired ? refuse_replicated_database() : Status::ok();
+}
+
+// Without the marker, the program would start with an empty database between the drop and the move.
+Status Session::refuse_replicated_database() const {
+  forget_choice();
+  const Descriptor marker(base::create_node_file(task_.state_path(".converting"), O_WRONLY));
+
+  const std::string file = base::shell_word(task_.directory + "/" + named_database_);
+  const std::string target = base::shell_word(task_.database_directory() + "/" + named_database_);
+  const std::string copy =
+      base::shell_word("/var/tmp/" + vfs::split_path(named_database_).name + ".converted");
+  return {
+      Code::kPoisoned,
+      "the cluster already replicates " + named_database_ +
+          ", which this program cannot use; to store it page by page instead, start this command on all machines, and "
+          "run on the one that ran the program last: dqlite-ctl backup " +
+          copy + " --database " + file + " && dqlite-ctl drop " + base::shell_word(named_database_) +
+          " --database " + file + " && mv " + copy + " " + target + " && " + choose_command()};
+}
+
+Status Session::check_conversion() const {
+  if (task_.paging != Paging::kRequired || base::inode_at(task_.state_path(".converting")) == 0)
+    return Status::ok();
+  return {Code::kRefused,
+          "the conversion of " + named_database_ +
+              " is incomplete; put its backup in its place, and run on that machine: " + choose_command()};
+}
+
+std::string Session::named_database_key() const {
+  if (named_database_.empty()) return "";
+
+  const std::string key = tree_->key_of(task_.database_directory() + "/" + named_database_).value_or("");
+  return task_.selection.contains(key) ? key : "";
+}
+
+std::string Session::program_database_key() const {
+  return has_program_database_ ? named_database_key() : "";
+}
+
+bool Session::is_for_node(const std::string& key) const {
+  if (key == program_database_key()) return false;
+
+  const std::string path = vfs::without_links(tree_->path_of(key));
+  if (task_.selects_subdirectories) return path.starts_with(task_.directory + "/");
+  return named_database_.empty() && vfs::split_path(path).directory == task_.directory;
+}
+
+std::string Session::paged_selection_text() const {
+  return task_.selection.text() + kPagedSelection + base::shell_word(named_database_key());
+}
+
+// With kPreferred, older launchers must accept the text.
+std::string Session::selection_text() const {
+  return task_.paging == Paging::kRequired ? paged_selection_text() : task_.selection.text();
+}
+
+Result<std::string> Session::stored_selection(const Head& head) {
+  if (head.selection != task_.selection.text() || !paged_names_.contains(named_database_))
+    return head.selection;
+
+  DQLITE_TRY_VALUE(const std::set<std::string> keys, store_.paged_keys());
+  return keys.contains(named_database_key()) ? paged_selection_text() : head.selection;
+}
+
+std::string Session::unpaged_database_key() const {
+  if (has_program_database_ || named_database_.empty()) return "";
+  return tree_->key_of(task_.database_directory() + "/" + named_database_).value_or("./" + named_database_);
+}
+
+// The node knows a database as soon as any process opens it, but its table lists only those that have content.
+Result<NamedDatabase> Session::named_database() {
+  DQLITE_TRY_VALUE(
+      const int64_t is_replicated,
+      database_.number("SELECT 1 FROM dqlite_databases WHERE name = CAST(? AS TEXT)", {named_database_}));
+  if (is_replicated != 0) return NamedDatabase::kReplicated;
+  return base::inode_at(vfs::without_links(task_.database)) != 0 ? NamedDatabase::kPlainFile
+                                                                 : NamedDatabase::kMissing;
+}
+
+// --- the feature level ---
+
+Status Session::register_page_reader() {
+  if (member_ == 0) DQLITE_TRY(facts());
+  return PageReaders(database_).add(member_);
+}
+
+Status Session::prepare_pages() {
+  DQLITE_TRY(PageReaders(database_).reset());
+  registration_ends_at_ = Clock::now() + kRegistrationTime;
+  return task_.paging == Paging::kRequired ? enable_pages() : Status::ok();
+}
+
+template <typename Answer>
+Result<Answer> Session::ask_about_pages(const char* sql) {
+  DQLITE_TRY_VALUE(const Bytes encoded, ask_node(sql));
+  Answer answer{};
+  if (read_fields(encoded, answer)) return answer;
+  return Status(Code::kRefused, "the node on this machine runs an older version; upgrade and restart it");
+}
+
+Status Session::await_page_readers() {
+  for (;; ::poll(nullptr, 0, kRegistrationPollMs)) {
+    DQLITE_TRY_VALUE(const auto waiters, ask_about_pages<std::vector<codec::LockView::Waiter>>(
+                                             "SELECT dqlite_run_files_waiters(?, ?)"));
+    Status checked = PageReaders(database_).check(waiters);
+    if (checked.is_ok() || Clock::now() >= registration_ends_at_) return checked;
+  }
+}
+
+Status Session::enable_pages() {
+  if (Clock::now() < enable_at_) return enabled_;
+
+  // The wait for the launchers occurs only once.
+  const Deadline began = std::max(Clock::now(), registration_ends_at_);
+  const auto attempt = [this] {
+    DQLITE_TRY(await_page_readers());
+    DQLITE_TRY_VALUE(const codec::PagesAnswer answer,
+                     ask_about_pages<codec::PagesAnswer>("SELECT dqlite_run_files_pages(?, ?)"));
+    return answer.status;
+  };
+  const Status before = std::exchange(enabled_, attempt().in("cannot store a database page by page"));
+  if (task_.paging != Paging::kRequired && !enabled_.is_ok() && enabled_.code() != before.code())
+    print_problem(LOG_WARNING, "warning: " + enabled_.message());
+
+  const Deadline now = Clock::now();
+  const auto pause = std::max<Clock::duration>(kEnablePause, kEnablePauseFactor * (now - began));
+  enable_at_ = enabled_.is_ok() ? Deadline::max() : now + pause;
+  return enabled_;
+}
+
+}  // namespace dqlite::launcher::files

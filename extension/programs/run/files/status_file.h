@@ -1,0 +1,37 @@
+// Keeps the files from which the node learns the status of `--files`. Best effort. One thread.
+#pragma once
+
+#include <string>
+
+#include "extension/programs/run/files/session.h"
+
+namespace dqlite::launcher::files {
+
+class StatusFile {
+ public:
+  explicit StatusFile(const FilesTask& task) : task_(task), status_{task.lock} {}
+
+  void set_head(const Head& head);
+  void set_behind(bool is_behind);
+  // `is_blocking` is codec::FilesRisks::is_blocked.
+  void set_problem(const std::string& problem, bool is_blocking);
+  void set_notice(const std::string& notice);
+  void set_marked_machine(bool is_marked) { is_marked_ = is_marked; }
+  // Also prints the paths that are new on the list.
+  void set_unprotected(const UnprotectedList& list);
+  // Writes the files whose content has changed.
+  void save();
+
+ private:
+  [[nodiscard]] bool write(const char* ending, const Bytes& content) const;
+
+  const FilesTask& task_;
+  codec::FilesStatus status_;
+  codec::FilesStatus saved_status_;
+  codec::FilesRisks risks_;
+  std::optional<codec::FilesRisks> saved_risks_;
+  std::optional<bool> is_marked_;  // unset if it is unknown, so that the file stays as it is
+  std::optional<bool> saved_marked_;
+};
+
+}  // namespace dqlite::launcher::files

@@ -1,0 +1,226 @@
+// A program makes random changes, also between any two steps of the recorder, and holders and waiters crash at any step.
+// DQLITE_FILES_SEEDS sets the number of seeds.
+#include <CppUTest/TestHarness.h>
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <fstream>
+#include <random>
+
+#include "tests/extension/programs/files/machines.h"
+
+namespace dqlite::launcher::files::test {
+namespace {
+
+class RandomProgram {
+ public:
+  RandomProgram(fs::path directory, std::mt19937& random)
+      : directory_(std::move(directory)), random_(random) {
+    history_.push_back(snapshot_of(directory_));
+  }
+
+  // All states that the directory has had.
+  [[nodiscard]] const std::vector<Snapshot>& history() const { return history_; }
+
+  // Most changes fail, because their paths are random.
+  void change() {
+    for (;;) {
+      const fs::path other = random_path();
+      const fs::path path = random_path();
+      const bool existed = has_entry(path);
+      attempt(path, other);
+      if (!existed && !has_entry(path)) continue;  // nothing has changed, and a snapshot is expensive
+
+      Snapshot now = snapshot_of(directory_);
+      if (now != history_.back()) return history_.push_back(std::move(now));
+    }
+  }
+
+ private:
+  static bool has_entry(const fs::path& path) {
+    std::error_code ignored;
+    return fs::exists(fs::symlink_status(path, ignored));
+  }
+
+  // A path never leads through a link, because their targets do not exist.
+  fs::path random_path() {
+    fs::path path = directory_;
+    for (size_t depth = 1 + random_() % 3; depth > 0; depth--)
+      path /= std::string(1, static_cast<char>('a' + random_() % 3));
+    return path;
+  }
+
+  // Some contents repeat, and some have several chunks.
+  std::string random_content() {
+    const std::string word = std::to_string(random_() % 4 == 0 ? 7 : random_());
+    return std::string(random_() % 6 == 0 ? 2 * kChunkBytes : 0, word[0]) + word;
+  }
+
+  void attempt(const fs::path& path, const fs::path& other) {
+    std::error_code ignored;
+    const fs::file_status status = fs::symlink_status(path, ignored);
+    // A change through a second hard link is outside the promise.
+    const bool is_sole_name = fs::is_regular_file(status) && fs::hard_link_count(path) == 1;
+    const bool may_write = is_sole_name || !fs::exists(status);
+
+    switch (random_() % 12) {
+      case 0:
+      case 1:
+        if (may_write) write_file(path, random_content());
+        break;
+      case 2:
+        if (may_write) std::ofstream(path, std::ios::app) << random_content();
+        break;
+      case 3:
+        if (is_sole_name) std::fstream(path, std::ios::in | std::ios::out) << random_() % 10;
+        break;
+      case 4:
+        fs::create_directory(path, ignored);
+        break;
+      case 5:
+      case 6:
+        fs::rename(path, other, ignored);
+        break;
+      case 7:
+        if (fs::is_regular_file(status)) fs::create_hard_link(path, other, ignored);
+        break;
+      case 8:
+        fs::create_symlink("/nonexistent/" + std::to_string(random_()), path, ignored);
+        break;
+      case 9:
+        if (is_sole_name || fs::is_directory(status)) ::chmod(path.c_str(), 0700 | (random_() & 077));
+        break;
+      case 10:
+        if (is_sole_name) fs::last_write_time(path, fs::last_write_time(path) - std::chrono::hours(1));
+        break;
+      default:
+        if (random_() % 2 == 0) fs::remove(path, ignored);
+    }
+  }
+
+  const fs::path directory_;
+  std::mt19937& random_;
+  std::vector<Snapshot> history_;
+};
+
+class FailoverRun {
+ public:
+  explicit FailoverRun(unsigned seed) : random_(seed), name_("seed " + std::to_string(seed)) {}
+
+  void run() {
+    write_file(machines_[0].files / "a", "first");
+    Process(machines_[0]).hold();
+    possible_ = {machines_[0].snapshot()};
+
+    for (int tenure = 0; tenure < 6; tenure++) {
+      Machine& machine = machines_[random_() % machines_.size()];
+      note_stored();
+      while (!catch_up(machine, Comparison::kAll)) {
+      }
+      CHECK_TEXT(std::ranges::count(possible_, machine.snapshot()) != 0, name_.c_str());
+      hold(machine);
+    }
+  }
+
+ private:
+  void note_stored() {
+    before_step = {};
+    for (const auto& [path, content] : machines_[0].stored_files()) ever_stored_.insert(content);
+  }
+
+  // Returns false after a crash. Content that was never stored must survive in either case.
+  bool catch_up(Machine& machine, Comparison comparison) {
+    const Contents before = contents_of(files_in(machine.files));
+    bool has_finished = false;
+    try {
+      Process process(machine);
+      if (random_() % 2 == 0) crash_after(random_() % 60);
+      must_work(process.update(comparison));
+      has_finished = true;
+    } catch (const Crash&) {
+    }
+    before_step = {};
+
+    Contents after = contents_of(files_in(machine.files));
+    for (const std::string& content : machine.contents_aside()) after.insert(content);
+    for (const std::string& content : before)
+      CHECK_TEXT(ever_stored_.contains(content) || after.contains(content), name_.c_str());
+
+    is_clean_[&machine] = has_finished;
+    return has_finished;
+  }
+
+  // After a power cut, a file may have its size and its time, but not its content.
+  void lose_unsynced_content(const Machine& machine, const Snapshot& synced) {
+    for (const auto& [name, state] : machine.snapshot()) {
+      const fs::path path = machine.files / name;
+      const bool was_written = !synced.contains(name) || synced.at(name) != state;
+      if (!was_written || !fs::is_regular_file(fs::symlink_status(path)) || random_() % 2 == 0) continue;
+
+      const fs::file_time_type time = fs::last_write_time(path);
+      write_file(path, std::string(fs::file_size(path), '\0'));
+      fs::last_write_time(path, time);
+    }
+  }
+
+  void let_waiter_follow(const Machine& holder, const std::vector<Snapshot>& history, size_t oldest) {
+    Machine& waiter = machines_[random_() % machines_.size()];
+    if (&waiter == &holder || !catch_up(waiter, is_clean_[&waiter] ? Comparison::kChanges : Comparison::kAll))
+      return;
+    CHECK_TEXT(std::find(history.begin() + oldest, history.end(), waiter.snapshot()) != history.end(),
+               name_.c_str());
+  }
+
+  void hold(Machine& machine) {
+    RandomProgram program(machine.files, random_);
+    size_t oldest = 0;  // the state at the last barrier
+    try {
+      Process process(machine);
+      process.hold();
+      for (unsigned steps_left = random_() % 400;;) {
+        for (unsigned count = random_() % 4; count > 0; count--) program.change();
+
+        const size_t at_barrier = program.history().size() - 1;
+        before_step = [&, changes_left = random_() % 8]() mutable {
+          if (steps_left-- == 0) throw Crash();
+          if (changes_left == 0 || random_() % 3 != 0) return;
+
+          changes_left--;
+          program.change();
+        };
+        must_work(process.flush());
+        oldest = at_barrier;
+        if (random_() % 2 == 0) must_work(process.recorder->do_background_work().status());
+
+        note_stored();
+        let_waiter_follow(machine, program.history(), oldest);
+      }
+    } catch (const Crash&) {
+    }
+    before_step = {};
+
+    is_clean_[&machine] = false;
+    possible_.assign(program.history().begin() + oldest, program.history().end());
+    if (random_() % 3 == 0) lose_unsynced_content(machine, program.history().front());
+  }
+
+  std::mt19937 random_;
+  const std::string name_;
+  Scratch scratch_;
+  std::vector<Machine> machines_{{scratch_.path(), "n1"}, {scratch_.path(), "n2"}, {scratch_.path(), "n3"}};
+  // True if the machine's last update has finished, and no program has run since.
+  std::map<const Machine*, bool> is_clean_;
+  std::vector<Snapshot> possible_;  // what the next holder may find
+  std::set<std::string> ever_stored_;
+};
+
+}  // namespace
+
+TEST_GROUP(FilesFailover){};
+
+TEST(FilesFailover, each_successor_finds_a_real_state_no_older_than_the_last_barrier) {
+  for (unsigned seed = 1; seed <= seed_count(); seed++) FailoverRun(seed).run();
+}
+
+}  // namespace dqlite::launcher::files::test
