@@ -9,9 +9,9 @@
 #include "codec/base/text/utf8.h"
 #include "extension/programs/ctl/setup/setup_command.h"
 #include "extension/programs/ctl/subcommand.h"
-#include "extension/programs/ctl/terminal.h"
+#include "extension/programs/ctl/terminal/terminal.h"
+#include "extension/programs/ctl/terminal/wording.h"
 #include "extension/programs/ctl/usage.h"
-#include "extension/programs/ctl/wording.h"
 #include "vfs/options/amounts.h"
 
 namespace dqlite::ctl {

@@ -15,7 +15,7 @@ ALLOWED = {
     "codec/base/status.h": (1, "the protocols have no field for the reason"),
     # Suppression of repeated text
     "extension/server/admin/health_rows.cc": (2, "lists a problem once"),
-    "extension/programs/ctl/target.cc": (1, "appends a cause unless the message has it"),
+    "extension/programs/ctl/contact/target.cc": (1, "appends a cause unless the message has it"),
     "extension/node/health/health.cc": (1, "lists a problem once"),
     "extension/node/health/node_condition.cc": (2, "appends a cause unless the message has it"),
     "extension/node/node_monitor.cc": (1, "logs a warning once, although its amounts change"),
@@ -27,7 +27,7 @@ ALLOWED = {
     "vfs/replica/repairer.cc": (1, "logs a lasting obstacle once"),
     "vfs/sqlite/error_codes.cc": (1, "logs a repeated error once"),
     # Clients that receive only text
-    "extension/programs/ctl/contact.cc": (1, "recognizes a host of 0.1.0"),
+    "extension/programs/ctl/contact/contact.cc": (1, "recognizes a host of 0.1.0"),
     "extension/sql/leader_database.cc": (3, "Canonical's protocol has one code for several failures"),
     "extension/sql/script_foreign_keys.h": (1, "SQLite has no code for a function that an older leader lacks"),
     "vfs/options/open_request.cc": (1, "names a variable in the error of a host, which does not know where a value comes from"),

@@ -7,8 +7,8 @@
 #include <string_view>
 #include <vector>
 
-#include "extension/programs/ctl/spool_file.h"
-#include "extension/programs/ctl/target.h"
+#include "extension/programs/ctl/contact/target.h"
+#include "extension/programs/ctl/terminal/spool_file.h"
 
 namespace dqlite::ctl {
 

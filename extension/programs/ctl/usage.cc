@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "codec/base/text/quoting.h"
-#include "extension/programs/ctl/wording.h"
+#include "extension/programs/ctl/terminal/wording.h"
 #include "vfs/os/database_path.h"
 
 namespace dqlite::ctl {

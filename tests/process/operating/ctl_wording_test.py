@@ -1,4 +1,4 @@
-"""dqlite-ctl rewords the library's messages by their text (extension/programs/ctl/wording.cc), and leaves the user's text alone."""
+"""dqlite-ctl rewords the library's messages by their text (extension/programs/ctl/terminal/wording.cc), and leaves the user's text alone."""
 
 import re
 
@@ -15,7 +15,7 @@ class WordingTest(ControllingTest):
     def test_the_library_has_each_phrase_that_the_command_looks_for(self):
         library = "".join(code_of(path) for module in ("raft", "vfs", "extension") for path in (REPOSITORY / module).rglob("*")
                           if path.suffix in (".h", ".cc") and path.parent.name != "ctl" and path.name != "dqlite_ctl.cc")
-        wording = code_of(REPOSITORY / "extension/programs/ctl/wording.cc")
+        wording = code_of(REPOSITORY / "extension/programs/ctl/terminal/wording.cc")
         phrases = re.findall(r'(?m)^    \{"([^"]+)",', wording)
         self.assertTrue(phrases)
         phrases.append(re.search(r'kRefusedPlan =\s*"([^"]+)"', wording)[1])

@@ -8,9 +8,9 @@
 #include "extension/programs/ctl/setup/listed_machines.h"
 #include "extension/programs/ctl/setup/service_data.h"
 #include "extension/programs/ctl/setup/systemd.h"
-#include "extension/programs/ctl/table.h"
-#include "extension/programs/ctl/terminal.h"
-#include "extension/programs/ctl/wording.h"
+#include "extension/programs/ctl/terminal/table.h"
+#include "extension/programs/ctl/terminal/terminal.h"
+#include "extension/programs/ctl/terminal/wording.h"
 
 namespace dqlite::ctl {
 namespace {

@@ -1,8 +1,8 @@
 // The end of a setup: waits until the units have started, and reports what works and what could not be checked.
 #pragma once
 
+#include "extension/programs/ctl/contact/target.h"
 #include "extension/programs/ctl/setup/service_check.h"
-#include "extension/programs/ctl/target.h"
 
 namespace dqlite::ctl {
 

@@ -10,7 +10,7 @@
 
 #include "codec/base/text/key_text.h"
 #include "extension/programs/common/own_address.h"
-#include "extension/programs/ctl/target.h"
+#include "extension/programs/ctl/contact/target.h"
 
 namespace dqlite::ctl {
 namespace {

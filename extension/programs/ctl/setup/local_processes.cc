@@ -18,7 +18,7 @@
 #include "codec/base/io/posix_io.h"
 #include "extension/programs/common/kernel_sockets.h"
 #include "extension/programs/ctl/setup/setup_files.h"
-#include "extension/programs/ctl/wording.h"
+#include "extension/programs/ctl/terminal/wording.h"
 
 extern "C" {
 #include "extension/programs/common/binaries/reachability.h"

@@ -5,7 +5,7 @@
 #include "codec/base/clock.h"
 #include "extension/programs/ctl/setup/service_data.h"
 #include "extension/programs/ctl/setup/systemd.h"
-#include "extension/programs/ctl/terminal.h"
+#include "extension/programs/ctl/terminal/terminal.h"
 
 namespace dqlite::ctl {
 

@@ -1,8 +1,8 @@
 // The node of a setup, as its unit runs it.
 #pragma once
 
+#include "extension/programs/ctl/contact/target.h"
 #include "extension/programs/ctl/setup/unit_texts.h"
-#include "extension/programs/ctl/target.h"
 
 namespace dqlite::ctl {
 

@@ -20,7 +20,7 @@
 #include "extension/programs/ctl/setup/setup_choices.h"
 #include "extension/programs/ctl/setup/setup_files.h"
 #include "extension/programs/ctl/setup/systemd.h"
-#include "extension/programs/ctl/wording.h"
+#include "extension/programs/ctl/terminal/wording.h"
 
 namespace dqlite::ctl {
 namespace {

@@ -9,7 +9,7 @@
 #include "extension/programs/common/own_address.h"
 #include "extension/programs/common/parameter_options.h"
 #include "extension/programs/ctl/setup/token.h"
-#include "extension/programs/ctl/wording.h"
+#include "extension/programs/ctl/terminal/wording.h"
 #include "extension/programs/run/single/single_options.h"
 #include "raft/net/address.h"
 #include "vfs/options/path_values.h"

@@ -16,8 +16,8 @@
 #include "extension/programs/ctl/setup/systemd.h"
 #include "extension/programs/ctl/setup/takeover.h"
 #include "extension/programs/ctl/setup/trial.h"
-#include "extension/programs/ctl/terminal.h"
-#include "extension/programs/ctl/wording.h"
+#include "extension/programs/ctl/terminal/terminal.h"
+#include "extension/programs/ctl/terminal/wording.h"
 #include "vfs/options/path_values.h"
 #include "vfs/os/database_path.h"
 

@@ -13,8 +13,8 @@
 #include <filesystem>
 
 #include "extension/programs/ctl/setup/setup_files.h"
-#include "extension/programs/ctl/table.h"
-#include "extension/programs/ctl/wording.h"
+#include "extension/programs/ctl/terminal/table.h"
+#include "extension/programs/ctl/terminal/wording.h"
 
 namespace dqlite::ctl {
 namespace {

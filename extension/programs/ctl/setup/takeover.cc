@@ -8,7 +8,7 @@
 #include "codec/key_choice.h"
 #include "extension/programs/common/command_line.h"
 #include "extension/programs/ctl/setup/trial.h"
-#include "extension/programs/ctl/wording.h"
+#include "extension/programs/ctl/terminal/wording.h"
 #include "vfs/options/settings.h"
 #include "vfs/os/database_path.h"
 

@@ -5,8 +5,8 @@
 
 #include <iostream>
 
-#include "extension/programs/ctl/standard_streams.h"
-#include "extension/programs/ctl/terminal.h"
+#include "extension/programs/ctl/terminal/standard_streams.h"
+#include "extension/programs/ctl/terminal/terminal.h"
 #include "vfs/options/settings.h"
 
 namespace dqlite::ctl {

@@ -12,8 +12,8 @@
 #include "extension/programs/ctl/setup/local_processes.h"
 #include "extension/programs/ctl/setup/setup_files.h"
 #include "extension/programs/ctl/setup/systemd.h"
-#include "extension/programs/ctl/table.h"
-#include "extension/programs/ctl/wording.h"
+#include "extension/programs/ctl/terminal/table.h"
+#include "extension/programs/ctl/terminal/wording.h"
 #include "extension/programs/run/single/single_options.h"
 #include "vfs/options/parameter_names.h"
 

@@ -13,8 +13,8 @@
 #include "extension/programs/ctl/setup/setup_files.h"
 #include "extension/programs/ctl/setup/systemd.h"
 #include "extension/programs/ctl/subcommand.h"
-#include "extension/programs/ctl/terminal.h"
-#include "extension/programs/ctl/wording.h"
+#include "extension/programs/ctl/terminal/terminal.h"
+#include "extension/programs/ctl/terminal/wording.h"
 #include "extension/programs/files/local/applied_state.h"
 #include "vfs/os/database_path.h"
 

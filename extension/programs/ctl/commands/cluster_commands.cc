@@ -1,0 +1,376 @@
+// The subcommands that wait for a node, change the members of a cluster, and move a program to another member.
+//
+// A change of the cluster is never interrupted: it is atomic and has a timeout, and an interrupt would only hide its
+// outcome.
+#include <algorithm>
+#include <cctype>
+#include <cerrno>
+#include <iostream>
+#include <thread>
+
+#include "codec/base/clock.h"
+#include "codec/base/text/quoting.h"
+#include "codec/base/text/utf8.h"
+#include "codec/cluster_lock.h"
+#include "extension/node/advice/advice.h"
+#include "extension/programs/ctl/commands/moved_program.h"
+#include "extension/programs/ctl/subcommand.h"
+#include "extension/programs/ctl/terminal/terminal.h"
+#include "extension/programs/ctl/terminal/wording.h"
+#include "raft/net/address.h"
+
+namespace dqlite::ctl {
+namespace {
+
+constexpr int kDefaultWaitMs = 60000;
+constexpr std::chrono::milliseconds kWaitInterval{200};
+constexpr const char* kOneDisk =
+    "commits are on one disk when they are acknowledged, and can be lost with that machine";
+
+bool is_replica(const Table& health, size_t row) {
+  return health.at(row, "is_replica").text == "1";
+}
+
+// Returns the literal for an id or an address, which the SQL functions tell apart by their type.
+Result<std::string> member_literal(const std::string& member) {
+  constexpr size_t kMostDigits = 18;
+  const bool is_id = member.find_first_not_of("0123456789") == std::string::npos;
+  if (!is_id) return base::sql_literal(member);
+  if (member.find_first_not_of('0') != std::string::npos && member.size() <= kMostDigits) return member;
+  return Status(Code::kRefused, "there is no member '" + member +
+                                    "'; give an ID or an address that 'dqlite-ctl status' shows");
+}
+
+std::string typed_member(const Invocation& invocation) {
+  std::string member = vfs::clean_value(invocation.arguments[0]);
+  if (const size_t scheme = member.find("://"); scheme != std::string::npos) member.erase(0, scheme + 3);
+  return looks_like_address(member) ? member.substr(0, member.find('/')) : member;
+}
+
+bool is_row_of(const Table& health, size_t row, const std::string& member) {
+  const std::string address = health.at(row, "address").text;
+  return health.at(row, "id").text == member || address == member || address.starts_with(member + ":");
+}
+
+// Returns "member 3 (10.0.0.2:9001, voter, leader)" if the node knows `member`, an id or an address.
+std::string describe_member(const Result<Table>& health, const std::string& member) {
+  for (size_t row = 0; health && row < health->rows.size(); row++) {
+    const auto value = [&](const char* column) { return health->at(row, column).text; };
+    if (!is_row_of(*health, row, member)) continue;
+    return "member " + value("id") + " (" + value("address") + ", " + value("role") + ", " + value("state") +
+           ")";
+  }
+  return "member " + member;
+}
+
+// Returns what it costs to remove `member`, so that `count` members are left, or an empty text. `health` precedes the removal.
+std::string risk_of_removal(const Result<Table>& health, const std::string& member, size_t count) {
+  size_t voters = 0;
+  for (size_t row = 0; health && row < health->rows.size(); row++) {
+    const bool is_removed = is_row_of(*health, row, member);
+    if (!is_removed && health->at(row, "role").text == "voter") voters++;
+    if (!is_replica(*health, row)) continue;
+    if (is_removed) return "";
+    if (count > 1) count--;
+  }
+
+  if (count > 2) return "";
+  if (count == 2 && (voters == 2 || !health))
+    return "two voters are left, so writes stop while either one is down";
+  return std::string(kOneDisk) + ": one voter is left";
+}
+
+bool has_one_voter(const Result<Table>& health) {
+  size_t voters = 0;
+  for (size_t row = 0; health && row < health->rows.size(); row++) {
+    if (health->at(row, "role").text == "voter") voters++;
+  }
+  return voters == 1;
+}
+
+// Warns if the program on `address` still depends on another machine, which has the only vote.
+void warn_of_only_vote(const Invocation& invocation, const std::string& address) {
+  const Result<Table> health = invocation.target.health();
+  if (!has_one_voter(health)) return;
+
+  extension::Advice advice;
+  for (size_t row = 0; row < health->rows.size(); row++) {
+    const std::string member = health->at(row, "address").text;
+    const bool votes = health->at(row, "role").text == "voter";
+    if (votes && member == address) return;
+    if (votes)
+      advice.text = "the only vote stays on " + member + ", so the program stops if that machine does";
+    if (member == address && !is_replica(*health, row))
+      advice.command = "transfer " + base::shell_word(address);
+  }
+  if (!advice.command.empty()) advice.text += "; to move the vote too, run";
+
+  const extension::CommandContext context{.options = own_options(invocation),
+                                          .program = base::shell_word(program_invocation_name)};
+  std::cerr << "warning: " << one_line(extension::advice_text(advice, context)) << "\n";
+}
+
+// The warnings of a lock's holder about the paths that a switchover leaves behind.
+struct LeftPaths {
+  std::string holder;
+  std::vector<std::string> warnings{};
+};
+
+// Must precede the switchover, because the holder's warnings end with its run. Returns no warnings after an error.
+LeftPaths find_left_paths(const Invocation& invocation) {
+  Target& target = invocation.target;
+  const Progress quietly("", [&target] { target.interrupt(); });
+  const Result<Table> paths = target.paths_left_by_switchover();
+  if (!paths.is_ok() || paths->rows.empty()) return {};
+
+  const Table held = held_lock(invocation);
+  if (held.rows.empty()) return {};
+
+  const std::string lock = held.at(0, "name").text;
+  LeftPaths left;
+  left.holder = held.at(0, "address").text;
+  for (size_t row = 0; row < paths->rows.size(); row++) {
+    const auto value = [&](const char* column) { return paths->at(row, column).text; };
+    if (value("lock") != lock || value("address") != left.holder) continue;
+    if (value("is_stored_at_exit") == "1" && !invocation.line.flags.contains("force")) continue;
+
+    const extension::CommandContext context = extension::context_on_machine(left.holder, value("directory"));
+    left.warnings.push_back(extension::advice_text({value("text"), value("command")}, context));
+  }
+  return left;
+}
+
+void warn_of_left_paths(const LeftPaths& left) {
+  for (const std::string& warning : left.warnings)
+    std::cerr << "warning: data may be left behind on " << one_line(left.holder + ": " + warning) << "\n";
+}
+
+Result<Table> change_cluster(Target& target, const std::string& function, const std::string& column,
+                             const std::vector<std::string>& arguments = {}) {
+  const Progress progress("waiting for the cluster");
+  return target.call(function, column, arguments);
+}
+
+// As `change_cluster`, for a function whose first argument is a member. The leader decides whether that exists.
+Result<Table> change_member(Target& target, const std::string& function, const std::string& column,
+                            const std::string& member, std::vector<std::string> arguments = {}) {
+  DQLITE_TRY_VALUE(const std::string literal, member_literal(member));
+  arguments.insert(arguments.begin(), literal);
+  Result<Table> result = change_cluster(target, function, column, arguments);
+  if (result || literal == member || stop_signal() != 0) return result;
+  const Result<Table> health = target.health();
+  std::vector<std::string> addresses;
+  for (size_t row = 0; health && row < health->rows.size(); row++) {
+    const std::string& address = addresses.emplace_back(health->at(row, "address").text);
+    if (address == member || address == member + ":" + std::to_string(raft::net::kDefaultPort)) return result;
+  }
+  const std::string nearest =
+      function == "dqlite_remove" ? mistyped_name(member, addresses) : nearest_name(member, addresses);
+  if (nearest.empty()) return result;
+  return Status(result.status().code(),
+                result.status().message() + "; did you mean " + base::shell_word(nearest) + "?");
+}
+
+Result<std::string> typed_role(const Invocation& invocation) {
+  const std::vector<std::string> roles = {"voter", "standby", "spare"};
+  const std::vector<std::string>& words = invocation.arguments;
+  std::string role = vfs::lower_case(vfs::clean_value(words[1]));
+  if (std::ranges::count(roles, role) != 0) return role;
+  const bool is_swapped = std::ranges::count(roles, vfs::lower_case(words[0])) != 0;
+  return Status(Code::kInvalid, "unknown role '" + words[1] + "'; " +
+                                    (is_swapped ? "the member comes first: did you mean 'role " +
+                                                      base::shell_word(words[1]) + " " + words[0] + "'?"
+                                                : suggestion(role, roles)));
+}
+
+// Passes a text to the thread of a Progress.
+class SharedText {
+ public:
+  void set(std::string text) {
+    const MutexLock lock(mutex_);
+    text_ = std::move(text);
+  }
+  std::string get() {
+    const MutexLock lock(mutex_);
+    return text_;
+  }
+
+ private:
+  Mutex mutex_;
+  std::string text_ DQLITE_GUARDED_BY(mutex_);
+};
+
+Status poll_until_ready(Target& target, Deadline deadline) {
+  constexpr std::chrono::seconds kCopyInterval{1};
+  SharedText copy;
+  const Progress progress(
+      "waiting for the node", [&target] { target.interrupt(); }, [&copy] { return copy.get(); }, "",
+      Progress::Output::kAlsoLogs);
+
+  Deadline next_copy_check = Clock::now();
+  while (stop_signal() == 0) {
+    const Result<std::string> asked = target.why_not_ready();
+    const std::string reason = asked ? *asked : asked.status().message();
+    if (reason.empty()) return Status::ok();
+    if (Clock::now() >= deadline)
+      return {Code::kTimeout, "timed out waiting for the node to be ready: " + reason};
+
+    if (asked.is_ok() && Clock::now() >= next_copy_check) {
+      copy.set(target.copy_progress());
+      next_copy_check = Clock::now() + kCopyInterval;
+    }
+    std::this_thread::sleep_for(kWaitInterval);
+  }
+  return {Code::kRefused, "interrupted"};
+}
+
+}  // namespace
+
+Status wait_until_ready(const Invocation& invocation) {
+  Target& target = invocation.target;
+  const Deadline deadline =
+      Clock::now() + std::chrono::milliseconds(target.timeout_ms().value_or(kDefaultWaitMs));
+  DQLITE_TRY(poll_until_ready(target, deadline));
+  invocation.report({{"ready"}, {{{Cell::Type::kNumber, "true"}}}}, "the node is ready");
+  return Status::ok();
+}
+
+Status transfer_leadership(const Invocation& invocation) {
+  DQLITE_TRY(invocation.target.reach_node());
+  const Result<Table> result =
+      invocation.arguments.empty()
+          ? change_cluster(invocation.target, "dqlite_transfer", "leader")
+          : change_member(invocation.target, "dqlite_transfer", "leader", typed_member(invocation));
+  if (result) invocation.report(*result, "the leader is now " + result->at(0, "leader").text);
+  return result.status();
+}
+
+Status with_advice_on_lock_name(Status failure, const Invocation& invocation) {
+  if (invocation.arguments.empty() || invocation.line.values.contains("single")) return failure;
+
+  const std::string& typed = invocation.arguments[0];
+  if (!codec::is_lock_name(typed) || std::isalpha(static_cast<unsigned char>(typed[0])) == 0) return failure;
+
+  const Result<Table> health = invocation.target.health();
+  for (size_t row = 0; health.is_ok() && row < health->rows.size(); row++) {
+    if (is_row_of(*health, row, typed)) return failure;
+  }
+  return {failure.code(), failure.message() + "; to name a lock, write --single " + typed};
+}
+
+// Older versions refuse a third argument, so it is passed only for --force.
+static Result<Table> order_switchover(const Invocation& invocation, const std::string& lock) {
+  constexpr const char* kHint =
+      "dqlite-ctl: still waiting; if 'dqlite-ctl status' shows that the program is stopping, you can kill it by repeating this command with --force";
+  Target& target = invocation.target;
+  const bool is_forced = invocation.line.flags.contains("force");
+  const Progress quietly(
+      "", [&target] { target.interrupt(); }, {}, is_forced ? "" : kHint);
+
+  std::vector<std::string> arguments{lock};
+  if (is_forced) arguments.emplace_back("'force'");
+  if (!invocation.arguments.empty())
+    return change_member(target, "dqlite_switchover", "address", typed_member(invocation), arguments);
+
+  arguments.insert(arguments.begin(), "NULL");
+  return change_cluster(target, "dqlite_switchover", "address", arguments);
+}
+
+// The wait lasts as long as the program's shutdown, so it can be interrupted. The switchover then continues.
+Status switch_over(const Invocation& invocation) {
+  Target& target = invocation.target;
+  std::string lock = "NULL";
+  if (invocation.line.values.contains("single")) {
+    const std::string name = invocation.option("single");
+    if (!codec::is_lock_name(name))
+      return {Code::kInvalid, "invalid --single '" + name + "': " + codec::kLockNameRule};
+    lock = base::sql_literal(name);
+  }
+
+  DQLITE_TRY(target.reach_node());
+  const LeftPaths left = find_left_paths(invocation);
+  DQLITE_TRY(check_not_stopped());
+
+  target.set_default_timeout(kDefaultWaitMs);
+  const Deadline deadline = Clock::now() + std::chrono::milliseconds(target.wait_ms());
+  const Result<Table> result = order_switchover(invocation, lock);
+  if (!result && stop_signal() != 0)
+    return {Code::kRefused,
+            "interrupted; a switchover that has begun continues, as 'dqlite-ctl status' shows"};
+
+  if (!result) return with_advice_on_lock_name(result.status(), invocation);
+
+  const std::string address = result->at(0, "address").text;
+  DQLITE_TRY(await_service(invocation, address, deadline));
+  invocation.report(*result, "the program runs on " + (address.empty() ? "this machine" : address));
+  if (address != left.holder) warn_of_left_paths(left);
+  if (!address.empty()) warn_of_only_vote(invocation, address);
+  return Status::ok();
+}
+
+Status remove_member(const Invocation& invocation) {
+  const std::string member = typed_member(invocation);
+  DQLITE_TRY(invocation.target.reach_node());
+  const Result<Table> health = invocation.target.health();
+  if (!invocation.line.flags.contains("yes")) {
+    const std::string risk = health ? risk_of_removal(health, member, health->rows.size() - 1) : "";
+    if (!risk.empty()) std::cerr << "warning: after this removal, " << risk << "; add a new machine first\n";
+    DQLITE_TRY(invocation.confirm("Remove " + describe_member(health, member) +
+                                  "? It can rejoin only with an empty directory."));
+  }
+  const Result<Table> result = change_member(invocation.target, "dqlite_remove", "members", member);
+  DQLITE_TRY(result);
+  const std::string left = result->at(0, "members").text;
+  invocation.report(*result, "removed member " + member + "; members left: " + left);
+  if (const std::string risk = risk_of_removal(health, member, std::stoul(left)); !risk.empty())
+    std::cerr << "warning: " << risk << "; add machines until three vote\n";
+  return Status::ok();
+}
+
+Status set_role(const Invocation& invocation) {
+  const std::string member = typed_member(invocation);
+  DQLITE_TRY_VALUE(const std::string role, typed_role(invocation));
+  DQLITE_TRY(invocation.target.reach_node());
+  const Result<Table> result =
+      change_member(invocation.target, "dqlite_role", "role", member, {base::sql_literal(role)});
+  if (result) invocation.report(*result, "member " + member + " is now a " + role);
+  if (result && role != "voter" && has_one_voter(invocation.target.health()))
+    std::cerr << "warning: " << kOneDisk << ": only the leader votes; make other members voters\n";
+  return result.status();
+}
+
+Status found_cluster(const Invocation& invocation) {
+  Status ready = invocation.target.reach_node();
+  if (ready) {
+    ready = invocation.confirm(
+        "Prefer this machine's files, and continue without any missing machines? If one of them has data, "
+        "it continues as a second cluster.");
+  }
+  if (!ready) return ready;
+  const Result<Table> result = change_cluster(invocation.target, "dqlite_found", "leader");
+  if (result)
+    invocation.report(*result, "the cluster is running; the leader is " + result->at(0, "leader").text);
+  return result.status();
+}
+
+Status recover_cluster(const Invocation& invocation) {
+  DQLITE_TRY(invocation.target.reach_node());
+  if (!invocation.line.flags.contains("yes")) {
+    const Progress quietly("",
+                           [&invocation] { invocation.target.interrupt(); });  // the plan reads all databases
+    DQLITE_TRY_VALUE(const Table plan, change_cluster(invocation.target, "dqlite_recover", "plan"));
+    if (announces_refusal(plan.at(0, "plan").text)) return {Code::kRefused, plan.at(0, "plan").text};
+    std::cerr << one_line(in_command_words(plan.at(0, "plan").text, "")) << "\n";
+  }
+  if (Status confirmed = invocation.confirm("Make this node a new cluster, and give up the other members?");
+      !confirmed) {
+    return confirmed;
+  }
+  const Result<Table> result = change_cluster(invocation.target, "dqlite_recover", "result", {"'force'"});
+  if (result)
+    invocation.report(*result,
+                      in_command_words(result->at(0, "result").text, invocation.target.location().options()));
+  return result.status();
+}
+
+}  // namespace dqlite::ctl

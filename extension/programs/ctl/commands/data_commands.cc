@@ -1,0 +1,128 @@
+// The subcommands that list, check and drop databases, and the one that creates keys.
+#include <algorithm>
+#include <iostream>
+
+#include "codec/base/text/quoting.h"
+#include "extension/programs/ctl/contact/verify_progress.h"
+#include "extension/programs/ctl/setup/token.h"
+#include "extension/programs/ctl/subcommand.h"
+#include "extension/programs/ctl/terminal/terminal.h"
+#include "extension/programs/ctl/terminal/wording.h"
+
+namespace dqlite::ctl {
+
+Status list_databases(const Invocation& invocation) {
+  Result<Table> result =
+      invocation.target.query_any_database("SELECT * FROM dqlite_databases", "listing the databases");
+  if (result.status().code() == Code::kNotFound && invocation.target.has_no_database()) result = Table{};
+  DQLITE_TRY(result);
+  Table shown{{"NAME", "SIZE", "STATE"}};
+  std::string warnings;
+  bool are_all_ok = true;
+  for (size_t row = 0; row < result->rows.size(); row++) {
+    const auto value = [&](const char* column) { return result->at(row, column); };
+    Cell size = value("size");
+    if (size.type == Cell::Type::kNumber) size.text = size_text(std::stoull(size.text));
+    shown.rows.push_back({value("name"), size, value("state")});
+    are_all_ok = are_all_ok && value("state").text == "ok";
+    if (value("problem").type != Cell::Type::kNull)
+      warnings += "warning: " + one_line(value("name").text + ": " + value("problem").text) + "\n";
+  }
+  std::cout << (invocation.wants_json() ? json_array(*result) + "\n" : aligned_text(shown) + warnings);
+  return are_all_ok ? Status::ok() : Status::unexplained(Code::kRefused);  // the rows have said why
+}
+
+Status checkpoint(const Invocation& invocation) {
+  DQLITE_TRY(invocation.target.reach_node());
+  const Result<Table> result = with_progress(
+      "waiting for the checkpoint", [&] { invocation.target.interrupt(); },
+      [&] { return invocation.target.call("dqlite_checkpoint", "json", {}, Duration::kLong); });
+  DQLITE_TRY(result);
+  std::cout << (invocation.wants_json() ? result->at(0, "json").text : "the checkpoint is complete") << "\n";
+  return Status::ok();
+}
+
+Status drop_database(const Invocation& invocation) {
+  Target& target = invocation.target;
+  const std::string& name = invocation.arguments[0];
+  Status ready = target.reach_node();
+  if (ready)
+    ready = invocation.confirm(
+        "Delete " + name +
+        " with all its data, on every member? After the first drop, the cluster cannot be downgraded below version 0.6.0.");
+  if (!ready) return ready;
+  const Result<Table> result = with_progress("dropping " + one_line(name), {}, [&] {
+    return target.call("dqlite_drop", "index", {base::sql_literal(name)});
+  });
+  if (result) invocation.report(*result, "dropped " + name + " at log index " + result->at(0, "index").text);
+  if (result || stop_signal() != 0) return result.status();
+  // The list lacks some databases that can be dropped, so it is used only after a failure.
+  const Result<std::vector<std::string>> names = target.database_names();
+  const std::string nearest =
+      names && std::ranges::count(*names, name) == 0 ? mistyped_name(name, *names) : "";
+  return {result.status().code(),
+          result.status().message() +
+              (nearest.empty() ? "" : "; did you mean " + base::shell_word(nearest) + "?")};
+}
+
+Status verify(const Invocation& invocation) {
+  Target& target = invocation.target;
+  Result<Table> result = target.query_any_database("SELECT * FROM dqlite_verify", "verifying",
+                                                   Duration::kLong, VerifyProgress(target));
+  if (result.status().code() == Code::kNotFound) {
+    if (const auto names = target.database_names(); names && names->empty()) result = Table{};
+  }
+  DQLITE_TRY(result);
+  if (result->rows.empty())
+    return {Code::kNotFound, "nothing was verified: the node has no cluster or no database"};
+  Table shown{{"ID", "ADDRESS", "DATABASE", "PAGES", "RESULT"}};
+  std::string warnings;
+  for (size_t row = 0; row < result->rows.size(); row++) {
+    const auto value = [&](const char* column) { return result->at(row, column); };
+    shown.rows.push_back(
+        {value("member"), value("address"), value("database"), value("pages"), value("result")});
+    const std::string address = value("address").text;  // a single node may have none
+    if (value("result").text != "ok")
+      warnings +=
+          "warning: " + one_line((address.empty() ? "" : address + ": ") + value("problem").text) + "\n";
+  }
+  std::cout << (invocation.wants_json() ? json_array(*result) + "\n" : aligned_text(shown) + warnings);
+  return warnings.empty() ? Status::ok() : Status::unexplained(Code::kRefused);  // the rows have said why
+}
+
+Status create_key(const Invocation& invocation) {
+  const bool is_cluster_key =
+      !invocation.line.values.contains("client") && !invocation.line.flags.contains("read_only");
+  if (invocation.arguments[0] == "-" && is_cluster_key) {
+    DQLITE_TRY_VALUE(const std::string text, new_key_text());
+    invocation.report({{"key"}, {{{Cell::Type::kText, text}}}}, text);
+    return Status::ok();
+  }
+
+  DQLITE_TRY_VALUE(const std::string path, new_file_path(invocation.arguments[0], "the key", "cluster.key"));
+  const auto client = invocation.line.values.find("client");
+  const bool is_read_only = invocation.line.flags.contains("read_only");
+  std::string call = "dqlite_key(?)";
+  SqlConnection::Parameters parameters = {path};
+  if (client != invocation.line.values.end()) {
+    const std::string& name = client->second;
+    if (name.empty() || name.find('/') != std::string::npos || vfs::lower_case(name) == "read")
+      return {Code::kInvalid,
+              "invalid --client '" + name + "': expected a name for the client, such as report"};
+    DQLITE_TRY(invocation.target.reach_node());
+    call = "dqlite_ctl_client_key(?, ?, ?, ?)";
+    parameters = {invocation.target.location().directory, path, name, is_read_only ? "read" : "write"};
+  } else if (is_read_only) {
+    return {Code::kInvalid, "--read-only requires --client NAME, because a cluster key has all rights"};
+  }
+  const Result<Table> result =
+      invocation.target.connection().query("SELECT " + call + " AS fingerprint", parameters);
+  if (result) {
+    invocation.report(*result, "wrote the " + std::string(parameters.size() > 1 ? "client" : "cluster") +
+                                   " key " + path + "; the cluster's fingerprint is " +
+                                   result->at(0, "fingerprint").text);
+  }
+  return result.status();
+}
+
+}  // namespace dqlite::ctl

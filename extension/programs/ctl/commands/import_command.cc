@@ -1,0 +1,114 @@
+// The subcommand that replicates existing files, and the warning that advises it.
+#include <cerrno>
+#include <filesystem>
+#include <iostream>
+
+#include "extension/node/advice/advice.h"
+#include "extension/programs/ctl/subcommand.h"
+#include "extension/programs/ctl/terminal/terminal.h"
+#include "vfs/options/path_values.h"
+#include "vfs/os/database_path.h"
+
+namespace dqlite::ctl {
+namespace {
+
+// Takes a name in the node's directory, or a path.
+Result<std::string> name_to_import(const Location& location, const std::string& typed) {
+  std::error_code failure;
+  std::filesystem::path path = std::filesystem::canonical(location.directory / typed, failure);
+  if (failure) path = std::filesystem::canonical(vfs::with_home(typed), failure);
+  if (failure || !std::filesystem::is_regular_file(path, failure))
+    return Status(Code::kNotFound,
+                  "cannot import " + typed + ": there is no such file in " + location.directory.string());
+
+  const vfs::Path found = vfs::locate_database(path);
+  if (found.directory == location.directory) return found.name;
+  return Status(Code::kRefused, "cannot import " + typed +
+                                    ": it does not belong to this node; copy it into " +
+                                    location.directory.string() +
+                                    " or, for a subdirectory, start the node with --subdirectories");
+}
+
+void print_import_advice(const std::string& text, extension::CommandContext context) {
+  context.program = base::shell_word(program_invocation_name);
+  std::cerr << "warning: " << one_line(extension::advice_text({text, "import"}, context)) << "\n";
+}
+
+// Repeats the advice of other members to import their files. `status` reports the members that do not answer.
+void warn_of_other_machines(Target& target) {
+  const Result<Table> health =
+      with_progress("asking the members", exit_interrupted, [&target] { return target.health(); });
+  if (!health.is_ok()) return;
+
+  for (size_t row = 0; row < health->rows.size(); row++) {
+    if (health->at(row, "is_self").text == "1" || health->at(row, "advice").type == Cell::Type::kNull)
+      continue;
+
+    const Result<Table> advice = target.connection().query(
+        "SELECT json_extract(value, '$.text') AS text, json_extract(value, '$.directory') AS directory "
+        "FROM json_each(?) WHERE json_extract(value, '$.command') = 'import'",
+        {health->at(row, "advice").text});
+    if (!advice.is_ok() || advice->rows.empty()) continue;
+
+    print_import_advice(
+        advice->at(0, "text").text,
+        extension::context_on_machine(health->at(row, "address").text, advice->at(0, "directory").text));
+  }
+}
+
+}  // namespace
+
+Status import_files(const Invocation& invocation) {
+  Target& target = invocation.target;
+  const Location& location = target.location();
+  DQLITE_TRY(target.reach_node());
+
+  SqlConnection::Parameters parameters = {location.directory, "node", location.database};
+  if (!invocation.arguments.empty()) {
+    DQLITE_TRY_VALUE(const std::string name, name_to_import(location, invocation.arguments[0]));
+    parameters = {location.directory, "name", name};
+    target.set_database(name);
+  }
+  DQLITE_TRY(target.check_not_paged());
+
+  SqlConnection& connection = target.connection();
+  const Result<Table> result = with_progress(
+      "", [&target] { target.interrupt(); },
+      [&] { return connection.query("SELECT dqlite_ctl_import(?, ?, ?) AS json", parameters); });
+  DQLITE_TRY(result);
+
+  const std::string json = result->at(0, "json").text;
+  DQLITE_TRY_VALUE(const Table problems,
+                   connection.query("SELECT value FROM json_each(?, '$.problems')", {json}));
+  for (const std::vector<Cell>& problem : problems.rows)
+    std::cerr << "warning: " << one_line(problem[0].text) << "\n";
+  if (invocation.arguments.empty()) warn_of_other_machines(target);
+
+  DQLITE_TRY_VALUE(const Table count,
+                   connection.query("SELECT json_extract(?, '$.imported') AS imported", {json}));
+  const std::string imported = count.at(0, "imported").text;
+  const size_t total = std::stoull(imported) + problems.rows.size();
+  const std::string sentence =
+      total == 0
+          ? "nothing to import on this machine: its selected files with tables are replicated; to import another file, name it"
+          : "imported " + imported + " of " + std::to_string(total) + " databases";
+  std::cout << (invocation.wants_json() ? json : sentence) << "\n";
+  return problems.rows.empty() ? Status::ok()
+                               : Status::unexplained(Code::kRefused);  // the warnings have said why
+}
+
+// The caller reports a node that cannot be reached. An older one does not know the request.
+void warn_of_unreplicated(Target& target) {
+  if (!target.location().is_local() || !target.reach_node().is_ok()) return;
+
+  const Result<Table> found =
+      with_progress("searching for databases that are not replicated", exit_interrupted,
+                    [&target] { return target.call("unreplicated", "text"); });
+  if (!found.is_ok()) return;
+
+  if (found->at(0, "text").type != Cell::Type::kNull)
+    print_import_advice(found->at(0, "text").text, {.options = target.location().options()});
+  warn_of_other_machines(target);
+}
+
+}  // namespace dqlite::ctl

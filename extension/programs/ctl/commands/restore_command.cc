@@ -1,0 +1,356 @@
+// The subcommand that replaces or creates a database from a plain SQLite file.
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <atomic>
+#include <filesystem>
+#include <iostream>
+
+#include "codec/base/io/file_access.h"
+#include "codec/base/text/quoting.h"
+#include "extension/programs/ctl/subcommand.h"
+#include "extension/programs/ctl/terminal/spool_file.h"
+#include "extension/programs/ctl/terminal/terminal.h"
+#include "extension/programs/ctl/terminal/wording.h"
+#include "extension/sql/restore_file.h"
+#include "vfs/file/move_aside.h"
+#include "vfs/os/database_path.h"
+
+namespace dqlite::ctl {
+namespace {
+
+// True if `path` is the copy of a dropped database (vfs/replica/dropped_copies.h).
+bool is_dropped_copy(const std::string& path) {
+  return vfs::split_path(path).directory.ends_with("/dqlite-node/dropped");
+}
+
+// True if `path` has the name of a file that a node has kept, and no longer writes.
+bool was_kept(const std::string& path) {
+  return is_dropped_copy(path) || !vfs::name_before_move(path).empty();
+}
+
+std::string stem_of_copy(std::filesystem::path file) {
+  if (file.extension() == ".incomplete") file.replace_extension();
+  return file.stem();
+}
+
+// Returns the name of the database from which the node in `directory` has kept this file, or an empty text.
+std::string origin_of(const std::string& path, const std::string& directory) {
+  if (!is_dropped_copy(path)) {
+    const vfs::Path found = vfs::locate_database(path);
+    return found.directory == directory ? vfs::name_before_move(found.name) : "";
+  }
+
+  std::string name = stem_of_copy(path);
+  constexpr std::string_view kSlash = "%2F";
+  for (size_t at = 0; (at = name.find(kSlash, at)) != std::string::npos;)
+    name.replace(at, kSlash.size(), "/");
+  return name.starts_with('/') || ("/" + name).find("/../") != std::string::npos ? "" : name;
+}
+
+// A kept file replaces another database than its own only if --database names that database.
+Status choose_origin(const Invocation& invocation, const std::string& path) {
+  const Location& location = invocation.target.location();
+  const auto typed = invocation.line.values.find("database");
+  const bool is_typed = typed != invocation.line.values.end();
+  if (is_typed && location.database.empty() && std::filesystem::path(typed->second).has_filename() &&
+      typed->second.find("dqlite-node/") != std::string::npos)
+    return {Code::kInvalid,
+            "--database names a file in dqlite-node; give the path of the database to replace"};
+
+  const bool is_shortened = is_dropped_copy(path) && stem_of_copy(path).size() >= vfs::kLongestCopyStem;
+  if (is_shortened && location.database.empty())
+    return {Code::kInvalid, "its name is shortened; give the path of the database in --database"};
+
+  const std::string origin = origin_of(path, location.directory);
+  if (location.database.empty()) invocation.target.set_database(origin);
+  if (origin.empty() || origin == location.database || is_typed) return Status::ok();
+
+  return {Code::kInvalid, "it is a copy of " + origin + ", but DQLITE_DATABASE names " + location.database +
+                              "; add " + location.options(origin)};
+}
+
+// The file of a replicated database lacks the commits since its last checkpoint, and may change at any time.
+Status check_not_replicated(Target& target, const std::string& path) {
+  const vfs::Path found = vfs::locate_database(path);
+  if (!vfs::has_node(found.directory) || was_kept(path)) return Status::ok();
+
+  const Location& location = target.location();
+  if (found.directory == location.directory.string() && found.name != location.database) {
+    const Result<bool> is_replicated = target.has_database(found.name);
+    if (is_replicated.is_ok() && !*is_replicated) return Status::ok();
+  }
+  return {Code::kRefused, "it is in the directory of a node; if it is a backup, move it elsewhere first"};
+}
+
+// A starting node deletes the copies whose inode has not changed for a day.
+Status postpone_expiry(const std::string& path) {
+  if (!is_dropped_copy(path) || ::utimensat(AT_FDCWD, path.c_str(), nullptr, 0) == 0) return Status::ok();
+  return {Code::kRefused, "it may expire, and its time cannot be set: " +
+                              std::generic_category().message(errno) + "; copy it elsewhere first"};
+}
+
+// Returns the path without links, because the WAL is beside the target of a link.
+Result<std::string> find_backup(const std::string& typed) {
+  if (typed == "-")
+    return Status(Code::kRefused, "standard input cannot be restored; save it to a file first");
+
+  std::error_code failure;
+  std::string path = std::filesystem::canonical(typed, failure);
+  if (failure) return Status(Code::kNotFound, failure.message());
+  return path;
+}
+
+// A file that is to be restored.
+struct Backup {
+  std::string path;
+  std::string version;       // see extension::file_version
+  bool is_complete = false;  // true if it has no WAL and no journal
+  SqlConnection connection;
+};
+
+// Opens the file that is to be restored, in a read transaction that lasts, so that the pages that are checked here are
+// those that are copied. SQLite regards a file of 0 or 1 bytes as an empty database, whose restore deletes all data.
+Result<Backup> open_backup(const std::string& path) {
+  constexpr uint64_t kSmallestDatabase = 512;
+  std::error_code failure;
+  const uint64_t size = std::filesystem::file_size(path, failure);
+  if (failure) return Status(Code::kNotFound, failure.message());
+  if (size < kSmallestDatabase)
+    return Status(Code::kRefused, "the file is empty or too short for a database");
+  struct stat checked {};
+  if (::stat(path.c_str(), &checked) != 0)
+    return Status(Code::kNotFound, std::generic_category().message(errno));
+  // Without a WAL or journal the file is complete. `immutable` then keeps SQLite from creating files beside it.
+  const bool is_complete = size_of_file(path + "-wal") == 0 && size_of_file(path + "-journal") == 0;
+  DQLITE_TRY_VALUE(SqlConnection backup,
+                   SqlConnection::open(file_uri(path) + (is_complete ? "?mode=ro&immutable=1" : "?mode=ro")));
+  DQLITE_TRY(backup.query("BEGIN"));
+  {
+    const Progress progress("checking " + one_line(path), [&backup] { backup.interrupt(); });
+    DQLITE_TRY(backup.query("SELECT dqlite_ctl_check()"));
+  }
+  return Backup{path, extension::file_version(checked), is_complete, std::move(backup)};
+}
+
+Status check_page_sizes(Backup& backup, SqlConnection& database) {
+  const Result<Table> found = backup.connection.query("PRAGMA page_size");
+  const Result<Table> needed = database.query("SELECT * FROM pragma_page_size, pragma_page_count");
+  if (!found || !needed) return found ? needed.status() : found.status();
+  const std::string size = needed->at(0, "page_size").text;
+  if (found->at(0, "page_size").text == size || needed->at(0, "page_count").text == "0") return Status::ok();
+  return {Code::kRefused, "its page size is " + found->at(0, "page_size").text + ", and the database's is " +
+                              size + "; convert it with: PRAGMA page_size = " + size +
+                              "; VACUUM INTO 'converted.db'"};
+}
+
+// Returns a copy of the file in `spool`, with the page size of `database`. An immutable connection would ignore the new size.
+Result<Backup> convert_page_size(const std::string& path, SqlConnection& database, SpoolFile& spool) {
+  DQLITE_TRY_VALUE(const Table needed, database.query("PRAGMA page_size"));
+  DQLITE_TRY(spool.prepare());
+  DQLITE_TRY_VALUE(SqlConnection backup,
+                   SqlConnection::open(file_uri(std::filesystem::absolute(path)) + "?mode=ro"));
+  DQLITE_TRY(backup.query("PRAGMA page_size = " + needed.at(0, "page_size").text));
+  const Result<Table> converted = with_progress(
+      "converting the page size", [&backup] { backup.interrupt(); },
+      [&] { return backup.query("VACUUM INTO ?", {spool.path()}); });
+  if (converted.is_ok()) return open_backup(spool.path());
+  DQLITE_TRY(check_not_stopped());
+
+  // VACUUM sorts, so it cannot work with substitutes for the application's collations and functions.
+  return Status(
+      converted.status().code(),
+      "its page size differs from the database's, and cannot be converted: " + converted.status().message() +
+          "; to keep its page size, back the database up, delete it with dqlite-ctl drop, and repeat this command");
+}
+
+Status copy_with_progress(Backup& backup, SqlConnection& database) {
+  std::atomic<int> copied{0};
+  const Progress progress("restoring", {},
+                          [&copied] { return copied == 100 ? "committing" : std::to_string(copied) + " %"; });
+  // Only SQLite can read a file together with its WAL, and it then writes all pages.
+  if (!backup.is_complete)
+    return database.copy_from(backup.connection, [&copied](int percent) { copied = percent; });
+
+  Status restored =
+      database.query_with_progress("SELECT dqlite_ctl_restore(?, ?)", {backup.path, backup.version}, copied)
+          .status();
+  if (copied == 100) return restored;  // the commit has begun, so its outcome may be unknown
+
+  DQLITE_TRY(check_not_stopped());
+  return restored.in("cannot restore " + backup.path);
+}
+
+// Gives the next database at `path` the access rights of the former one, unless an application has created it already.
+void create_empty_like(const std::string& path, const struct stat& former) {
+  const int descriptor = ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, S_IRUSR | S_IWUSR);
+  if (descriptor < 0) return;
+
+  const bool keeps_access = former.st_uid == ::geteuid() || base::may_give_to(former.st_uid);
+  const bool has_rights = keeps_access && ::fchown(descriptor, former.st_uid, former.st_gid) == 0 &&
+                          base::change_mode(descriptor, former.st_mode & (S_IRWXU | S_IRWXG | S_IRWXO)) == 0;
+  ::close(descriptor);
+  if (has_rights) return;
+  ::unlink(path.c_str());  // the node might be unable to write it
+  std::cerr << "warning: cannot keep the owner and the mode of " << one_line(path)
+            << "; check them on each member\n";
+}
+
+// A transaction needs the database's last state, which no member has. So the database is dropped and created again.
+Status restore_lost(const Invocation& invocation, Backup& backup, const std::string& path) {
+  Target& target = invocation.target;
+  const std::string name = target.location().database;
+  const std::string file = target.location().directory / name;
+
+  DQLITE_TRY(invocation.confirm(
+      "No reachable member has a usable copy of " + name +
+      ". Start any member that is down first, because it may have newer data. Stop the application, "
+      "because it would see an empty database meanwhile. Drop the database on every member, and create it from " +
+      path + " (" + size_text(size_of_file(path)) + ")?"));
+
+  struct stat former {};
+  const bool had_file = ::stat(file.c_str(), &former) == 0;
+  DQLITE_TRY(check_not_stopped());
+  DQLITE_TRY(target.call("drop_lost", "index", {base::sql_literal(name)}));
+  if (had_file) create_empty_like(file, former);
+
+  Status restored = target.open_new_database();
+  if (restored) restored = copy_with_progress(backup, target.connection());
+  if (!restored) {
+    return {restored.code(), name + " was dropped, but may not be restored: " + restored.message() +
+                                 "; keep " + path + ", stop the application, and repeat this command"};
+  }
+  invocation.report(file_result(path),
+                    "restored " + name + " from " + path + "; restart the programs that still have it open");
+  return Status::ok();
+}
+
+// Creates a missing directory with the access rights of its parent. After a failure, the open reports the cause.
+void create_directory_like_parent(const std::filesystem::path& directory) {
+  struct stat found {};
+  if (::stat(directory.c_str(), &found) == 0) return;
+
+  create_directory_like_parent(directory.parent_path());
+  if (::stat(directory.parent_path().c_str(), &found) != 0 || ::mkdir(directory.c_str(), S_IRWXU) != 0)
+    return;
+
+  const int descriptor = ::open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+  if (descriptor < 0) return;
+  [[maybe_unused]] const int owned =
+      ::fchown(descriptor, base::may_give_to(found.st_uid) ? found.st_uid : ::geteuid(), found.st_gid);
+  (void)base::change_mode(descriptor, found.st_mode & (S_ISGID | S_IRWXU | S_IRWXG | S_IROTH | S_IXOTH));
+  ::close(descriptor);
+}
+
+// The new database belongs to the node's user, even if root restores it, and is as private as the backup.
+void create_empty_for(const Backup& backup, const Location& location) {
+  const std::filesystem::path file = location.directory / location.database;
+  create_directory_like_parent(file.parent_path());
+
+  struct stat source {};
+  struct stat rights {};
+  if (::stat(backup.path.c_str(), &source) != 0 ||
+      ::stat((location.directory / "dqlite-node").c_str(), &rights) != 0)
+    return;
+
+  // Only users who may write to the node keep the right to write.
+  const mode_t shared = rights.st_mode & (S_IWGRP | S_IWOTH);
+  rights.st_mode = S_IRUSR | S_IWUSR | (source.st_mode & (S_IRGRP | S_IROTH | shared));
+  create_empty_like(file, rights);
+}
+
+// Creates a database that was dropped, or that the cluster has never had.
+Status restore_absent(const Invocation& invocation, Backup& backup, const std::string& path) {
+  Target& target = invocation.target;
+  const Location& location = target.location();
+  const std::string& name = location.database;
+  const std::string file_name = vfs::split_path(name).name;
+
+  DQLITE_TRY_VALUE(const std::vector<std::string> names, target.database_names());
+  const std::string meant = mistyped_name(name, names);
+  if (!meant.empty() && origin_of(backup.path, location.directory) != name &&
+      vfs::split_path(backup.path).name != file_name) {
+    return {Code::kNotFound, "the cluster has no database " + name + "; did you mean " +
+                                 base::shell_word(meant) + "? Otherwise, rename the backup to " +
+                                 base::shell_word(file_name) + ", and restore that file"};
+  }
+
+  DQLITE_TRY(invocation.confirm("The cluster has no database " + name + ". Create it from " + path + " (" +
+                                size_text(size_of_file(path)) + "), on every member?"));
+  DQLITE_TRY_VALUE(const bool exists, target.has_database(name));
+  if (exists)
+    return {Code::kRefused,
+            "nothing was changed: " + name + " has just been created; repeat this command to replace it"};
+
+  create_empty_for(backup, location);
+  DQLITE_TRY(target.open_new_database());
+  DQLITE_TRY(copy_with_progress(backup, target.connection()));
+  invocation.report(file_result(path), "restored " + name + " from " + path);
+  return Status::ok();
+}
+
+// Chooses the database, makes sure that its node runs, and checks the file.
+Result<Backup> prepare_restore(const Invocation& invocation, const std::string& typed) {
+  DQLITE_TRY_VALUE(const std::string path, find_backup(typed));
+  DQLITE_TRY(choose_origin(invocation, path));
+
+  DQLITE_TRY_VALUE(const bool is_stopped, invocation.target.is_node_stopped());
+  if (is_stopped) DQLITE_TRY(invocation.confirm("The node is not running. Start it for the restore?"));
+  DQLITE_TRY(postpone_expiry(path));
+  if (is_stopped) DQLITE_TRY(invocation.target.start_stopped_node());
+
+  DQLITE_TRY(check_not_replicated(invocation.target, path));
+  return open_backup(path);
+}
+
+// The open of a plain file copies it to all members.
+Status confirm_adoption(const Invocation& invocation) {
+  const Location& location = invocation.target.location();
+  if (size_of_file(location.directory / location.database) == 0) return Status::ok();
+
+  const Result<bool> is_replicated = invocation.target.has_database(location.database);
+  if (!is_replicated.is_ok() || *is_replicated) return Status::ok();
+  return invocation.confirm(
+      location.database + " is not replicated. Import it into the cluster, so that it can then be replaced?");
+}
+
+}  // namespace
+
+Status restore(const Invocation& invocation) {
+  if (invocation.line.values.contains("at")) return restore_moment(invocation);
+  if (invocation.arguments.empty() || invocation.line.values.contains("to") ||
+      invocation.line.values.contains("archive"))
+    return {Code::kInvalid, "wrong number of arguments; give either FILE, or --at MOMENT and --to FILE"};
+  Target& target = invocation.target;
+  const std::string path = vfs::with_home(invocation.arguments[0]);
+  DQLITE_TRY(target.check_not_paged());
+  target.lift_transaction_limit();  // the copy cannot be split, and the operator confirms its size
+  Result<Backup> backup = prepare_restore(invocation, path);
+  DQLITE_TRY(backup.status().in("cannot restore " + path));
+
+  DQLITE_TRY(confirm_adoption(invocation));
+  const Status opened = target.open_database(Target::Database::kOnly);
+  if (target.is_database_lost()) return restore_lost(invocation, *backup, path);
+  if (opened.code() == Code::kNotFound && !target.location().database.empty() && target.has_leader())
+    return restore_absent(invocation, *backup, path);
+  DQLITE_TRY(opened);
+
+  SpoolFile converted;
+  // The node's warning promises that this command works for such a file.
+  if (was_kept(backup->path) && !check_page_sizes(*backup, target.connection()).is_ok())
+    backup = convert_page_size(path, target.connection(), converted);
+  const Status usable = backup ? check_page_sizes(*backup, target.connection()) : backup.status();
+  if (!usable) return usable.in("cannot restore " + path);
+  const std::string& name = target.location().database;
+  if (Status confirmed = invocation.confirm("Replace all data of " + name + " with " + path + " (" +
+                                            size_text(size_of_file(path)) + "), on every member?");
+      !confirmed) {
+    return confirmed;
+  }
+  DQLITE_TRY(copy_with_progress(*backup, target.connection()));
+  invocation.report(file_result(path), "restored " + name + " from " + path);
+  return Status::ok();
+}
+
+}  // namespace dqlite::ctl

@@ -1,0 +1,165 @@
+// The subcommand that runs the operator's SQL.
+#include <unistd.h>
+
+#include <algorithm>
+#include <iostream>
+#include <optional>
+#include <utility>
+
+#include "codec/base/text/quoting.h"
+#include "codec/base/text/sql_words.h"
+#include "extension/programs/ctl/shell/shell.h"
+#include "extension/programs/ctl/subcommand.h"
+#include "extension/programs/ctl/terminal/result_text.h"
+#include "extension/programs/ctl/terminal/script_input.h"
+#include "extension/programs/ctl/terminal/standard_streams.h"
+#include "extension/programs/ctl/terminal/terminal.h"
+#include "extension/programs/ctl/terminal/wording.h"
+
+namespace dqlite::ctl {
+namespace {
+
+// Returns the text before `end`, and removes both from `text`.
+std::string_view take_through(std::string_view& text, std::string_view end) {
+  const std::string_view taken = text.substr(0, text.find(end));
+  text.remove_prefix(std::min(text.size(), taken.size() + end.size()));
+  return taken;
+}
+
+// True if statements follow a carriage return within `comment`. Other words there may be prose, unless they end the script.
+bool hides_statements(std::string_view comment, bool ends_script) {
+  take_through(comment, "\r");
+  std::string hidden(comment);
+  std::ranges::replace(hidden, '\r', '\n');
+
+  if (base::SqlWords(hidden).skip_empty_statements()) return false;
+  return ends_script || hidden.find(';') != std::string::npos;
+}
+
+// SQLite ends a `--` comment only at a line feed.
+Status check_line_ends(std::string_view sql) {
+  while (!sql.empty()) {
+    const std::string_view first = sql.substr(0, 1);
+    sql.remove_prefix(1);
+
+    if (first == "'" || first == "\"" || first == "`") {
+      take_through(sql, first);
+    } else if (first == "[") {
+      take_through(sql, "]");
+    } else if (first == "/" && sql.starts_with('*')) {
+      sql.remove_prefix(1);
+      take_through(sql, "*/");
+    } else if (first == "-" && sql.starts_with('-')) {
+      const std::string_view comment = take_through(sql, "\n");
+      if (!hides_statements(comment, sql.empty())) continue;
+
+      return {
+          Code::kInvalid,
+          "the script was not run: it has CR line ends (carriage returns), so a -- comment would hide the "
+          "statements after it; convert the line ends to LF, as with: tr '\\r' '\\n'"};
+    }
+  }
+  return Status::ok();
+}
+
+Result<std::string> statements_of(const Invocation& invocation) {
+  const bool is_argument = !invocation.arguments.empty() && invocation.arguments[0] != "-";
+  if (!is_argument && can_ask()) std::cerr << "Enter SQL, and end it with Ctrl-D.\n";
+  Result<std::string> input = is_argument ? invocation.arguments[0] : read_script();
+  if (stop_signal() != 0) return Status(Code::kRefused, "interrupted; nothing was run");
+  DQLITE_TRY(input);
+
+  const std::string_view sql = vfs::trimmed(*input);
+  if (sql.empty()) return Status(Code::kInvalid, "no SQL statement was given");
+  if (is_argument && sql.ends_with(".sql") && sql.find(' ') == std::string::npos)
+    return Status(Code::kInvalid, "'" + std::string(sql) +
+                                      "' is a file name, not SQL; did you mean: dqlite-ctl sql < " +
+                                      base::shell_word(std::string(sql)) + "?");
+  if (sql.starts_with('.'))
+    return Status(
+        Code::kInvalid,
+        "'" + one_line(sql.substr(0, sql.find_first_of(" \r\n"))) +
+            "' is a command of the sqlite3 shell, not SQL; for the tables, run: SELECT name, sql FROM sqlite_schema");
+  DQLITE_TRY(check_line_ends(sql));
+
+  // Leading blank lines stay, because they count in line numbers.
+  input->resize(static_cast<size_t>(sql.data() - input->data()) + sql.size());
+  return input;
+}
+
+Status open_for_sql(Target& target) {
+  target.require_schema();
+  const Status opened = target.open_database(Target::Database::kOnlyOrNew);
+  if (opened.is_ok()) return Status::ok();
+  return {opened.code(), in_command_words(opened.message(), target.location().options())};
+}
+
+// Prints the results of a script, and shows its progress until then. A small output is held until the end, so that a slow reader
+// cannot keep a transaction open.
+class ScriptOutput {
+ public:
+  explicit ScriptOutput(const Invocation& invocation)
+      : target_(invocation.target), is_json_(invocation.wants_json()), text_(is_json_) {
+    show_progress("running");
+  }
+
+  Status take_part(const Table& part) { return print(text_.of_part(part)); }
+
+  Status take_last(const Table& part) {
+    if (!part.rows.empty()) has_rows_ = true;
+    held_ += text_.of_last_part(part);
+    return held_.size() < kResultPartBytes ? Status::ok() : print("");
+  }
+
+  void finish(bool has_succeeded) {
+    progress_.reset();
+    std::cout << held_;
+    if (is_json_ && has_succeeded && !has_rows_) std::cout << "[]\n";
+  }
+
+ private:
+  void show_progress(const std::string& activity) {
+    progress_.emplace(activity, [this] { target_.interrupt(); });
+  }
+
+  Status print(const std::string& text) {
+    // The progress line would end up between the rows.
+    if (!std::exchange(has_printed_, true)) show_progress("");
+
+    const std::string pending = std::exchange(held_, "") + text;
+    if (wait_until_writable(STDOUT_FILENO) && write_rows(pending).is_ok()) return Status::ok();
+    return {Code::kIo, "cannot write the result to standard output; later statements were not run"};
+  }
+
+  Target& target_;
+  const bool is_json_;
+  ResultText text_;
+  std::string held_;
+  bool has_rows_ = false;
+  bool has_printed_ = false;
+  std::optional<Progress> progress_;
+};
+
+}  // namespace
+
+Status run_sql(const Invocation& invocation) {
+  Target& target = invocation.target;
+  if (invocation.arguments.empty() && can_ask()) {
+    DQLITE_TRY(open_for_sql(target));
+    return run_shell(invocation);
+  }
+
+  DQLITE_TRY_VALUE(const std::string sql, statements_of(invocation));
+  DQLITE_TRY(open_for_sql(target));
+
+  ScriptOutput output(invocation);
+  const Status done = target.run_script(
+      sql, [&output](const Table& part) { return output.take_part(part); },
+      [&output](const Table& part) { return output.take_last(part); });
+  output.finish(done.is_ok());
+  if (!done && stop_signal() != 0)
+    return {Code::kUnknown, "interrupted; statements that had finished may have been committed"};
+  return {done.code(), with_command_settings(done.message())};
+}
+
+}  // namespace dqlite::ctl

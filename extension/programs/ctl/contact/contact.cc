@@ -1,0 +1,128 @@
+#include "extension/programs/ctl/contact/contact.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <map>
+#include <utility>
+#include <vector>
+
+#include "extension/client/port_probe.h"
+#include "extension/programs/ctl/setup/service_check.h"
+#include "extension/programs/ctl/terminal/terminal.h"
+
+namespace dqlite::ctl {
+namespace {
+
+using extension::PortOwner;
+
+// A port that takes longer to answer a probe counts as silent.
+constexpr int kProbeMs = 1000;
+// The least time that a node has to answer, and the time after which the next member of a list first gets its turn.
+constexpr std::chrono::milliseconds kShortestWait{2000};
+
+int64_t wait_ms(Clock::duration wanted) {
+  return std::max(kShortestWait, std::chrono::ceil<std::chrono::milliseconds>(wanted)).count();
+}
+
+PortOwner owner_of(SqlConnection& connection, const std::string& address) {
+  const Result<Table> found =
+      connection.query("SELECT dqlite_ctl_probe(?, " + std::to_string(kProbeMs) + ") AS owner", {address});
+  return found ? static_cast<PortOwner>(std::stoi(found->at(0, "owner").text)) : PortOwner::kSilent;
+}
+
+// `failure` is that of the request which preceded the probe.
+std::string why_no_answer(const std::string& address, PortOwner owner, const std::string& failure) {
+  if (owner == PortOwner::kNobody)
+    return "the node is not running at " + address + " (" + failure +
+           "); start the application there, or give the address of another member. If the application is running, its node may have failed to start; for the cause, run 'dqlite-ctl status' there with --database";
+  if (owner == PortOwner::kHttp)
+    return address +
+           " is an HTTP port; give the address on which the node listens for members and clients (--listen)";
+  if (owner == PortOwner::kSilent)
+    return failure + "; check the address and the firewall, or wait longer with --timeout";
+  return failure;
+}
+
+}  // namespace
+
+Status check_directory(const Location& location) {
+  std::error_code failure;
+  if (std::filesystem::exists(location.directory / "dqlite-node", failure)) return Status::ok();
+  if (failure)
+    return {Code::kRefused, "cannot read " + location.directory.string() + ": " + failure.message()};
+  return no_node_in(location);
+}
+
+Status check_running(SqlConnection& connection, const Location& location) {
+  // A user who cannot see the lock is told so by the open.
+  if (::access((location.directory / "dqlite-node").c_str(), R_OK | X_OK) != 0) return Status::ok();
+  DQLITE_TRY_VALUE(const Table found,
+                   connection.query("SELECT dqlite_ctl_is_running(?) AS runs", {location.directory}));
+  if (found.at(0, "runs").text == "1") return Status::ok();
+
+  std::string remedy = remedy_for_stopped_node(location.directory);
+  if (remedy.empty())
+    remedy = "start the application, or run the node alone with: dqlite-run " + location.options() + "/";
+  return {Code::kRefused,
+          "the node is not running: no process is using " + location.directory.string() + "; " + remedy};
+}
+
+Status join_local_node(SqlConnection& connection, const Location& location) {
+  const Progress quietly("", exit_interrupted);
+  Status joined = connection.query("SELECT dqlite_start(?)", {location.directory}).status();
+  // A host of 0.1.0 takes the request for the open of a file. It has no code for that, and its text cannot change.
+  if (joined.message().find("dqlite-node failed: Is a directory") == std::string::npos) return joined;
+  return {
+      Code::kUnsupported,
+      "the node in " + location.directory.string() +
+          " runs a version before 0.3.0, which cannot report its health; restart it with the new version"};
+}
+
+Result<Table> ask_local_node(SqlConnection& connection, Deadline deadline, const HealthQuery& ask) {
+  const Progress quietly("", [&connection] { connection.interrupt(); });
+  DQLITE_TRY(check_not_stopped());
+  return ask(wait_ms(deadline - Clock::now()));
+}
+
+// The first round is short, so that a member that hangs, or an HTTP port, costs little time. Members that have timed out
+// get twice the time in each further round, and the last one gets all that is left.
+Result<Table> ask_first_member(SqlConnection& connection, Location& location, Deadline deadline,
+                               const HealthQuery& ask) {
+  const Progress quietly("", [&connection] { connection.interrupt(); });
+  const std::vector<std::string> members = location.addresses;
+  const auto put_first = [&location](const std::string& address) {
+    std::iter_swap(location.addresses.begin(), std::ranges::find(location.addresses, address));
+  };
+  std::map<std::string, Status> failures;
+  std::map<std::string, PortOwner> owners;
+  std::vector<std::string> waiting = members;
+  Clock::duration turn = kShortestWait;
+  do {
+    for (const std::string& address : waiting) {
+      DQLITE_TRY(check_not_stopped());
+      put_first(address);
+      Result<Table> rows = ask(wait_ms(std::min(turn, deadline - Clock::now())));
+      if (rows) return rows;
+      failures[address] = rows.status();
+    }
+    for (const std::string& address : std::exchange(waiting, {})) {
+      DQLITE_TRY(check_not_stopped());
+      const bool has_timed_out = failures[address].code() == Code::kTimeout;
+      PortOwner& owner = owners[address] = owner_of(connection, address);
+      if (owner == PortOwner::kOther && !has_timed_out) return put_first(address), failures[address];
+      if (owner == PortOwner::kOther) owner = PortOwner::kSilent;
+      if (owner == PortOwner::kSilent) waiting.push_back(address);
+    }
+    turn = waiting.size() == 1 ? deadline - Clock::now() : std::min(2 * turn, deadline - Clock::now());
+  } while (!waiting.empty() && Clock::now() < deadline);
+  DQLITE_TRY(check_not_stopped());
+  std::string text = members.size() == 1 ? "" : "no member has answered:";
+  for (const std::string& address : members) {
+    if (!text.empty()) text += {kNextLine, ' ', ' '};
+    text += why_no_answer(address, owners[address], failures[address].message());
+  }
+  return Status(Code::kTimeout, text);
+}
+
+}  // namespace dqlite::ctl

@@ -1,0 +1,491 @@
+#include "extension/programs/ctl/contact/target.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cstdlib>
+#include <vector>
+
+#include "codec/base/text/quoting.h"
+#include "codec/file_store.h"
+#include "extension/archive/settings/variable_names.h"
+#include "extension/node/json_text.h"
+#include "extension/programs/ctl/contact/contact.h"
+#include "extension/programs/ctl/terminal/terminal.h"
+#include "extension/programs/ctl/terminal/wording.h"
+#include "extension/server/admin/lock_columns.h"
+#include "extension/sql/ctl_functions.h"
+#include "vfs/options/amounts.h"
+#include "vfs/options/ctl_timeout.h"
+#include "vfs/options/parameter_names.h"
+#include "vfs/os/database_path.h"
+#include "vfs/os/paged_databases.h"
+#include "vfs/os/scratch_directory.h"
+
+namespace dqlite::ctl {
+namespace {
+
+// With less, a busy machine could fail the first contact with a local node, or hide the outcome of a change on the leader.
+constexpr int kShortestContactMs = 2000;
+constexpr int kShortestAnswerMs = 15000;
+constexpr int kLongAnswerMs = 3600000;
+constexpr int kMostChoices = 10;
+// A client must open a database. One that it does not write to is never created.
+constexpr const char* kUnusedDatabase = "dqlite-ctl.unused";
+constexpr const char* kFileStoreAdvice =
+    "If --files stores it page by page, it is a plain file, which 'dqlite-ctl files extract' returns.";
+// Makes SQLite skip what it cannot parse of a schema, such as a call of a function that the application has redefined.
+constexpr const char* kIgnoreSchema = "PRAGMA writable_schema = ON;";
+
+// True if dqlite-ctl keeps the variable of this setting, because it has no option for it. A lower max_transaction is
+// meant for the application, and must not refuse an operator's script.
+bool is_kept_setting(const std::string& name, const std::string& value) {
+  if (name != "max_transaction") return extension::archive::is_setting_variable(name);
+  return vfs::amount_of(value, vfs::kDefaultTransactionMb, vfs::kHighestTransactionMb, vfs::kMegabytes)
+      .has_value();
+}
+
+void prepare_environment(bool may_host, std::optional<int> timeout_ms) {
+  std::vector<std::string> names;
+  for (char** variable = environ; *variable != nullptr; variable++) {
+    const std::string text = *variable;
+    const vfs::Settings setting = vfs::settings_in(std::array<const char*, 2>{*variable, nullptr}.data());
+    if (!setting.empty() && !is_kept_setting(setting.begin()->first, setting.begin()->second))
+      names.push_back(text.substr(0, text.find('=')));
+  }
+  for (const std::string& name : names) ::unsetenv(name.c_str());
+  ::setenv(extension::kCtlVariable, "1", 1);
+  if (!may_host) ::setenv("DQLITE_MAY_HOST", "0", 1);
+
+  const std::string contact_ms =
+      std::to_string(std::max(timeout_ms.value_or(vfs::kDefaultCtlTimeoutMs), kShortestContactMs));
+  ::setenv(vfs::kCtlTimeoutVariable, timeout_ms ? contact_ms.c_str() : "0", 1);
+  // The default of `recover` is the node's own timeout.
+  if (timeout_ms || !may_host) ::setenv("DQLITE_TIMEOUT", contact_ms.c_str(), 1);
+}
+
+// Returns the directory for temporary files if none of the usual ones is writable. /dev/shm is small in a container.
+std::string scratch_fallback(const Location& location) {
+  const Result<Location> local =
+      location.is_local() ? location : read_location({}, vfs::settings_in(environ));
+  if (!local.is_ok() || !vfs::has_node(local->directory)) return "/dev/shm";
+  return local->directory / "dqlite-node";
+}
+
+// The node lists its databases as JSON, which cannot carry a name that is not UTF-8.
+bool is_listed_as(const std::string& name, const std::string& listed_name) {
+  std::array<std::string, 2> json;
+  extension::append_json_text(json[0], name);
+  extension::append_json_text(json[1], listed_name);
+  return json[0] == json[1];
+}
+
+bool is_exact_name(const std::string& listed_name) {
+  return listed_name.find("\xef\xbf\xbd") == std::string::npos;
+}
+
+// True if `message` already gives `cause`. Only the end is compared, because an error and the health introduce a cause differently.
+bool has_end_of(const std::string& message, const std::string& cause) {
+  constexpr size_t kComparedBytes = 60;
+  return message.find(cause.substr(cause.size() - std::min(cause.size(), kComparedBytes))) !=
+         std::string::npos;
+}
+
+// The parameter is always there, so that a `?` in the name is not taken for the beginning of one.
+std::string remote_location(const std::string& address, const std::string& database, const std::string& key) {
+  return address + (database.empty() ? "" : "/" + database) + "?tls=" + (key.empty() ? "off" : key);
+}
+
+// Runs statements on the leader of `location`, and passes their results on as SqlConnection::run_script does.
+Status run_remotely(SqlConnection& memory, const std::string& location, const std::string& sql,
+                    int timeout_ms, const TakeRows& take_part, const TakeRows& take_last) {
+  RowCollector rows(take_part);
+  const auto add_value = [&](std::vector<Cell> value) {
+    if (value[0].type == Cell::Type::kNull) return take_last(rows.finish());
+    return rows.add_remote(std::move(value));
+  };
+  return memory.for_each_row("SELECT number, name, value FROM dqlite_ctl_script(?, ?, ?)",
+                             {location, sql, std::to_string(timeout_ms)}, add_value);
+}
+
+TakeRows keep_in(Table& result) {
+  return [&result](const Table& table) {
+    result = table;
+    return Status::ok();
+  };
+}
+
+}  // namespace
+
+Result<Target> Target::open(Location location, std::optional<int> timeout_ms, bool may_host) {
+  // With --node, the local disk is examined only if it is needed, because it may hang.
+  if (vfs::scratch_directory("").empty()) vfs::provide_scratch_directory(scratch_fallback(location));
+  prepare_environment(may_host, timeout_ms);
+  DQLITE_TRY(load_sqlite());
+  DQLITE_TRY_VALUE(SqlConnection memory, SqlConnection::open(":memory:"));
+  return Target(std::move(location), timeout_ms, may_host, std::move(memory));
+}
+
+int Target::wait_ms() const {
+  return timeout_ms_.value_or(vfs::kDefaultCtlTimeoutMs);
+}
+
+int Target::long_answer_ms() const {
+  return timeout_ms_ ? std::max(3 * *timeout_ms_, kShortestAnswerMs) : kLongAnswerMs;
+}
+
+std::string Target::remote_name(const std::string& database) const {
+  return remote_location(location_.addresses.front(), database, location_.key);
+}
+
+std::string Target::remote_database(const std::string& address) const {
+  return remote_location(address, location_.database, location_.key);
+}
+
+Status Target::attach_to_node() {
+  if (is_attached_) return Status::ok();
+  DQLITE_TRY(check_directory(location_));
+  if (!may_host_) DQLITE_TRY(check_running(memory_, location_));
+  Status attached = join_local_node(memory_, location_);
+  is_attached_ = is_responding_ = attached.is_ok();
+  if (!attached && !may_host_) DQLITE_TRY(check_running(memory_, location_));
+  return attached;
+}
+
+Result<bool> Target::is_node_stopped() {
+  DQLITE_TRY(check_directory(location_));
+  return !check_running(memory_, location_).is_ok();
+}
+
+Status Target::start_stopped_node() {
+  may_host_ = true;
+  prepare_environment(may_host_, wait_ms());
+  DQLITE_TRY(load_sqlite());  // the extension reads the variables whenever it is loaded
+  DQLITE_TRY(attach_to_node().in("cannot start the stopped node"));
+
+  const Progress progress("waiting for a leader", exit_interrupted);
+  const std::string sql = "SELECT dqlite_ctl_call(?, " + std::to_string(wait_ms()) + ", 'catch_up')";
+  const Status current = memory_.query(sql, {location_.directory}).status();
+  if (current.is_ok()) return Status::ok();
+
+  return {current.code(),
+          "the stopped node was started, but cannot write: " + current.message() +
+              "; start the application on a majority of the voters, or wait longer with --timeout"};
+}
+
+Result<Table> Target::query_health(const std::string& sql, int limit_ms) {
+  const Deadline deadline = Clock::now() + std::chrono::milliseconds(limit_ms);
+  const auto ask = [&](int64_t timeout_ms) {
+    Result<Table> answer = memory_.query(
+        sql,
+        {location_.is_local() ? location_.directory.string() : remote_name(""), std::to_string(timeout_ms)});
+    is_responding_ = answer.is_ok();
+    return answer;
+  };
+  if (!location_.is_local()) return ask_first_member(memory_, location_, deadline, ask);
+  DQLITE_TRY(attach_to_node());
+  Result<Table> rows = ask_local_node(memory_, deadline, ask);
+  if (!rows) DQLITE_TRY(check_running(memory_, location_));
+  return rows;
+}
+
+Result<Table> Target::health() {
+  return query_health(
+      "SELECT id, address, role, state, lag, version, is_self, is_ready, silent_ms, problem, is_replica, advice, "
+      "copy_progress, copy_obstacle, files, failover, feature_level, feature_level_reason "
+      "FROM dqlite_ctl_health(?, ?) ORDER BY id");
+}
+
+Result<Table> Target::locks() {
+  std::string columns;
+  for (const char* name : extension::kLockColumns) {
+    if (!columns.empty()) columns += ", ";
+    columns.append("json_extract(value, '$.").append(name).append("') AS ").append(name);
+  }
+
+  const std::string node = location_.is_local() ? location_.directory.string() : remote_name("");
+  const std::string timeout_ms = std::to_string(std::max(wait_ms(), kShortestContactMs));
+  return memory_.query("SELECT " + columns + " FROM json_each(dqlite_ctl_locks(?, " + timeout_ms + "))",
+                       {node});
+}
+
+Result<Table> Target::paths_left_by_switchover() {
+  return query_health(
+      "SELECT address, json_extract(value, '$.left_by_lock') AS lock, json_extract(value, '$.text') AS text, "
+      "json_extract(value, '$.command') AS command, json_extract(value, '$.directory') AS directory, "
+      "json_extract(value, '$.is_stored_at_exit') AS is_stored_at_exit "
+      "FROM dqlite_ctl_health(?, ?), json_each(advice) WHERE lock IS NOT NULL");
+}
+
+Result<std::string> Target::why_not_ready() {
+  return problem_unless("is_ready");
+}
+
+// A node before 0.18.0 reports only whether it is ready.
+Result<std::string> Target::why_stale() {
+  return problem_unless("ifnull(is_current, is_ready)");
+}
+
+// The node decides whether it is ready. An older node that has lost its directory reports ready, and only warns.
+Result<std::string> Target::problem_unless(const std::string& condition) {
+  DQLITE_TRY_VALUE(
+      const Table reason,
+      query_health("SELECT ifnull(problem, 'it is a ' || role) AS reason FROM dqlite_ctl_health(?, ?) "
+                   "WHERE is_self AND (NOT " +
+                   condition + " OR (state = 'new' AND problem LIKE '%but this node is new%'))"));
+  return reason.at(0, "reason").text;
+}
+
+std::string Target::copy_progress() {
+  const Result<Table> found = query_health(
+      "SELECT iif(is_self, '', address || ' is ') || copy_progress AS text FROM dqlite_ctl_health(?, ?) "
+      "WHERE copy_progress IS NOT NULL ORDER BY is_self DESC, id",
+      kShortestContactMs);
+  return found.is_ok() ? found->at(0, "text").text : "";
+}
+
+Status Target::with_cause(Status failure) {
+  const bool needs_cause =
+      !failure.is_ok() && failure.code() != Code::kInvalid && failure.reason() != Reason::kUnexplained;
+  if (!needs_cause || !is_responding_ || stop_signal() != 0) return failure;
+
+  const Result<Table> health = query_health(
+      "SELECT address, iif(is_self AND NOT is_ready, problem, NULL) AS problem, "
+      "(SELECT json_extract(value, '$.text') FROM json_each(advice) WHERE json_extract(value, '$.command') = 'import') AS plain "
+      "FROM dqlite_ctl_health(?, ?)",
+      kShortestContactMs);
+  if (!health.is_ok()) return failure;
+
+  std::string lines = failure.message();
+  for (size_t row = 0; row < health->rows.size(); row++) {
+    const std::string problem = in_command_words(health->at(row, "problem").text, location_.options());
+    if (!has_end_of(lines, problem))
+      lines.append(1, kNextLine).append("the node is not ready: ").append(problem);
+
+    const std::string plain = health->at(row, "plain").text;
+    if (failure.code() != Code::kNotFound || plain.empty()) continue;
+    lines.append(1, kNextLine).append(plain).append(" on ");
+    const std::string address = health->at(row, "address").text;
+    lines.append(address.empty() ? "this machine" : address).append(": dqlite-ctl import");
+  }
+  return {failure.code(), lines, failure.reason()};
+}
+
+Result<std::vector<std::string>> Target::database_names() {
+  DQLITE_TRY_VALUE(const Table rows,
+                   query_health("SELECT value FROM dqlite_ctl_health(?, ?), json_each(databases) AS j "
+                                "GROUP BY value ORDER BY max(is_self) DESC, min(j.key)"));
+  std::vector<std::string> names;
+  names.reserve(rows.rows.size());
+  for (const std::vector<Cell>& row : rows.rows) names.push_back(row[0].text);
+  return names;
+}
+
+// True if the node runs but cannot list its databases, as an old one, and the operator has named a database.
+bool Target::may_go_without_names(const Status& failure) const {
+  return !location_.database.empty() &&
+         failure.code() == (location_.is_local() ? Code::kUnsupported : Code::kRefused);
+}
+
+bool Target::has_leader() {
+  const Result<Table> found = query_health(
+      "SELECT 1 FROM dqlite_ctl_health(?, ?) WHERE state = 'leader' OR (is_self AND state = 'follower')");
+  return found && !found->rows.empty();
+}
+
+Result<bool> Target::has_database(const std::string& name) {
+  DQLITE_TRY_VALUE(const std::vector<std::string> names, database_names());
+  return std::ranges::any_of(names, [&name](const std::string& each) { return is_listed_as(name, each); });
+}
+
+std::string Target::store_of_paged_database() {
+  if (!location_.is_local()) return "";
+
+  const std::string store = vfs::paged_databases(location_.directory)[location_.database];
+  const Result<bool> is_replicated = store.empty() ? Result<bool>(false) : has_database(location_.database);
+  return is_replicated.is_ok() && *is_replicated ? "" : store;
+}
+
+Status Target::check_not_paged() {
+  if (store_of_paged_database().empty()) return Status::ok();
+  return vfs::check_not_paged(location_.directory, location_.database);
+}
+
+bool Target::has_no_database() {
+  const Result<Table> found =
+      query_health("SELECT 1 FROM dqlite_ctl_health(?, ?) WHERE is_self AND is_ready AND databases = '[]'");
+  return found && !found->rows.empty();
+}
+
+// --- functions of the cluster ---
+
+Status Target::reach_node() {
+  if (location_.is_local()) {
+    Status attached = attach_to_node();
+    if (may_go_without_names(attached)) return open_chosen(false);
+    return attached ? check_not_stopped() : attached;
+  }
+  Result<std::vector<std::string>> names = database_names();
+  if (!names && !may_go_without_names(names.status())) return names.status();
+  if (names) {
+    // A client key cannot open a store of --files.
+    if (!std::ranges::all_of(*names, codec::is_file_store)) std::erase_if(*names, codec::is_file_store);
+    const auto usable = std::ranges::find_if(*names, is_exact_name);
+    location_.database = usable == names->end() ? kUnusedDatabase : *usable;
+  }
+  return check_not_stopped();
+}
+
+Result<Table> Target::call(const std::string& function, const std::string& column,
+                           const std::vector<std::string>& arguments, Duration duration) {
+  std::string list;
+  for (const std::string& argument : arguments) list += ", " + argument;
+  const std::string name = ") AS \"" + column + "\"";
+  if (!is_attached_)
+    return query("SELECT " + function + "(" + (list.empty() ? "" : list.substr(2)) + name, duration);
+  return memory_.query(
+      "SELECT dqlite_ctl_call(?, " + (may_host_ ? "NULL" : std::to_string(wait_ms())) + ", ?" + list + name,
+      {location_.directory, function});
+}
+
+// --- databases ---
+
+Status Target::choose_database(Database which) {
+  DQLITE_TRY_VALUE(std::vector<std::string> names, database_names());
+  if (!std::ranges::all_of(names, codec::is_file_store)) std::erase_if(names, codec::is_file_store);
+  const auto is_usable = [this](const std::string& name) {
+    std::error_code ignored;
+    return is_exact_name(name) &&
+           (!location_.is_local() || std::filesystem::exists(location_.directory / name, ignored));
+  };
+  const auto usable = std::ranges::find_if(names, is_usable);
+  if (names.empty())
+    return {Code::kNotFound, "the node has no database yet; name one, as in " + location_.options("app.db")};
+  if (which == Database::kAny || (names.size() == 1 && is_exact_name(names.front()))) {
+    location_.database = usable == names.end() ? names.front() : *usable;
+    return Status::ok();
+  }
+  return {Code::kInvalid, "the node has " + std::to_string(names.size()) + " databases; name one, as in " +
+                              location_.options(names.front())};
+}
+
+// A write to an unknown database creates it, so a typo would add one to the cluster.
+Status Target::check_name(Database which, bool& is_new) {
+  const std::string name = location_.database;
+  const std::string file = location_.directory / name;
+  if (std::error_code ignored; location_.is_local() && std::filesystem::exists(file, ignored))
+    return Status::ok();
+  const Result<std::vector<std::string>> names = database_names();
+  if (!names) return may_go_without_names(names.status()) ? Status::ok() : names.status();
+  if (std::ranges::any_of(*names, [&name](const std::string& each) { return is_listed_as(name, each); }))
+    return Status::ok();
+  if (names->empty()) {
+    if (!has_leader())
+      return {Code::kNotFound,
+              "this node has no database " + name + ", and no leader is known; see dqlite-ctl status"};
+    is_new = which == Database::kOnlyOrNew;
+    if (is_new) return Status::ok();
+  }
+  const std::string nearest = nearest_name(name, *names);
+  std::string advice =
+      names->empty() ? "it has no databases yet." : "its databases are " + listed(*names, "and") + ".";
+  if (!nearest.empty()) advice = "did you mean " + base::shell_word(nearest) + "?";
+  if (std::ranges::any_of(*names, codec::is_file_store)) advice.append(" ").append(kFileStoreAdvice);
+  return {
+      Code::kNotFound,
+      "the cluster has no database " + name + ": it was dropped, or the name is mistyped; " + advice +
+          " To create it from a backup, run on a member of a cluster that has a leader: dqlite-ctl restore FILE --database " +
+          base::shell_word(location_.is_local() ? file : "DIRECTORY/" + name)};
+}
+
+Status Target::open_database(Database which) {
+  DQLITE_TRY(check_not_paged());
+
+  bool is_new = false;
+  DQLITE_TRY(location_.database.empty() ? choose_database(which) : check_name(which, is_new));
+  return open_chosen(is_new);
+}
+
+bool Target::is_database_lost() {
+  if (!is_attached_ || location_.database.empty()) return false;
+  const Progress progress("checking " + one_line(location_.database), [this] { memory_.interrupt(); });
+  const Result<Table> answer = call("is_lost", "is_lost", {base::sql_literal(location_.database)});
+  return answer && answer->at(0, "is_lost").text == "1";
+}
+
+Status Target::open_chosen(bool is_new) {
+  if (!location_.is_local()) return check_not_stopped();
+  if (Status attached = attach_to_node(); !attached && attached.code() != Code::kUnsupported) return attached;
+
+  std::string uri = file_uri(location_.directory / location_.database) + "?vfs=dqlite";
+  uri += "&timeout=" + std::to_string(wait_ms());
+  if (!limits_transactions_) uri += "&max_transaction=" + std::to_string(vfs::kHighestTransactionMb);
+
+  DQLITE_TRY_VALUE(SqlConnection opened, SqlConnection::open(uri, is_new));
+  if (ignores_schema_) DQLITE_TRY(opened.query(kIgnoreSchema));
+  database_.emplace(std::move(opened));
+  return check_not_stopped();
+}
+
+Result<Table> Target::query_any_database(const std::string& sql, const std::string& activity,
+                                         Duration duration, const std::function<std::string()>& detail) {
+  if (Status found = choose_database(Database::kAny); !found && !may_go_without_names(found)) return found;
+  for (int attempt = 1;; attempt++) {
+    const std::string chosen = location_.database;
+    const Status opened = open_chosen(false);
+    const auto run = [&] {
+      const Progress::Output output = detail ? Progress::Output::kAlsoLogs : Progress::Output::kTerminalOnly;
+      const Progress progress(
+          activity, [this] { interrupt(); }, detail, "", output);
+      return query(location_.is_local() ? sql : kIgnoreSchema + sql, duration);
+    };
+    Result<Table> result = opened ? run() : opened;
+    if (result || stop_signal() != 0 || attempt == kMostChoices || !choose_database(Database::kAny) ||
+        location_.database == chosen)
+      return result;
+  }
+}
+
+Result<Table> Target::query(const std::string& sql, Duration duration) {
+  if (location_.is_local()) return connection().query(sql);
+  Table result;
+  DQLITE_TRY(run_on_leader(sql, duration, {}, keep_in(result)));
+  return result;
+}
+
+Status Target::run_on_leader(const std::string& sql, Duration duration, const TakeRows& take_part,
+                             const TakeRows& take_last) {
+  // On a connection without a node, the busy timeout extends the wait for the leader's answer.
+  const int answer_ms = duration == Duration::kLong && !timeout_ms_ ? kLongAnswerMs : kShortestAnswerMs;
+  DQLITE_TRY(memory_.query("PRAGMA busy_timeout = " + std::to_string(answer_ms)));
+  DQLITE_TRY(check_not_stopped());
+  return run_remotely(memory_, remote_name(location_.database), sql, wait_ms(), take_part, take_last);
+}
+
+Result<Table> Target::query_aside(const std::string& sql) const {
+  if (location_.is_local()) {
+    const std::string uri = file_uri(location_.directory / location_.database) +
+                            "?vfs=dqlite&timeout=" + std::to_string(kShortestContactMs);
+    DQLITE_TRY_VALUE(SqlConnection database, SqlConnection::open(uri));
+    return database.query(sql);
+  }
+
+  DQLITE_TRY_VALUE(SqlConnection memory, SqlConnection::open(":memory:"));
+  Table result;
+  DQLITE_TRY(
+      run_remotely(memory, remote_name(location_.database), sql, kShortestContactMs, {}, keep_in(result)));
+  return result;
+}
+
+Status Target::run_script(const std::string& sql, const TakeRows& take_part, const TakeRows& take_last) {
+  if (!location_.is_local()) return run_on_leader(sql, Duration::kLong, take_part, take_last);
+  // A connection on the leader has the same settings.
+  DQLITE_TRY(connection().query("PRAGMA foreign_keys = ON"));
+  DQLITE_TRY(connection().query("PRAGMA busy_timeout = " + std::to_string(wait_ms())));
+  Status done = connection().run_script(sql, take_part, take_last);
+  if (!done || !connection().has_open_transaction()) return done;
+  return {Code::kRefused, extension::kScriptLacksCommit};
+}
+
+}  // namespace dqlite::ctl
