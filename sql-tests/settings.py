@@ -6,7 +6,7 @@ from cluster import Cluster, ShellError
 ALSO_IN_A_GUEST = {"three_nodes/follower_writes", "three_nodes/from_anywhere", "three_nodes/members"}
 # Scripts of one_node that do not run on a follower, and why.
 NOT_ON_A_FOLLOWER = {
-    "adopt": "it is about the first file of a new node; tests/process/files/adoption_test.py has followers",
+    "adopt": "it is about the first file of a new node; tests/process/storage/adoption_test.py has followers",
     "exec": "it is about a new node without network; three_nodes/from_anywhere has followers",
     "functions": "it expects to be the leader and the only member",
     "members": "it is about the only member of a cluster",

@@ -1,4 +1,4 @@
-// The route of --forward. tests/process/launcher forwards real connections.
+// The route of --forward. tests/process/single forwards real connections.
 #include "extension/programs/common/forward_route.h"
 
 #include <CppUTest/TestHarness.h>

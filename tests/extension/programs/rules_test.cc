@@ -1,4 +1,4 @@
-// The decisions of dqlite-run's supervisor. tests/process/launcher runs them with real processes.
+// The decisions of dqlite-run's supervisor. tests/process/run runs them with real processes.
 #include "extension/programs/run/supervisor/rules.h"
 
 #include <CppUTest/TestHarness.h>

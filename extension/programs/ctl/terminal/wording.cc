@@ -16,7 +16,7 @@ namespace {
 using Phrase =
     std::pair<std::string_view, std::string_view>;  // the library's words, and those of the command
 
-// tests/process/operating/ctl_wording_test.py checks that the library still has these words.
+// tests/process/ctl/ctl_wording_test.py checks that the library still has these words.
 constexpr std::string_view kRefusedPlan =
     "Nothing was changed, and dqlite_recover('force') would be refused: ";
 
