@@ -28,7 +28,7 @@ function(dqlite_classify)
   return(PROPAGATE tests helpers)
 endfunction()
 
-# The tests of --files are a program of their own, because they fork, which is unsafe beside the threads of a node.
+# The tests of --files are a program of their own, because they fork, and need neither Raft nor the VFS.
 set(files_tests extension/programs/files)
 
 function(dqlite_tests module part_count)

@@ -244,7 +244,7 @@ step vm-systemd release tests "the units and the manual's deployment under a rea
 step vm-power release tests "power cuts on ext4, xfs and btrfs" tests/vm/run power
 step address release repeats "unit tests with the address and undefined behavior sanitizers" address
 if [ "$level" = long ]; then
-  for folder in archive cluster files launcher operating processes security; do
+  for folder in archive cluster ctl files membership operating processes run security single storage; do
     step "process-$folder" long tests "real processes: tests/process/$folder" with_product process_tests "tests/process/$folder"
   done
 else

@@ -14,7 +14,7 @@ def code_of(path):
 class WordingTest(ControllingTest):
     def test_the_library_has_each_phrase_that_the_command_looks_for(self):
         library = "".join(code_of(path) for module in ("raft", "vfs", "extension") for path in (REPOSITORY / module).rglob("*")
-                          if path.suffix in (".h", ".cc") and path.parent.name != "ctl" and path.name != "dqlite_ctl.cc")
+                          if path.suffix in (".h", ".cc") and "ctl" not in path.parent.parts[-2:] and path.name != "dqlite_ctl.cc")
         wording = code_of(REPOSITORY / "extension/programs/ctl/terminal/wording.cc")
         phrases = re.findall(r'(?m)^    \{"([^"]+)",', wording)
         self.assertTrue(phrases)
