@@ -75,7 +75,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [alone, apps, builds, deploy, fuzz, loaded, musl, mutation-1, mutation-2, mutation-3, mutation-4, mutation-5, mutation-6, process-archive, process-cluster, process-files, process-launcher, process-operating, process-processes, process-security, sim, thread, unit]
+        step: [alone, apps, builds, deploy, fuzz, loaded, musl, mutation-1, mutation-2, mutation-3, mutation-4, mutation-5, mutation-6, process-archive, process-cluster, process-ctl, process-files, process-membership, process-operating, process-processes, process-run, process-security, process-single, process-storage, sim, thread, unit]
     runs-on: ubuntu-24.04
     container: {image: 'debian:12', options: --init --privileged --shm-size 4g}
     timeout-minutes: 300
