@@ -820,57 +820,57 @@ mutation("a client key opens a store that is being created", "extension/node/fil
          process_test="test_a_client_key_cannot_take_the_name_of_a_future_store")
 
 # --- replicated files ---
-FILES = "extension/programs/run/files/"
-mutation("files: a write counts only when its file is closed", FILES + "change_watch.cc", "kWatchedEvents = IN_MODIFY | ", "kWatchedEvents = ")
-mutation("files: a change of attributes is not stored", FILES + "change_watch.cc", "kWatchedEvents = IN_MODIFY | IN_ATTRIB | ",
+FILES = "extension/programs/files/"
+mutation("files: a write counts only when its file is closed", FILES + "holder/change_watch.cc", "kWatchedEvents = IN_MODIFY | ", "kWatchedEvents = ")
+mutation("files: a change of attributes is not stored", FILES + "holder/change_watch.cc", "kWatchedEvents = IN_MODIFY | IN_ATTRIB | ",
          "kWatchedEvents = IN_MODIFY | ")
-mutation("files: what has changed while it was read is published", FILES + "recorder.cc", "if (is_consistent) return publish();",
+mutation("files: what has changed while it was read is published", FILES + "holder/recorder.cc", "if (is_consistent) return publish();",
          "if (is_consistent || round == 0) return publish();")
-mutation("files: an overflow is ignored", FILES + "change_watch.cc", "if ((event->mask & IN_Q_OVERFLOW) != 0) handle_overflow(changes);", "")
+mutation("files: an overflow is ignored", FILES + "holder/change_watch.cc", "if ((event->mask & IN_Q_OVERFLOW) != 0) handle_overflow(changes);", "")
 mutation("files: a COMMIT does not wait", "vfs/sqlite/commit_group.cc", "fence_.is_set() ? await_files(timeout_ms_) : Status::ok()", "Status::ok()",
          process_test="test_a_commit_waits_for_earlier_files_and_a_dead_watcher_ends_the_run")
 mutation("files: an answer does not wait", "extension/programs/run/single/relay_connection.cc", "if (barrier_->is_clear()) return;", "return;",
          process_test="test_an_answer_waits_for_earlier_files")
-mutation("files: only changes are compared before the start", FILES + "planner.cc", "comparison != Comparison::kChanges ||", "")
-mutation("files: what the comparison has left is not stored", FILES + "recorder.cc", "if (!is_as_compared(key)) changes_.keys.insert(key);", "")
-mutation("files: an empty machine provides the first content", FILES + "decisions.cc", "filled.empty() ? valid : filled", "valid")
-mutation("files: a former holder provides the first content", FILES + "decisions.cc", "newest_run = std::max(newest_run, epoch);",
+mutation("files: only changes are compared before the start", FILES + "waiter/planner.cc", "comparison != Comparison::kChanges ||", "")
+mutation("files: what the comparison has left is not stored", FILES + "holder/recorder.cc", "if (!is_as_compared(key)) changes_.keys.insert(key);", "")
+mutation("files: an empty machine provides the first content", FILES + "store/decisions.cc", "filled.empty() ? valid : filled", "valid")
+mutation("files: a former holder provides the first content", FILES + "store/decisions.cc", "newest_run = std::max(newest_run, epoch);",
          "newest_run = answers.last_runs.at(own_member);",
          process_test="test_a_machine_that_has_missed_a_takeover_does_not_provide_the_files")
-mutation("files: an unknown version is deleted", FILES + "decisions.cc", "local.digest == applied ? Disposal::kDelete : Disposal::kMoveAside",
+mutation("files: an unknown version is deleted", FILES + "store/decisions.cc", "local.digest == applied ? Disposal::kDelete : Disposal::kMoveAside",
          "Disposal::kDelete")
-mutation("files: a file that has just changed is deleted", FILES + "mirror.cc", "kMoveAside || identity_of(info) != item.local_identity",
+mutation("files: a file that has just changed is deleted", FILES + "waiter/mirror.cc", "kMoveAside || identity_of(info) != item.local_identity",
          "kMoveAside")
-mutation("files: a database counts as a file", FILES + "tree.cc", "return databases_.contains(name);", "return false;")
-mutation("files: a missing directory is a deletion", FILES + "tree.cc", "if (root.directory.is_in_place()) continue;", "continue;")
-mutation("files: a stored path may lead through a link", FILES + "directory.cc", "kDirectoryFlags | O_NOFOLLOW", "kDirectoryFlags")
-mutation("files: a stored path may lead upward", FILES + "selection.cc", ' || name == "..")', ")")
-mutation("files: edits after a clean stop are undone", FILES + "planner.cc", "keep_edits(plan_, tree_, *stop_, held_);", "")
-mutation("files: a clean stop is marked without a sync", FILES + "clean_stop.cc", "::syncfs(opened->get()) != 0", "false")
-mutation("files: a clean stop stays marked during a repair", FILES + "mirror.cc", "DQLITE_TRY(run.remove_clean_stop());", ";")
-mutation("files: a run without changes is not recorded", FILES + "store_writer.cc", "DQLITE_TRY(record_run());", "")
-mutation("files: edits count after a recovery", FILES + "clean_stop.cc", "history == history_ && ", "")
-mutation("files: a recreated directory is an edit", FILES + "clean_stop.cc", " && *mounts == mounts_", "")
-mutation("files: a restored disk is an edit", FILES + "decisions.cc", "return evidence.has_changed;", "return true;")
-mutation("files: an emptied directory is an edit", FILES + "decisions.cc", " && !evidence.is_root_empty", "")
-mutation("files: silence counts as an empty directory", FILES + "decisions.cc", "if (!is_complete) return Source::kSilence;", "")
-mutation("files: an empty last holder provides the first content", FILES + "decisions.cc", "last->second.filled_roots == 0", "false")
-mutation("files: an unprotected path is not named", FILES + "recorder.cc", "held_.add_to(list, now);", "")
-mutation("files: holding a file back publishes its deletion", FILES + "recorder.cc", "if (!held_.covers(key)) DQLITE_TRY(read_key(key));",
+mutation("files: a database counts as a file", FILES + "tree/tree.cc", "return databases_.contains(name);", "return false;")
+mutation("files: a missing directory is a deletion", FILES + "tree/tree.cc", "if (root.directory.is_in_place()) continue;", "continue;")
+mutation("files: a stored path may lead through a link", FILES + "tree/directory.cc", "kDirectoryFlags | O_NOFOLLOW", "kDirectoryFlags")
+mutation("files: a stored path may lead upward", FILES + "tree/selection.cc", ' || name == "..")', ")")
+mutation("files: edits after a clean stop are undone", FILES + "waiter/planner.cc", "keep_edits(plan_, tree_, *stop_, held_);", "")
+mutation("files: a clean stop is marked without a sync", FILES + "local/clean_stop.cc", "::syncfs(opened->get()) != 0", "false")
+mutation("files: a clean stop stays marked during a repair", FILES + "waiter/mirror.cc", "DQLITE_TRY(run.remove_clean_stop());", ";")
+mutation("files: a run without changes is not recorded", FILES + "holder/store_writer.cc", "DQLITE_TRY(record_run());", "")
+mutation("files: edits count after a recovery", FILES + "local/clean_stop.cc", "history == history_ && ", "")
+mutation("files: a recreated directory is an edit", FILES + "local/clean_stop.cc", " && *mounts == mounts_", "")
+mutation("files: a restored disk is an edit", FILES + "store/decisions.cc", "return evidence.has_changed;", "return true;")
+mutation("files: an emptied directory is an edit", FILES + "store/decisions.cc", " && !evidence.is_root_empty", "")
+mutation("files: silence counts as an empty directory", FILES + "store/decisions.cc", "if (!is_complete) return Source::kSilence;", "")
+mutation("files: an empty last holder provides the first content", FILES + "store/decisions.cc", "last->second.filled_roots == 0", "false")
+mutation("files: an unprotected path is not named", FILES + "holder/recorder.cc", "held_.add_to(list, now);", "")
+mutation("files: holding a file back publishes its deletion", FILES + "holder/recorder.cc", "if (!held_.covers(key)) DQLITE_TRY(read_key(key));",
          "if (!held_.covers(key)) DQLITE_TRY(read_key(key)); if (held_.covers(key)) batch_[key].reset();")
-mutation("files: a WAL is stored without its main file", FILES + "held_back.cc", "if (!has_held_member) return false;", "return false;")
-mutation("files: a held file is rolled back on its own machine", FILES + "recorder.cc", "(void)held_.save();", "",
+mutation("files: a WAL is stored without its main file", FILES + "holder/held_back.cc", "if (!has_held_member) return false;", "return false;")
+mutation("files: a held file is rolled back on its own machine", FILES + "holder/recorder.cc", "(void)held_.save();", "",
          "DQLITE_TRY_VALUE(Marks marks, held_.prepare_marks(batch_));", "Marks marks;")
-mutation("files: a held file is published after a run elsewhere", FILES + "planner.cc", "if (plan_.is_last_holder) DQLITE_TRY(keep_held",
+mutation("files: a held file is published after a run elsewhere", FILES + "waiter/planner.cc", "if (plan_.is_last_holder) DQLITE_TRY(keep_held",
          "DQLITE_TRY(keep_held")
-mutation("files: a database is moved aside without its WAL", FILES + "planner.cc", "  move_databases_whole();", "")
-mutation("files: a waiter compares its directory only once", FILES + "keeper/waiter_process.cc", " || began >= compare_at_", "",
+mutation("files: a database is moved aside without its WAL", FILES + "waiter/planner.cc", "  move_databases_whole();", "")
+mutation("files: a waiter compares its directory only once", "extension/programs/run/files/waiter_process.cc", " || began >= compare_at_", "",
          process_test="test_a_waiter_finds_what_would_stop_a_takeover")
-mutation("files: a deleted file is not kept", FILES + "mirror.cc", "deleted_.keep(key, found.place, found.info)", "delete_file(found.place)")
+mutation("files: a deleted file is not kept", FILES + "waiter/mirror.cc", "deleted_.keep(key, found.place, found.info)", "delete_file(found.place)")
 
 # --- databases that are stored page by page, and other large files ---
-READER = FILES + "database_reader.cc"
-FOLLOWED = FILES + "followed_databases.cc"
+READER = FILES + "holder/database_reader.cc"
+FOLLOWED = FILES + "holder/followed_databases.cc"
 mutation("pages: a restart of the WAL misses nothing", READER, "if (is_main_written_ && !(may_have_remainder && add_remainder())) forget_image();", "")
 mutation("pages: the last frames before a restart are not read", READER, "    mark_unread(frame->page);\n", "")
 mutation("pages: any new salt follows the old one", READER, "is_next_salt(commit->salt, run_.commit.salt)", "true")
@@ -892,57 +892,58 @@ mutation("pages: a writer without a journal is ignored", READER, "return journal
 mutation("pages: databases and files are of different moments", FOLLOWED, "if (changed.size() == 1 && other_events_ == events) return {};", "return {};")
 mutation("pages: the form is used before the cluster supports it", FOLLOWED, "is_enabled_ = settings_.enable().is_ok();", "is_enabled_ = true;")
 mutation("pages: a database on trial loses its events", FOLLOWED, "return !found->second.is_on_trial;", "return true;")
-mutation("pages: the side files stay in the store", FILES + "recorder.cc", "if (main_file_of(key) != key) batch_[key] = std::nullopt;", "")
-mutation("pages: a database enters the form in two publications", FILES + "recorder.cc", "    read_again(member);\n", "")
-mutation("pages: a database leaves the form without its journal", FILES + "recorder.cc",
+mutation("pages: the side files stay in the store", FILES + "holder/recorder.cc", "if (main_file_of(key) != key) batch_[key] = std::nullopt;", "")
+mutation("pages: a database enters the form in two publications", FILES + "holder/recorder.cc", "    read_again(member);\n", "")
+mutation("pages: a database leaves the form without its journal", FILES + "holder/recorder.cc",
          "for (const std::string& member : database_files_of(key)) changed_keys.insert(member);", "changed_keys.insert(key);")
-mutation("pages: a file that changes in place counts as an upload", FILES + "recorder.cc", "if (is_read) return false;", "")
-mutation("pages: an unstable file blocks the others", FILES + "recorder.cc", "hold_back(key, Cause::kUnstable, Scope::kFile);", ";")
-mutation("pages: a file is patched before its rename is durable", FILES + "mirror.cc", "if (!patched_.empty()) DQLITE_TRY(sync_directories());", "",
+mutation("pages: a file that changes in place counts as an upload", FILES + "holder/recorder.cc", "if (is_read) return false;", "")
+mutation("pages: an unstable file blocks the others", FILES + "holder/recorder.cc", "hold_back(key, Cause::kUnstable, Scope::kFile);", ";")
+mutation("pages: a file is patched before its rename is durable", FILES + "waiter/mirror.cc", "if (!patched_.empty()) DQLITE_TRY(sync_directories());", "",
          "::fsync(place.parent.get()) != 0", "false")
-mutation("pages: a patch is not synced", FILES + "patch.cc", "::fsync(file.get()) == 0", "true")
-mutation("pages: a half-patched file gets its name", FILES + "mirror.cc", "DQLITE_TRY(patch_file(", "if (!item.is_half_patched) DQLITE_TRY(patch_file(")
-mutation("pages: a tool's WAL stays beside a patched database", FILES + "planner.cc",
+mutation("pages: a patch is not synced", FILES + "waiter/patch.cc", "::fsync(file.get()) == 0", "true")
+mutation("pages: a half-patched file gets its name", FILES + "waiter/mirror.cc", "DQLITE_TRY(patch_file(", "if (!item.is_half_patched) DQLITE_TRY(patch_file(")
+mutation("pages: a tool's WAL stays beside a patched database", FILES + "waiter/planner.cc",
          "if (tree_.selection().contains(member)) plan_.items.try_emplace(member);", "")
-mutation("pages: unstored pages are overwritten", FILES + "mirror.cc", "!save_differing_pages(file, place.path, *item.stored, store_, target).is_ok()",
+mutation("pages: unstored pages are overwritten", FILES + "waiter/mirror.cc", "!save_differing_pages(file, place.path, *item.stored, store_, target).is_ok()",
          "false")
-mutation("pages: a WAL with unstored commits is deleted", FILES + "planner.cc",
+mutation("pages: a WAL with unstored commits is deleted", FILES + "waiter/planner.cc",
          "if (side_files_of(*place).change_main_file() && !main.local.needs_wal) return;", "")
-mutation("pages: a file with several links is patched", FILES + "patch.cc", " && info.st_nlink == 1", "")
-mutation("pages: a file that is open elsewhere is patched", FILES + "patch.cc", " && is_sole_user(file)", "")
-mutation("pages: a forged page is written", FILES + "store.cc", " && page_checksum(number, data) == chunk.checksum", "")
-mutation("pages: the list of changed pages is trusted", FILES + "patch.cc", "return sum == pages_.sum;", "return true;")
-mutation("pages: an edit in a WAL is undone", FILES + "own_changes.cc", " || has_changed_side_file(plan, is_changed, key)", "")
-mutation("pages: a moment is sent while it is read", FILES + "recorder.cc", "read_ahead(has_published_)", "read_ahead(false)")
-mutation("pages: spooled pages are not sent", FILES + "store_writer.cc", "if (!has_pages) break;", "break;")
-mutation("pages: a database at a commit is given up", FILES + "recorder.cc", "return databases_.is_at_commit(key);", "return key.empty();")
+mutation("pages: a file with several links is patched", FILES + "waiter/patch.cc", " && info.st_nlink == 1", "")
+mutation("pages: a file that is open elsewhere is patched", FILES + "waiter/patch.cc", " && is_sole_user(file)", "")
+mutation("pages: a forged page is written", FILES + "store/store.cc", " && page_checksum(number, data) == chunk.checksum", "")
+mutation("pages: the list of changed pages is trusted", FILES + "waiter/patch.cc", "return sum == pages_.sum;", "return true;")
+mutation("pages: an edit in a WAL is undone", FILES + "waiter/own_changes.cc", " || has_changed_side_file(plan, is_changed, key)", "")
+mutation("pages: a moment is sent while it is read", FILES + "holder/recorder.cc", "read_ahead(has_published_)", "read_ahead(false)")
+mutation("pages: spooled pages are not sent", FILES + "holder/store_writer.cc", "if (!has_pages) break;", "break;")
+mutation("pages: a database at a commit is given up", FILES + "holder/recorder.cc", "return databases_.is_at_commit(key);", "return key.empty();")
 mutation("pages: a hot journal makes its database busy", READER, "header && !is_at_commit && (journal_", "false && (journal_")
 mutation("pages: new pages of a hot journal are missed", READER, "[this](uint32_t number) { mark_unread(number); }", "")
 mutation("pages: the end of a hot journal is missed", READER, "if (!journal_->is_pending()) {", "if (false) {")
-mutation("pages: a super-journal is ignored", FILES + "sqlite_files.cc", " || end == kJournalMagic", "")
+mutation("pages: a super-journal is ignored", FILES + "tree/sqlite_files.cc", " || end == kJournalMagic", "")
 mutation("pages: a copy that is closed under a WAL is missed", READER, "is_closed ? !has_rollback_journal_ || journal_ :", "is_closed ? false :")
 mutation("pages: a copy that outlasts its WAL is missed", READER, 'ending == "-wal" && is_wal_old', "!is_wal_old && is_wal_old")
 mutation("pages: a last close hides the first commit of a WAL", READER, 'if (ending == "-wal") is_main_examined_ = false;', "")
-mutation("pages: a tool creates a database during a patch", FILES + "placeholder.cc", "exchange_places(place, temporary).is_ok()", "false")
-mutation("files: the WAL of an excluded database is stored", FILES + "selection.cc", "return main != key && !contains(main);", "return false;")
-mutation("files: a stored WAL stays beside an excluded database", FILES + "planner.cc", "is_from_store ? Disposal::kMoveAside",
+mutation("pages: a tool creates a database during a patch", FILES + "waiter/placeholder.cc", "exchange_places(place, temporary).is_ok()", "false")
+mutation("files: the WAL of an excluded database is stored", FILES + "tree/selection.cc", "return main != key && !contains(main);", "return false;")
+mutation("files: a stored WAL stays beside an excluded database", FILES + "waiter/planner.cc", "is_from_store ? Disposal::kMoveAside",
          "is_from_store ? Disposal::kNone")
 
 # --- marks and shared storage ---
-mutation("marks: a stale copy starts", FILES + "planner.cc", "if (plan_.has_stale_copy() && !is_waiter_)", "if (false)")
-mutation("marks: a mark without other changes is not written", FILES + "store_writer.cc", "batch.empty() && !changed_marks", "batch.empty()")
-mutation("marks: a mark precedes its record", FILES + "held_back.cc", "DQLITE_TRY(save_records({main_file_of(member)}, /*may_remove=*/false));",
+mutation("marks: a stale copy starts", FILES + "waiter/planner.cc", "if (plan_.has_stale_copy() && !is_waiter_)", "if (false)")
+mutation("marks: a mark without other changes is not written", FILES + "holder/store_writer.cc", "batch.empty() && !changed_marks", "batch.empty()")
+mutation("marks: a mark precedes its record", FILES + "holder/held_back.cc", "DQLITE_TRY(save_records({main_file_of(member)}, /*may_remove=*/false));",
          "recorded_[key].has_changes = true;")
-mutation("marks: an emptied volume counts as the marked machine", FILES + "planner.cc",
+mutation("marks: an emptied volume counts as the marked machine", FILES + "waiter/planner.cc",
          "has_all && has_marked_file(tree_, key, mark, held_, stop_)", "has_all")
-mutation("marks: the marked machine forgets its run", FILES + "planner.cc", "if (plan_.marks.empty()) DQLITE_TRY(", "DQLITE_TRY(")
-mutation("marks: an accepted loss is forgotten", FILES + "store_writer.cc", "without_accepted(store_, marks)", "Result(marks)")
-mutation("marks: older launchers may use a marked store", FILES + "store.cc", "has_marks != 0 || has_large != 0", "has_large != 0 && has_marks >= 0")
-mutation("marks: a small mapped file is not compared", FILES + "recorder.cc", "changes_.keys.insert(small_mapped_.begin(), small_mapped_.end());", "")
-mutation("marks: a database that the library misses is not marked", FILES + "keeper/unreached_database.cc", "if (!is_unreached_) return {};", "return {};",
+mutation("marks: the marked machine forgets its run", FILES + "waiter/planner.cc", "if (plan_.marks.empty()) DQLITE_TRY(", "DQLITE_TRY(")
+mutation("marks: an accepted loss is forgotten", FILES + "holder/store_writer.cc", "without_accepted(store_, marks)", "Result(marks)")
+mutation("marks: older launchers may use a marked store", FILES + "store/store.cc", "has_marks != 0 || has_large != 0", "has_large != 0 && has_marks >= 0")
+mutation("marks: a small mapped file is not compared", FILES + "holder/recorder.cc", "changes_.keys.insert(small_mapped_.begin(), small_mapped_.end());", "")
+mutation("marks: a database that the library misses is not marked", "extension/programs/run/files/unreached_database.cc",
+         "if (!is_unreached_) return {};", "return {};",
          process_test="test_a_database_that_is_written_without_the_library_is_marked_until_it_is_paged")
-mutation("marks: a waiter changes shared storage", FILES + "planner.cc", "if (is_waiter_) leave_shared_storage();", "")
-mutation("marks: the holder proves no sharing", FILES + "shared_storage.cc", "DQLITE_TRY(delete_file(found->place));", "continue;")
+mutation("marks: a waiter changes shared storage", FILES + "waiter/planner.cc", "if (is_waiter_) leave_shared_storage();", "")
+mutation("marks: the holder proves no sharing", FILES + "local/shared_storage.cc", "DQLITE_TRY(delete_file(found->place));", "continue;")
 
 # --- a node outside the database's directory ---
 mutation("node directory: the keys are relative to the node's directory", "extension/programs/run/run_options.cc",
