@@ -14,8 +14,9 @@
 
 #include "codec/base/io/descriptor_table.h"
 #include "codec/base/io/node_files.h"
-#include "codec/base/text/name_list.h"
+#include "codec/base/text/lists.h"
 #include "codec/file_store.h"
+#include "codec/node/paged_databases.h"
 #include "codec/separate_node.h"
 #include "extension/node/start/keyless_start.h"
 #include "extension/node/start/node_start.h"
@@ -33,7 +34,6 @@
 #include "vfs/options/environment.h"
 #include "vfs/options/open_request.h"
 #include "vfs/os/mount_point.h"
-#include "vfs/os/paged_databases.h"
 #include "vfs/os/sqlite_api.h"
 #include "vfs/replica/node_permissions.h"
 #include "vfs/sqlite/adopter.h"
@@ -122,7 +122,7 @@ class OpenPlan {
     return files.empty() ? "" : files.front().name;
   }
 
-  [[nodiscard]] const vfs::Path& path() const { return path_; }
+  [[nodiscard]] const base::Path& path() const { return path_; }
 
  private:
   void say(const std::string& line) const { print_(line.c_str()); }
@@ -182,8 +182,8 @@ class OpenPlan {
     DQLITE_TRY(read_request());
     DQLITE_TRY(extension::check_node_values(given()));
     if (!recorded_databases(node_directory_).contains(path_.name))
-      DQLITE_TRY(vfs::check_not_paged(path_.directory, path_.name));
-    if (!vfs::has_node(path_.directory)) DQLITE_TRY(codec::check_no_separate_node(path_.directory));
+      DQLITE_TRY(codec::check_not_paged(path_.directory, path_.name));
+    if (!base::has_node(path_.directory)) DQLITE_TRY(codec::check_no_separate_node(path_.directory));
     DQLITE_TRY(vfs::check_permissions(file_, node_directory_));
     DQLITE_TRY_VALUE(RememberedParameters remembered, RememberedParameters::read(node_directory_));
     if (const std::optional<pid_t> host = raft::DirectoryLock::holder(node_directory_))
@@ -216,7 +216,7 @@ class OpenPlan {
     // A start creates the directory of --node-directory, and dqlite-run has checked that it can.
     const bool is_directory_missing =
         codec::is_file_store(path_.name) && base::inode_at(path_.directory) == 0;
-    if (!is_directory_missing && !vfs::has_node(path_.directory) &&
+    if (!is_directory_missing && !base::has_node(path_.directory) &&
         ::access(path_.directory.c_str(), W_OK | X_OK) != 0) {
       return {Code::kRefused, "cannot create " + node_directory_ + ": " + std::strerror(errno) +
                                   "; give this user write permission on the directory"};
@@ -311,7 +311,7 @@ class OpenPlan {
   void (*const print_)(const char*);
   const std::filesystem::path named_;  // a directory ends with a slash
   const std::filesystem::path file_;   // what dqlite-run would open
-  const vfs::Path path_;
+  const base::Path path_;
   const std::string node_directory_;
   std::set<std::string> adopted_;  // existing databases that the node has no record of
   bool is_foreign_file_ = false;   // true if the named file has content, but is no database
@@ -354,7 +354,7 @@ bool is_member() {
 
 void await_readiness(bool was_member) {
   try {
-    const vfs::Path path = OpenPlan(false, nullptr).path();
+    const base::Path path = OpenPlan(false, nullptr).path();
     (void)extension::await_first_readiness(path.directory, was_member,
                                            path.name == vfs::kNodeOnly ? "" : path.name);
   } catch (const std::exception&) {

@@ -5,6 +5,7 @@
 
 #include "codec/base/io/node_files.h"
 #include "codec/base/log/log_queue.h"
+#include "codec/node/paged_databases.h"
 #include "extension/node/drop_database.h"
 #include "extension/node/health/node_condition.h"
 #include "extension/node/import/guessed_directory.h"
@@ -13,7 +14,6 @@
 #include "extension/node/start/provisional_restore.h"
 #include "extension/node/start/start_inspection.h"
 #include "vfs/os/launcher.h"
-#include "vfs/os/paged_databases.h"
 #include "vfs/replica/repairer.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
@@ -63,7 +63,7 @@ Deadline DatabaseOpener::deadline_for(const vfs::OpenParameters& parameters) con
 Status DatabaseOpener::open(const vfs::OpenRequest& request, bool create) {
   const std::string& name = request.path.name;
   if (const vfs::SharedDatabase known = databases_.find_name(name); known == nullptr || known->id() == 0)
-    DQLITE_TRY(vfs::check_not_paged(node_.directory(), name));
+    DQLITE_TRY(codec::check_not_paged(node_.directory(), name));
   if (name == vfs::kNodeOnly || !adopter_.is_needed(name)) return prepare_and_open(request, create);
 
   FirstAdoption::Step step(node_.first_files().adoption());

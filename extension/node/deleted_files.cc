@@ -54,7 +54,7 @@ DeletedFiles::Databases DeletedFiles::find_deleted() {
 }
 
 bool DeletedFiles::keep_if_open(vfs::Database& database) {
-  const vfs::Path path{databases_.paths().directory, database.name()};
+  const base::Path path{databases_.paths().directory, database.name()};
   if (!vfs::OpenMark::is_set(path)) return false;
   database.file_watcher().keep("a connection on this machine had it open");
   vfs::OpenMark::clear(path);

@@ -15,6 +15,8 @@
 #include <system_error>
 #include <vector>
 
+#include "codec/base/io/database_path.h"
+#include "codec/base/io/scratch_directory.h"
 #include "codec/base/io/standard_streams.h"
 #include "codec/base/status.h"
 #include "codec/base/text/utf8.h"
@@ -39,8 +41,6 @@
 #include "vfs/options/parameter_names.h"
 #include "vfs/options/path_values.h"
 #include "vfs/options/settings.h"
-#include "vfs/os/database_path.h"
-#include "vfs/os/scratch_directory.h"
 
 namespace {
 
@@ -328,7 +328,7 @@ void export_settings(const Options& options, const std::string& extension) {
   ::setenv("DQLITE_DATABASE", options.database.c_str(), 1);
   if (!options.node_directory.empty()) ::setenv("DQLITE_NODE_DIRECTORY", options.node_directory.c_str(), 1);
   ::setenv("DQLITE_EXTENSION", extension.c_str(), 1);
-  vfs::provide_scratch_directory(node_directory_of(options) + "/dqlite-node");
+  base::provide_scratch_directory(node_directory_of(options) + "/dqlite-node");
   for (const std::string& warning : launcher::export_archive_variables()) warn(warning);
 }
 

@@ -10,7 +10,8 @@
 #include <optional>
 #include <vector>
 
-#include "codec/base/text/name_list.h"
+#include "codec/base/io/scratch_directory.h"
+#include "codec/base/text/lists.h"
 #include "codec/command.h"
 #include "codec/file_store.h"
 #include "extension/archive/drill.h"
@@ -27,7 +28,6 @@
 #include "extension/sql/tables.h"
 #include "vfs/file/backup_file.h"
 #include "vfs/options/path_values.h"
-#include "vfs/os/scratch_directory.h"
 #include "vfs/sqlite/error_codes.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
@@ -265,7 +265,7 @@ using HistoryArguments = std::array<std::optional<std::string>, 4>;
 
 std::string history_scratch_directory(sqlite3* handle) {
   const Result<ConnectionNode> node = node_of_connection(handle);
-  return vfs::scratch_directory(node.is_ok() ? node->connection->node().directory() + "/dqlite-node" : ".");
+  return base::scratch_directory(node.is_ok() ? node->connection->node().directory() + "/dqlite-node" : ".");
 }
 
 struct HistoryTable : ReadOnlyTable {

@@ -6,6 +6,7 @@
 #include <cstring>
 #include <string>
 
+#include "codec/base/io/database_path.h"
 #include "codec/base/threads/worker.h"
 #include "codec/page.h"
 #include "codec/sharing.h"
@@ -18,7 +19,6 @@
 #include "vfs/access/held_snapshot.h"
 #include "vfs/database/backup.h"
 #include "vfs/file/backup_file.h"
-#include "vfs/os/database_path.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
 namespace dqlite::extension {
@@ -234,7 +234,7 @@ Result<std::string> check_backup_target(const std::string& path) {
   }
   const std::string parent = resolved;
   std::string target = (parent == "/" ? "" : parent) + "/" + name;
-  const std::string root = vfs::locate_database(target).directory;
+  const std::string root = base::locate_database(target).directory;
   DQLITE_TRY_VALUE(bool is_node, vfs::posix_files().exists(root + "/" + kNodeDirectory));
   if (is_node || (parent + "/").find(std::string("/") + kNodeDirectory + "/") != std::string::npos) {
     return Status(Code::kRefused,

@@ -108,7 +108,7 @@ Status import_selected_files(const std::string& directory) {
 }  // namespace
 
 Status import_at_start(const std::string& directory) {
-  const vfs::Path node = vfs::locate_with_environment(vfs::resolved_path(directory) / vfs::kNodeOnly);
+  const base::Path node = vfs::locate_with_environment(vfs::resolved_path(directory) / vfs::kNodeOnly);
   const bool was_member = is_stored_member(node.directory);
 
   Status imported = import_selected_files(node.directory);

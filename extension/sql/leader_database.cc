@@ -290,7 +290,7 @@ std::optional<RemoteFailure> LeaderDatabase::run(const std::optional<std::string
   if (std::optional<RemoteFailure> found = obstacle(request)) return found;
   if (has_fence()) {
     const Status stored = vfs::await_files(own_->connection->options().write_timeout_ms);
-    if (!stored.is_ok()) return RemoteFailure{vfs::kNotCommitted, stored.message()};
+    if (!stored.is_ok()) return RemoteFailure{codec::kNotCommitted, stored.message()};
   }
   const Clock::time_point deadline = Clock::now() + target_.timeout;
   while (true) {
@@ -300,7 +300,7 @@ std::optional<RemoteFailure> LeaderDatabase::run(const std::optional<std::string
 
     // The client protocol reports a fenced transaction like a change of the leader.
     const Status fence = has_fence() ? run_on_node(kFenceCommand).status() : Status::ok();
-    if (fence.code() == Code::kNotCommitted) return RemoteFailure{vfs::kNotCommitted, fence.message()};
+    if (fence.code() == Code::kNotCommitted) return RemoteFailure{codec::kNotCommitted, fence.message()};
     std::this_thread::sleep_for(kBetweenAttempts);
   }
 }
@@ -344,11 +344,11 @@ RemoteFailure LeaderDatabase::failure_of(const Status& status) {
                                   ? " (earlier statements took effect, except those of an open transaction)"
                                   : "";
   if (is_lost && was_asked_ && may_write_ && !may_be_retried(status)) {
-    return {vfs::kLeadershipLost,
+    return {codec::kLeadershipLost,
             status.message() +
                 "; the statement may or may not have taken effect, so check before you retry it" + earlier};
   }
-  if (is_lost && !(code == 0 && was_asked_)) return {vfs::kNoQuorum, status.message() + earlier};
+  if (is_lost && !(code == 0 && was_asked_)) return {codec::kNoQuorum, status.message() + earlier};
   if (code == 0) return {result_code(status), status.message() + earlier};
   std::string message =
       script_timeout_ ? explained_for_ctl(code, status.message()) : explained(status.message(), false);
@@ -376,7 +376,7 @@ std::optional<RemoteFailure> LeaderDatabase::finish() {
     const std::optional<bool> was_open = roll_back();
     if (!was_open) {
       return RemoteFailure{
-          vfs::kLeadershipLost,
+          codec::kLeadershipLost,
           "connection to the leader lost before it confirmed the end of the transaction; the transaction may or "
           "may not have taken effect, so check before you retry it"};
     }

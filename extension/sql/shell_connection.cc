@@ -15,7 +15,7 @@ namespace {
 constexpr std::chrono::milliseconds kShellPollInterval{50};
 
 RemoteFailure not_connected() {
-  return {vfs::kNotLeader, "the connection to the leader was lost"};
+  return {codec::kNotLeader, "the connection to the leader was lost"};
 }
 
 }  // namespace
@@ -36,7 +36,7 @@ std::optional<RemoteFailure> ShellConnection::connect(sqlite3* handle, std::stri
   const uint64_t code = node_ == nullptr ? 0 : node_->failure_code();
   const bool is_final = code != 0 && code != kNotLeaderFailure && code != SQLITE_BUSY;
   close();
-  return RemoteFailure{is_final ? SQLITE_ERROR : vfs::kNoQuorum, opened.message()};
+  return RemoteFailure{is_final ? SQLITE_ERROR : codec::kNoQuorum, opened.message()};
 }
 
 Status ShellConnection::open(const std::string& member, const raft::tls::Security& security,
@@ -124,8 +124,8 @@ RemoteFailure ShellConnection::failure_of(const Status& status) {
 
   const std::string leader = node_->name();
   close();
-  if (code == kOutcomeUnknown) return {vfs::kLeadershipLost, status.message()};
-  return {vfs::kNotLeader, leader + " cannot serve as the leader any more: " + status.message()};
+  if (code == kOutcomeUnknown) return {codec::kLeadershipLost, status.message()};
+  return {codec::kNotLeader, leader + " cannot serve as the leader any more: " + status.message()};
 }
 
 RemoteFailure ShellConnection::failure_after_interrupt(const Statement& statement) {
@@ -134,7 +134,7 @@ RemoteFailure ShellConnection::failure_after_interrupt(const Statement& statemen
   // The leader completes a statement whose RETURNING clause has produced rows.
   if (statement.has_rows) {
     close();
-    return {vfs::kLeadershipLost, "interrupted while the rows were arriving"};
+    return {codec::kLeadershipLost, "interrupted while the rows were arriving"};
   }
 
   // Within a transaction, SQLite may report an interrupt after it has completed the statement.

@@ -3,9 +3,9 @@
 // It never reconnects or repeats a statement by itself, because another connection would lack the transaction. After a failure
 // with one of the first three codes below, it is closed, and the leader rolls back an open transaction.
 //
-//   vfs::kNotLeader        the statement had no effect, and another leader may be able to run it
-//   vfs::kLeadershipLost   the statement was sent, and its outcome is unknown
-//   vfs::kNoQuorum         `connect` has found no leader
+//   codec::kNotLeader        the statement had no effect, and another leader may be able to run it
+//   codec::kLeadershipLost   the statement was sent, and its outcome is unknown
+//   codec::kNoQuorum         `connect` has found no leader
 //   SQLITE_INTERRUPT       the statement was cancelled; if it writes, an open transaction was rolled back
 //
 // All other codes are the leader's. Called on the thread of one SQLite connection.

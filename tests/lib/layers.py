@@ -15,7 +15,7 @@ import sys
 
 FOLDERS = {
     "codec": ("codec/base", "codec/base/text", "codec/base/threads", "codec/base/io", "codec/base/system", "codec/base/net",
-              "codec/base/log", "codec"),
+              "codec/base/log", "codec", "codec/node"),
     "raft": ("raft/core", "raft/log", "raft/tls", "raft/net", "raft", "raft/loop", "raft/recovery", "raft/pipeline",
              "raft/membership", "raft/locks", "raft/bootstrap", "raft/node"),
     "vfs": ("vfs/os", "vfs/pages", "vfs/file", "vfs/lock", "vfs/database", "vfs/commit", "vfs/replica", "vfs/link", "vfs/access",
@@ -64,10 +64,6 @@ HEADERS_FOR_PROGRAMS = {
     "vfs/options/path_values.h",
     "vfs/options/settings.h",
     "vfs/options/similar_names.h",
-    "vfs/os/database_path.h",
-    "vfs/os/paged_databases.h",
-    "vfs/os/scratch_directory.h",
-    "vfs/sqlite/result_codes.h",
 }
 
 

@@ -950,7 +950,7 @@ mutation("node directory: the keys are relative to the node's directory", "exten
          "options.single->files_exclude, directory));", "options.single->files_exclude, node_directory_of(options)));",
          process_test="test_machines_with_both_layouts_work_together")
 mutation("node directory: an empty one gets a second node", "extension/programs/common/node_place.cc",
-         "if (!vfs::has_node(database_directory) && !has_left_store) return", "if (!has_left_store) return",
+         "if (!base::has_node(database_directory) && !has_left_store) return", "if (!has_left_store) return",
          process_test="test_an_existing_node_stays_until_it_is_moved_as_advised")
 mutation("node directory: a tool creates a second node beside a running launcher", "extension/programs/run/node_directory.cc",
          "  codec::announce_separate_node(database_directory_of(options));\n", "",

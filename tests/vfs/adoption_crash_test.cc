@@ -88,7 +88,7 @@ TEST(AdoptionCrash, B8_an_adoption_stopped_at_any_call_is_completed_by_the_next_
         {
           const auto file = *process.files.open(path, true);
           CHECK_TRUE(file->write(0, content) && file->sync() &&
-                     process.files.sync_directory(split_path(path).directory));
+                     process.files.sync_directory(base::split_path(path).directory));
         }
         disk.crash_at(call);
         const Status adopted = process.adopt(name);

@@ -105,16 +105,16 @@ class Writer {
     for (;;) {
       int code = attempt(way, transfer);
       if (sqlite3_get_autocommit(sql_.handle()) == 0) sql_.attempt("ROLLBACK");
-      if (code == kLeadershipLost) return Outcome::kUnknown;
+      if (code == codec::kLeadershipLost) return Outcome::kUnknown;
       if (code == SQLITE_OK) return way == 5 ? Outcome::kRefused : Outcome::kCommitted;
       if (code == SQLITE_NOMEM && way == 5)
         return Outcome::kRefused;  // its ROLLBACK has found unconfirmed reads
       int primary = code & 0xff;
-      if (primary != SQLITE_BUSY && code != kNotCommitted && code != kNotLeader) {
+      if (primary != SQLITE_BUSY && code != codec::kNotCommitted && code != codec::kNotLeader) {
         bank_.complaints.add("a transfer failed with " + std::to_string(code) + ": " + sql_.message());
         return Outcome::kRefused;
       }
-      if (code == kNotCommitted && pick(2) == 0) return Outcome::kRefused;
+      if (code == codec::kNotCommitted && pick(2) == 0) return Outcome::kRefused;
       std::this_thread::yield();
     }
   }

@@ -68,11 +68,11 @@ void write_on(MixedWork& shared, int writer) {
       const int code = sql.attempt(text);
       if (sqlite3_get_autocommit(sql.handle()) == 0) sql.attempt("ROLLBACK");
       if (code == SQLITE_OK) outcome = MixedOutcome::kCommitted;
-      if (code == kLeadershipLost) outcome = MixedOutcome::kUnknown;
+      if (code == codec::kLeadershipLost) outcome = MixedOutcome::kUnknown;
       if (outcome != MixedOutcome::kRefused) break;
-      if ((code & 0xff) == SQLITE_BUSY || code == kNotLeader) continue;
-      if (code == kNotCommitted && random() % 2 == 0) continue;
-      if (code == kNotCommitted) break;
+      if ((code & 0xff) == SQLITE_BUSY || code == codec::kNotLeader) continue;
+      if (code == codec::kNotCommitted && random() % 2 == 0) continue;
+      if (code == codec::kNotCommitted) break;
       std::lock_guard lock(shared.mutex);
       shared.complaints += text + ": " + std::to_string(code) + " " + sql.message() + "\n";
       break;

@@ -5,9 +5,9 @@
 #include <deque>
 #include <vector>
 
+#include "codec/base/io/database_path.h"
 #include "codec/command.h"
 #include "vfs/database/backup.h"
-#include "vfs/os/database_path.h"
 #include "vfs/pages/spill_file.h"
 
 namespace dqlite::vfs {
@@ -19,7 +19,7 @@ bool is_path_of(Files& files, const std::string& path, const FileInfo& file) {
 }
 
 Result<std::string> find_moved_file(Files& files, const std::string& directory, const FileInfo& file) {
-  const bool descends = includes_subdirectories(directory);
+  const bool descends = base::includes_subdirectories(directory);
   for (std::deque<std::string> left{directory}; !left.empty(); left.pop_front()) {
     const Result<std::vector<std::string>> names = files.list(left.front());
     if (!names) continue;
@@ -50,7 +50,7 @@ Result<bool> complete_moved_file(Files& files, Database& database, const std::st
   if (replaced) replaced = files.rename(backup, path);
   if (!replaced) (void)files.remove(backup);
   DQLITE_TRY(replaced);
-  DQLITE_TRY(files.sync_directory(split_path(path).directory));
+  DQLITE_TRY(files.sync_directory(base::split_path(path).directory));
   return true;
 }
 

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <string_view>
 
-#include "vfs/os/database_path.h"
+#include "codec/base/io/database_path.h"
 
 namespace dqlite::vfs {
 namespace {
@@ -27,7 +27,7 @@ Status refuse_other_node(const std::string& path) {
 
 Status mark_subdirectories(Files& files, const std::string& directory, bool are_included) {
   bool has_changed = false;
-  for (const char* marker : kSubdirectoryMarkers) {
+  for (const char* marker : base::kSubdirectoryMarkers) {
     const std::string path = directory + marker;
     DQLITE_TRY_VALUE(const bool exists, files.exists(path));
     if (exists == are_included) continue;
@@ -75,7 +75,8 @@ Status DirectoryTree::make_subdirectories(const std::string& path) {
   const Paths subdirectories = subdirectories_of(path);
   DQLITE_TRY_VALUE(const Modes existing, examine(subdirectories));
   if (existing.size() == subdirectories.size()) return Status::ok();
-  DQLITE_TRY_VALUE(uint32_t mode, below_.mode_at(split_path(subdirectories[existing.size()]).directory));
+  DQLITE_TRY_VALUE(uint32_t mode,
+                   below_.mode_at(base::split_path(subdirectories[existing.size()]).directory));
   for (size_t i = existing.size(); i < subdirectories.size(); i++) {
     mode &= ~uint32_t{S_ISVTX | S_IWOTH};
     if (const MutexLock lock(mutex_); modes_.contains(subdirectories[i])) mode = modes_[subdirectories[i]];

@@ -19,7 +19,7 @@
 
 namespace dqlite::vfs {
 
-// Creates or removes the marker files of vfs/os/database_path.h, durably.
+// Creates or removes the marker files of codec/base/io/database_path.h, durably.
 Status mark_subdirectories(Files& files, const std::string& directory, bool are_included);
 
 class DirectoryTree final : public Files {

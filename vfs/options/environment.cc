@@ -113,19 +113,20 @@ std::filesystem::path unresolved_database() {
 
 // True if the node of `directory` has the databases that DQLITE_DATABASE names.
 bool is_named_node(const std::string& directory) {
-  if (has_node(directory) && is_same_directory(unresolved_database().parent_path(), directory)) return true;
-  return is_same_directory(locate_database(named_database().replace_filename(kNodeOnly)).directory,
+  if (base::has_node(directory) && is_same_directory(unresolved_database().parent_path(), directory))
+    return true;
+  return is_same_directory(base::locate_database(named_database().replace_filename(kNodeOnly)).directory,
                            directory);
 }
 
 // Splits `path` at the directory `wanted`. The directory is empty if `path` is elsewhere, or has a nearer node.
-Path split_below(const std::filesystem::path& wanted, const std::string& path) {
+base::Path split_below(const std::filesystem::path& wanted, const std::string& path) {
   bool is_wanted = false;
-  Path found = split_at_nearest(path, [&](const std::string& directory) {
+  base::Path found = base::split_at_nearest(path, [&](const std::string& directory) {
     is_wanted = is_same_directory(wanted, directory);
-    return is_wanted || has_node(directory);
+    return is_wanted || base::has_node(directory);
   });
-  return is_wanted ? found : Path();
+  return is_wanted ? found : base::Path();
 }
 
 }  // namespace
@@ -182,19 +183,19 @@ std::filesystem::path named_database() {
 bool environment_names(const std::string& path) {
   if (!environment_names_databases()) return false;
   const std::filesystem::path wanted = unresolved_database();
-  const Path file = split_path(path);
+  const base::Path file = base::split_path(path);
   // The program may take its path from the same env file, with the same carriage return at its end.
   if (wanted.has_filename() && clean_value(wanted.filename().native()) != clean_value(file.name))
     return false;
   if (is_same_directory(wanted.parent_path(), file.directory)) return true;
-  return !wanted.has_filename() && (wants_subdirectories() || includes_subdirectories(wanted)) &&
+  return !wanted.has_filename() && (wants_subdirectories() || base::includes_subdirectories(wanted)) &&
          !split_below(wanted.parent_path(), normal_path(path)).directory.empty();
 }
 
-Path locate_with_environment(const std::string& path) {
-  Path located = locate_database(path);
-  if (!wants_subdirectories() || has_node(located.directory)) return located;
-  Path below = split_below(named_database().parent_path(), path);
+base::Path locate_with_environment(const std::string& path) {
+  base::Path located = base::locate_database(path);
+  if (!wants_subdirectories() || base::has_node(located.directory)) return located;
+  base::Path below = split_below(named_database().parent_path(), path);
   return below.directory.empty() ? located : below;
 }
 

@@ -14,10 +14,10 @@
 #include <string>
 #include <string_view>
 
+#include "codec/base/io/database_path.h"
 #include "codec/base/status.h"
 #include "codec/fence.h"
 #include "vfs/options/settings.h"
-#include "vfs/os/database_path.h"
 
 namespace dqlite::vfs {
 
@@ -34,7 +34,7 @@ std::filesystem::path given_database();
 // True if DQLITE_DATABASE names the file `path`. If that file is a link, it is not followed.
 bool environment_names(const std::string& path);
 // Like locate_database, but DQLITE_SUBDIRECTORIES counts even before the node exists.
-Path locate_with_environment(const std::string& path);
+base::Path locate_with_environment(const std::string& path);
 // Returns all variables DQLITE_* but DQLITE_DATABASE.
 Settings environment_variables();
 // Returns the variables that count for the node of `directory`.

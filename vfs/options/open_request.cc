@@ -94,7 +94,7 @@ Status check_modes(const char* file_name) {
 
 Status check_name(const std::string& name) {
   constexpr size_t kMaxFileNameBytes = NAME_MAX - std::string_view("-journal").size();
-  if (const size_t size = split_path(name).name.size(); size > kMaxFileNameBytes) {
+  if (const size_t size = base::split_path(name).name.size(); size > kMaxFileNameBytes) {
     return {Code::kInvalid, "database name too long: the file name of '" + name + "' has " +
                                 std::to_string(size) +
                                 " bytes, which leaves no room for the ending -journal; use at most " +
@@ -108,7 +108,7 @@ Status check_name(const std::string& name) {
               (is_side_file ? "SQLite reserves the endings -journal and -wal" : codec::kDatabaseNameRule)};
 }
 
-void add_environment(const Path& path, bool node_runs, UriParameters& uri) {
+void add_environment(const base::Path& path, bool node_runs, UriParameters& uri) {
   Settings variables = environment_of(path.directory);
   std::erase_if(variables, [&](const auto& variable) {
     // A node that runs may have these from the URI of an earlier open, which comes first.
@@ -156,7 +156,7 @@ Status naming_variable(const Status& status, const OpenRequest& request) {
   return status;
 }
 
-Result<OpenRequest> read_open_request(const char* file_name, const Path& path, bool node_runs) {
+Result<OpenRequest> read_open_request(const char* file_name, const base::Path& path, bool node_runs) {
   if (is_mistaken_uri(file_name)) return mistaken_uri(file_name);
   OpenRequest request;
   request.path = path;

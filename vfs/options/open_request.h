@@ -8,9 +8,9 @@
 #include <string>
 #include <string_view>
 
+#include "codec/base/io/database_path.h"
 #include "codec/base/status.h"
 #include "codec/fence.h"
-#include "vfs/os/database_path.h"
 
 namespace dqlite::vfs {
 
@@ -53,7 +53,7 @@ struct OpenParameters {
 constexpr std::string_view kNodeOnly = "dqlite-node";
 
 struct OpenRequest {
-  Path path;
+  base::Path path;
   OpenParameters parameters;
   uint32_t page_size = 0;  // 0: any
   bool linearizable = false;
@@ -81,6 +81,6 @@ Status naming_variable(const Status& status, const OpenRequest& request);
 
 // Reads the name that xOpen gets from SQLite, and the environment. `node_runs`: that of `path`, which is where
 // the file belongs, in this process. kInvalid: the message says what is wrong.
-Result<OpenRequest> read_open_request(const char* file_name, const Path& path, bool node_runs);
+Result<OpenRequest> read_open_request(const char* file_name, const base::Path& path, bool node_runs);
 
 }  // namespace dqlite::vfs

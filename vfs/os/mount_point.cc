@@ -7,8 +7,8 @@
 #include <charconv>
 #include <string_view>
 
+#include "codec/base/io/database_path.h"
 #include "codec/base/io/node_files.h"
-#include "vfs/os/database_path.h"
 
 namespace dqlite::vfs {
 namespace {
@@ -59,7 +59,7 @@ std::string path_of_mount(std::string_view line) {
 }
 
 std::string right_mount_for(const std::string& path) {
-  const Path file = locate_database(path);
+  const base::Path file = base::locate_database(path);
   return "mount a directory that contains " + file.name + " at " + file.directory +
          ", as in -v ./data:" + file.directory;
 }
@@ -70,7 +70,7 @@ bool is_mount_point(const std::string& path) {
   const std::string of_file = mount_id_of(path);
   if (of_file.empty()) return false;
 
-  const std::string of_directory = mount_id_of(split_path(path).directory + "/.");
+  const std::string of_directory = mount_id_of(base::split_path(path).directory + "/.");
   return !of_directory.empty() && of_directory != of_file;
 }
 

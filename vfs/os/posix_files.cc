@@ -12,11 +12,11 @@
 #include <optional>
 #include <string_view>
 
+#include "codec/base/io/database_path.h"
 #include "codec/base/io/descriptor_table.h"
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/posix_io.h"
 #include "codec/file_store.h"
-#include "vfs/os/database_path.h"
 #include "vfs/os/descriptor_cache.h"
 #include "vfs/os/files.h"
 #include "vfs/os/posix_file.h"
@@ -27,8 +27,8 @@ namespace {
 constexpr mode_t kMode = 0644;  // SQLite's for a new database; the umask applies
 
 bool is_file_store_path(const std::string& path) {
-  const Path file = split_path(path);
-  return codec::is_file_store(file.name) && has_node(file.directory);
+  const base::Path file = base::split_path(path);
+  return codec::is_file_store(file.name) && base::has_node(file.directory);
 }
 
 // A store is private from the start, because a descriptor outlasts a chmod. NodePermissions adds the node's other users.
@@ -55,7 +55,7 @@ int open_truncated(const std::string& path) {
 
 // Only the two directories of a node stay open, or its subdirectories would take their place in the cache.
 std::shared_ptr<const base::OpenDirectory> open_for_sync(const std::string& path) {
-  if (path.ends_with("/dqlite-node") || has_node(path)) return base::open_directory(path);
+  if (path.ends_with("/dqlite-node") || base::has_node(path)) return base::open_directory(path);
   const int descriptor = base::open_file(path, O_RDONLY | O_DIRECTORY);
   if (descriptor < 0) return nullptr;
   return base::close_unless_owned(descriptor,

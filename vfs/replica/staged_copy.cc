@@ -4,10 +4,10 @@
 #include <string_view>
 #include <utility>
 
+#include "codec/base/io/database_path.h"
 #include "codec/checksum.h"
 #include "codec/page.h"
 #include "vfs/file/file_lock.h"
-#include "vfs/os/database_path.h"
 #include "vfs/replica/database_directory.h"
 #include "vfs/replica/snapshot_header.h"
 #include "vfs/replica/stray_files.h"
@@ -308,7 +308,7 @@ Status StagedCopy::install_identical(Database& database, Deadline deadline) {
   }
 
   // The transfer has planned no space for a copy.
-  const std::string directory = split_path(path_).directory;
+  const std::string directory = base::split_path(path_).directory;
   const SpaceEstimate space(pages_bytes(target_) + install_bytes(), files_->free_bytes(directory));
   if (space.is_short() && !files_->may_compress(directory))
     return space.shortage(directory, "copying the plain file " + target_.name);

@@ -9,6 +9,7 @@
 #include <string_view>
 #include <utility>
 
+#include "codec/base/io/database_path.h"
 #include "codec/base/log/check_evidence.h"
 #include "codec/base/log/log_queue.h"
 #include "codec/base/text/quoting.h"
@@ -17,7 +18,6 @@
 #include "vfs/file/file_header.h"
 #include "vfs/file/file_lock.h"
 #include "vfs/file/move_aside.h"
-#include "vfs/os/database_path.h"
 
 namespace dqlite::vfs {
 namespace {
@@ -86,7 +86,7 @@ Status StrayFiles::load() {
   std::set<std::string> prefixes;
   for (const SharedDatabase& database : catalog_.list().databases) {
     if (codec::is_in_subdirectory(database->name()))
-      prefixes.insert(split_path(database->name()).directory + "/");
+      prefixes.insert(base::split_path(database->name()).directory + "/");
   }
   // In a directory that cannot be listed, an open still finds the candidate of its database.
   for (const std::string& prefix : prefixes) (void)load_directory(prefix);
@@ -97,7 +97,7 @@ Status StrayFiles::load() {
 
 Status StrayFiles::load_directory(const std::string& prefix) {
   DQLITE_TRY_VALUE(const std::vector<std::string> entries,
-                   files_.list(split_path(directory_ + "/" + prefix).directory));
+                   files_.list(base::split_path(directory_ + "/" + prefix).directory));
   for (const std::string& entry : entries) {
     const std::string name = prefix + entry;
     if (name.ends_with(kCandidateSuffix)) resume(name.substr(0, name.size() - kCandidateSuffix.size()));
@@ -150,7 +150,7 @@ Status StrayFiles::complete_move(const std::string& name) {
   const std::string path = directory_ + "/" + name;
   const std::string candidate = candidate_path(path);
   note_candidate(name);
-  DQLITE_TRY(files_.sync_directory(split_path(path).directory));
+  DQLITE_TRY(files_.sync_directory(base::split_path(path).directory));
   Status moved = move_side_files(files_, path, candidate);
   if (!moved && move_side_files(files_, candidate, path)) (void)files_.rename_new(candidate, path);
   return moved;
@@ -356,7 +356,7 @@ Status StrayFiles::remove_candidate(const std::string& name, const DatabaseFile&
   (void)files_.copy_owner(file.path(), directory_ + "/" + name);
   for (const char* suffix : kSideFiles) DQLITE_TRY(files_.remove(file.path() + suffix));
   DQLITE_TRY(files_.remove(file.path()));
-  return files_.sync_directory(split_path(file.path()).directory);
+  return files_.sync_directory(base::split_path(file.path()).directory);
 }
 
 // A connection to a moved file still looks for its journal under the old name. Unless it finds RESERVED on its file,

@@ -5,8 +5,8 @@
 #include <thread>
 
 #include "codec/command.h"
+#include "codec/node/paged_databases.h"
 #include "vfs/access/held_write_lock.h"
-#include "vfs/os/paged_databases.h"
 #include "vfs/sqlite/stock_recovery.h"
 
 namespace dqlite::vfs {
@@ -95,7 +95,7 @@ Status Adopter::adopt(const OpenRequest& request, int timeout_ms) {
   } running{*this, name};
 
   if (!is_needed(name)) return Status::ok();
-  DQLITE_TRY(check_not_paged(node_.directory(), name));
+  DQLITE_TRY(codec::check_not_paged(node_.directory(), name));
   DQLITE_TRY(node_.databases().check_name(name));
   set_.strays().find_in_subdirectory(name);
   if (!request.is_import) complete_moved_files(node_.databases());

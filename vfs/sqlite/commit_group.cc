@@ -170,7 +170,7 @@ int CommitGroup::confirm_leadership() {
   }
   if (status) return SQLITE_OK;
   return handle_.fail(
-      kNotCommitted,
+      codec::kNotCommitted,
       "the transaction made no changes, but its reads may be stale because the leader could not confirm "
       "its leadership: " +
           status.message());
@@ -188,7 +188,7 @@ int CommitGroup::commit_early(const PlainDatabases& plain) {
   }
   if (!plain.hide_error) return SQLITE_OK;
   return handle_.fail(
-      kNotCommitted,
+      codec::kNotCommitted,
       "transaction not committed: it writes to several non-replicated databases and several replicated "
       "databases, which cannot be rolled back together; open a replicated database as main, or write to "
       "fewer databases in one transaction");

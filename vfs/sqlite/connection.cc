@@ -304,11 +304,11 @@ int Connection::move_snapshot() {
   pass_on_log_lines();  // messages of the node's threads, for sqlite3_log
   if (access_.node->successor() != nullptr) {
     if (const Status moved = follow_node(); moved.reason() == Reason::kDropped)
-      return handle_.fail(kDropped, moved.message());
+      return handle_.fail(codec::kDropped, moved.message());
   }
   if (access_.node->is_retired()) {
     return handle_.fail(
-        kSnapshotLost,
+        codec::kSnapshotLost,
         "the node of " + access_.node->directory() +
             " has moved from this process to another process and is not reachable there yet; retry the read");
   }
@@ -335,7 +335,8 @@ int Connection::move_snapshot() {
 int Connection::check_available() {
   const Status served = lock_.has_seen_drop() ? dropped_error(name()) : access_.state->availability();
   if (served) return SQLITE_OK;
-  return handle_.fail(served.reason() == Reason::kDropped ? kDropped : kSnapshotLost, served.message());
+  return handle_.fail(served.reason() == Reason::kDropped ? codec::kDropped : codec::kSnapshotLost,
+                      served.message());
 }
 
 // Waits until the node has what a new transaction has to see.
@@ -356,7 +357,7 @@ int Connection::wait_until_current() {
     return SQLITE_OK;  // SQLite is shown no data, and statements that need any are refused
   const Status status = access_.node->read_barrier(deadline());
   // After SQLITE_BUSY the busy handler would repeat the whole wait again and again.
-  return status ? SQLITE_OK : handle_.fail(kReadUnconfirmed, "read=linearizable: " + status.message());
+  return status ? SQLITE_OK : handle_.fail(codec::kReadUnconfirmed, "read=linearizable: " + status.message());
 }
 
 // Moves to the node that this process runs by now, or is a guest of. The databases of one transaction stay
@@ -413,7 +414,7 @@ void Connection::fail_unconfirmed() {
   // The error comes first, because the message needs memory.
   force_step_error(handle());
   has_forced_error_ = true;
-  handle_.fail(kNotCommitted,
+  handle_.fail(codec::kNotCommitted,
                "transaction not committed: it read changes to " + name() +
                    " from an earlier transaction that failed or timed out, which SQLite reports as "
                    "'out of memory'; discard its rows and constraint errors, and retry it");
@@ -502,7 +503,7 @@ int Connection::check_blob_lock() {
   // A failed statement would roll the blob back, whose close would then succeed. The close itself may still commit.
   if (is_inside_step() || is_inside_reset()) return SQLITE_OK;
 
-  return handle_.fail(kNotCommitted,
+  return handle_.fail(codec::kNotCommitted,
                       "transaction not committed: the write lock of " + name() +
                           " was lost while a blob was open; close the blob, and write it again");
 }
@@ -647,8 +648,9 @@ void Connection::write_failed(int code) const noexcept {
 // True if an unchecked commit that has failed with `code` ends this process. The caller must then kill it.
 bool Connection::may_end_process(int code) const {
   // A program that ignores the errors of plain SQLite, such as a full disk, behaves as it does without replication.
-  const bool is_of_replication = code == kNotCommitted || code == kLeadershipLost || code == kNodeFailed ||
-                                 code == kSnapshotLost || code == SQLITE_BUSY_SNAPSHOT ||
+  const bool is_of_replication = code == codec::kNotCommitted || code == codec::kLeadershipLost ||
+                                 code == codec::kNodeFailed || code == codec::kSnapshotLost ||
+                                 code == SQLITE_BUSY_SNAPSHOT ||
                                  (code == SQLITE_FULL && write_.is_too_large());
   if (!is_of_replication || !is_inside_reset()) return false;
 

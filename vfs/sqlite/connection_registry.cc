@@ -44,19 +44,19 @@ std::vector<Connection*> ConnectionRegistry::siblings_of(const Connection& conne
   return of(connection.handle(), false, &connection);
 }
 
-bool ConnectionRegistry::has_inherited(const Path& path) {
+bool ConnectionRegistry::has_inherited(const base::Path& path) {
   const MutexLock lock(all_connections.mutex);
   return std::any_of(
       all_connections.list.begin(), all_connections.list.end(), [&](const Connection* connection) {
-        const Path& own = connection->request().path;
+        const base::Path& own = connection->request().path;
         return connection->is_inherited() && own.name == path.name && own.directory == path.directory;
       });
 }
 
-bool ConnectionRegistry::has_writer(const Path& path) {
+bool ConnectionRegistry::has_writer(const base::Path& path) {
   const MutexLock lock(all_connections.mutex);
   return std::ranges::any_of(all_connections.list, [&](const Connection* connection) {
-    const Path& own = connection->request().path;
+    const base::Path& own = connection->request().path;
     return connection->has_written() && !connection->is_inherited() && own.name == path.name &&
            own.directory == path.directory;
   });

@@ -6,13 +6,13 @@
 
 #include <vector>
 
+#include "codec/base/io/database_path.h"
 #include "codec/base/threads/mutex.h"
 #include "vfs/os/sqlite_api.h"
 
 namespace dqlite::vfs {
 
 class Connection;
-struct Path;
 
 class ConnectionRegistry {
  public:
@@ -25,9 +25,9 @@ class ConnectionRegistry {
   // The other databases of the same handle. Usually there is none, and then nothing is allocated.
   static std::vector<Connection*> siblings_of(const Connection& connection);
   // True if a connection to that file is inherited.
-  static bool has_inherited(const Path& path);
+  static bool has_inherited(const base::Path& path);
   // True if an open connection of this process has written to that file.
-  static bool has_writer(const Path& path);
+  static bool has_writer(const base::Path& path);
   // True if the calling thread is inside an ATTACH or VACUUM of a handle that has a replicated database.
   // SQLite opens the new file with the main database's VFS (attach.c), although nobody asked for that [V-C1].
   static bool inside_attach();

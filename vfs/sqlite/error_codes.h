@@ -6,8 +6,8 @@
 #include <string>
 
 #include "codec/base/status.h"
+#include "codec/result_codes.h"
 #include "vfs/os/sqlite_api.h"
-#include "vfs/sqlite/result_codes.h"
 
 namespace dqlite::vfs {
 

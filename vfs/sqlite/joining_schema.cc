@@ -86,8 +86,9 @@ int JoiningSchema::refuse() {
   if (handle_.is_interrupted()) return handle_.fail_interrupted();
 
   const Status there = access_.state->has_state();
-  return handle_.fail(
-      kNoQuorum, there ? "this node has only just received its data; retry the statement" : there.message());
+  return handle_.fail(codec::kNoQuorum, there
+                                            ? "this node has only just received its data; retry the statement"
+                                            : there.message());
 }
 
 // Shows SQLite a schema version, or with 0 the database as it is. SQLite reads page 1 again only if the

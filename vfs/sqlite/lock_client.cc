@@ -274,15 +274,16 @@ void LockClient::begin_write(const WriteGrant& grant) {
 int LockClient::refuse(const Status& reason) {
   release();
   has_seen_drop_ |= reason.reason() == Reason::kDropped;
-  if (has_seen_drop_) return handle_.fail(kDropped, reason.message());
+  if (has_seen_drop_) return handle_.fail(codec::kDropped, reason.message());
   switch (reason.code()) {
     case Code::kNoQuorum:
-      return handle_.fail(kNoQuorum, reason.message());
+      return handle_.fail(codec::kNoQuorum, reason.message());
     case Code::kFull:
       return handle_.fail(SQLITE_FULL, reason.message());
     default:
-      return handle_.fail(failure_class(reason.code()) == FailureClass::kFatal ? kNodeFailed : kNotLeader,
-                          reason.message());
+      return handle_.fail(
+          failure_class(reason.code()) == FailureClass::kFatal ? codec::kNodeFailed : codec::kNotLeader,
+          reason.message());
   }
 }
 

@@ -24,7 +24,7 @@ off_t mark_offset(const std::string& name) {
                             2);
 }
 
-std::string note_path_of(const Path& database) {
+std::string note_path_of(const base::Path& database) {
   return marks_path(database.directory) + "-" + std::to_string(mark_offset(database.name));
 }
 
@@ -49,7 +49,7 @@ bool OpenMark::is_enabled(const std::string& directory) {
 }
 
 // The lock is tested first, because a connection leaves its note before it unlocks.
-bool OpenMark::is_set(const Path& database) {
+bool OpenMark::is_set(const base::Path& database) {
   struct flock range = mark_range(F_WRLCK, mark_offset(database.name), 1);
   const int marks = base::open_file(marks_path(database.directory), O_RDONLY | O_NOFOLLOW);
   if (marks < 0) return true;
@@ -58,11 +58,11 @@ bool OpenMark::is_set(const Path& database) {
   return is_locked || base::inode_at(note_path_of(database)) != 0;
 }
 
-void OpenMark::clear(const Path& database) {
+void OpenMark::clear(const base::Path& database) {
   ::unlink(note_path_of(database).c_str());
 }
 
-OpenMark::OpenMark(const Path& database) {
+OpenMark::OpenMark(const base::Path& database) {
   if (!is_enabled(database.directory)) return;
   database_path_ = database.directory + "/" + database.name;
   note_path_ = note_path_of(database);

@@ -22,12 +22,12 @@ class OpenMark {
   static bool is_enabled(const std::string& directory);
   // True if a connection has the database open, or had it open after its file was deleted. Also true if the system
   // cannot tell.
-  static bool is_set(const Path& database);
+  static bool is_set(const base::Path& database);
   // Forgets the connections that were open after the file was deleted.
-  static void clear(const Path& database);
+  static void clear(const base::Path& database);
 
   // Does nothing unless marks are enabled.
-  explicit OpenMark(const Path& database);
+  explicit OpenMark(const base::Path& database);
   ~OpenMark();
   OpenMark(const OpenMark&) = delete;
   OpenMark& operator=(const OpenMark&) = delete;

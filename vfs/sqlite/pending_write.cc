@@ -246,7 +246,7 @@ int PendingWrite::end_phase_two() {
   // After a change of hosts, the snapshot never shows that its base was committed, although this transaction was.
   note_answer();
   transaction_.early_mark.reset();
-  return std::exchange(transaction_.outcome, std::nullopt).value_or(kNotCommitted);
+  return std::exchange(transaction_.outcome, std::nullopt).value_or(codec::kNotCommitted);
 }
 
 // If the transaction is still sealed, COMMIT_PHASETWO never came, because SQLite has rolled it back.

@@ -44,7 +44,7 @@ struct ReportedFiles {
 };
 
 std::string node_directory_for(const std::filesystem::path& database) {
-  return locate_database(database).directory + "/dqlite-node";
+  return base::locate_database(database).directory + "/dqlite-node";
 }
 
 // True if `file` is beside the named file, or below the named directory.
@@ -56,7 +56,7 @@ bool is_near(const std::filesystem::path& file, const std::filesystem::path& nam
 // Says what `named` stands for, to explain why `file` is not replicated.
 std::string scope_of(const std::filesystem::path& named, const std::string& file) {
   if (named.has_filename() || !is_near(file, named)) return named;
-  const std::string nearest = split_at_nearest(file, has_node).directory;
+  const std::string nearest = base::split_at_nearest(file, base::has_node).directory;
   if (nearest.size() > named.native().size())
     return named.string() + ", but " + nearest + " has a node of its own";
   return "only the files directly in " + named.string() + "; add --subdirectories or DQLITE_SUBDIRECTORIES=1";
@@ -104,7 +104,7 @@ Status check_other_vfs(const char* path, const char* vfs_name) {
   const bool wants_plain = asked != nullptr && std::string_view(asked) == "unix";
   if (!environment_names(path)) {
     // A URI with subdirectories=1, or an import of the directory, selects the file, too.
-    if (wants_plain && has_node(locate_database(path).directory)) note_plain_file(path);
+    if (wants_plain && base::has_node(base::locate_database(path).directory)) note_plain_file(path);
     return Status::ok();
   }
 

@@ -167,11 +167,11 @@ int SqliteHandle::fail_commit(const Status& status) {
     case Code::kFull:
       return fail(SQLITE_FULL, status.message());
     case Code::kUnknown:
-      return fail(kLeadershipLost, status.message());
+      return fail(codec::kLeadershipLost, status.message());
     case Code::kNotCommitted:
-      return fail(kNotCommitted, status.message());
+      return fail(codec::kNotCommitted, status.message());
     case Code::kPoisoned:
-      return fail(kNodeFailed, status.message());
+      return fail(codec::kNodeFailed, status.message());
     default:
       return fail(SQLITE_IOERR_READ, status.message());
   }

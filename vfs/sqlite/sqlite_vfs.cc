@@ -96,7 +96,7 @@ int guarded_io(sqlite3_file* file, Function&& function) noexcept {
   return guarded([&] {
     const Status status = reopen_inherited(handle);
     if (status) return SQLITE_OK;
-    const int code = status.reason() == Reason::kDropped ? kDropped : SQLITE_IOERR;
+    const int code = status.reason() == Reason::kDropped ? codec::kDropped : SQLITE_IOERR;
     report_error(handle, code, status.message());
     return code;
   });
@@ -210,7 +210,7 @@ int main_shm_lock(sqlite3_file* file, int offset, int count, int flags) {
   if (connection(file).is_inherited()) {
     if (connection(file).shm_lock_inherited(offset, flags)) return SQLITE_OK;
     if (const int rc = reopen_or_report(connection(file).handle()); rc != SQLITE_OK)
-      return rc == kDropped ? rc : SQLITE_IOERR_SHMLOCK;
+      return rc == codec::kDropped ? rc : SQLITE_IOERR_SHMLOCK;
   }
   const int rc = guarded([&] { return connection(file).shm_lock(offset, count, flags); });
   if (rc != SQLITE_OK && (rc & 0xff) != SQLITE_BUSY) connection(file).keep_error(rc);
@@ -305,7 +305,7 @@ constexpr sqlite3_io_methods kWalMethods = {1,
 
 // --- names ---
 
-bool is_known_to_node(const Path& database) {
+bool is_known_to_node(const base::Path& database) {
   const std::shared_ptr<NodeAccess> node = node_provider->find(database.directory);
   return node != nullptr && node->knows(database.name);
 }
@@ -319,10 +319,10 @@ bool belongs_to_database(const char* path, std::string_view suffix) {
 }
 
 // A running node keeps its databases even if its `dqlite-node` was deleted.
-Path locate(const std::string& path) {
-  Path running = node_provider->split_at_node(path);
-  return is_known_to_node(running) &&
-                 (!codec::is_in_subdirectory(running.name) || !has_node(split_path(path).directory))
+base::Path locate(const std::string& path) {
+  base::Path running = node_provider->split_at_node(path);
+  return is_known_to_node(running) && (!codec::is_in_subdirectory(running.name) ||
+                                       !base::has_node(base::split_path(path).directory))
              ? running
              : locate_with_environment(path);
 }
@@ -342,7 +342,7 @@ bool is_passed_on(const char* name) {
 Status open_main(const char* name, sqlite3_file* file, int flags, int attempts = 3) {
   DQLITE_TRY_VALUE(std::unique_ptr<KeyProbe> key_probe, KeyProbe::open(name));
   note_replicated_open(name);
-  const Path path = locate(name);
+  const base::Path path = locate(name);
   DQLITE_TRY_VALUE(OpenRequest request, read_open_request(name, path, node_provider->runs(path.directory)));
   request.is_read_only = (flags & SQLITE_OPEN_READONLY) != 0;
   bool create = (flags & SQLITE_OPEN_CREATE) != 0;
@@ -465,11 +465,11 @@ Status check_link(const std::string& name, const std::string& target) {
   if (name == target || normal_path(name) == target) return Status::ok();
 
   // The target is examined last. Both paths may lead to one directory, in which another process is creating the node.
-  const std::string directory = split_path(name).directory;
-  const bool is_next_to_node = has_node(directory);
-  const Path meant = locate_with_environment(normal_path(name));
-  const Path reached = locate_with_environment(target);
-  if (codec::is_in_subdirectory(reached.name) || has_node(reached.directory)) return Status::ok();
+  const std::string directory = base::split_path(name).directory;
+  const bool is_next_to_node = base::has_node(directory);
+  const base::Path meant = locate_with_environment(normal_path(name));
+  const base::Path reached = locate_with_environment(target);
+  if (codec::is_in_subdirectory(reached.name) || base::has_node(reached.directory)) return Status::ok();
 
   if (is_next_to_node) {
     return {Code::kRefused,
@@ -521,8 +521,8 @@ Result<OpenedNode> open_node(const std::string& directory) {
   const std::unique_ptr<const char, decltype(free_name)> name(
       sqlite3_create_filename(path.c_str(), "", "", 0, nullptr));
   if (name == nullptr) throw std::bad_alloc();
-  const Path located{locate_with_environment(resolved_path(directory) / kNodeOnly).directory,
-                     std::string(kNodeOnly)};
+  const base::Path located{locate_with_environment(resolved_path(directory) / kNodeOnly).directory,
+                           std::string(kNodeOnly)};
   DQLITE_TRY_VALUE(const OpenRequest request,
                    read_open_request(name.get(), located, node_provider->runs(located.directory)));
   Result<OpenedNode> node = node_provider->open(request, true);
@@ -536,7 +536,7 @@ bool prepare_kill() {
 bool is_replicated_here(const char* path) {
   return belongs_to_database(path, "") ||
          node_provider->has_ended_node_with(std::string(without_mark(path))) ||
-         (base::fork_generation != 0 && ConnectionRegistry::has_inherited(locate_database(path)));
+         (base::fork_generation != 0 && ConnectionRegistry::has_inherited(base::locate_database(path)));
 }
 
 bool is_replicated_wal(const char* name) {

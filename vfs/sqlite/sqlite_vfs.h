@@ -38,7 +38,7 @@ class NodeProvider {
   // Returns the node of `directory`; null if this process has not opened it.
   virtual std::shared_ptr<NodeAccess> find(const std::string& directory) = 0;
   // Splits a path at the nearest directory whose node this process has opened, or else at its last slash.
-  virtual Path split_at_node(const std::string& path) { return locate_database(path); }
+  virtual base::Path split_at_node(const std::string& path) { return base::locate_database(path); }
   // True if this process has opened the node that is in `directory` now, and not only an earlier one.
   virtual bool runs(const std::string& directory) { return find(directory) != nullptr; }
   // True if `path` is a database of a node that this process has ended because it was unused.

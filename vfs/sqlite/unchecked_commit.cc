@@ -75,7 +75,7 @@ void replace_unchecked_note(const std::string& path, const std::string& details)
 
 }  // namespace
 
-void log_first_unchecked_commit(sqlite3* handle, const Path& database) noexcept {
+void log_first_unchecked_commit(sqlite3* handle, const base::Path& database) noexcept {
   static constinit std::atomic<bool> has_logged{false};
   static constinit std::atomic<uint64_t> commits{0};
   if (!base::is_logging() || has_logged || handle == nullptr || !commits_with_row(handle)) return;
@@ -111,7 +111,8 @@ bool is_failure_unchecked(sqlite3* handle) {
   return has_written_row && (steps_other_statement || !steps_past_row());
 }
 
-void report_unchecked_failure(sqlite3* handle, const Path& database, int code, bool ends_process) noexcept {
+void report_unchecked_failure(sqlite3* handle, const base::Path& database, int code,
+                              bool ends_process) noexcept {
   const int saved_errno = errno;  // for sqlite3_system_errno()
   try {
     const std::string cause = code == SQLITE_IOERR_NOMEM ? "out of memory" : last_error(handle);

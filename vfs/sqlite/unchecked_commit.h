@@ -13,20 +13,21 @@
 
 #include <string>
 
-#include "vfs/os/database_path.h"
+#include "codec/base/io/database_path.h"
 #include "vfs/os/sqlite_api.h"
 
 namespace dqlite::vfs {
 
 // Called after a successful commit. Writes the first unchecked commit of this process to the event log.
-void log_first_unchecked_commit(sqlite3* handle, const Path& database) noexcept;
+void log_first_unchecked_commit(sqlite3* handle, const base::Path& database) noexcept;
 
 // Called when an error ends a write transaction. True if the application has a row of a statement that writes, or closes
 // a blob, and no step will return the error.
 bool is_failure_unchecked(sqlite3* handle);
 // Reports such an error on standard error, in the event log and in the node's warning. Waits half a second at most for the
 // output. With `ends_process`, it then kills this process.
-void report_unchecked_failure(sqlite3* handle, const Path& database, int code, bool ends_process) noexcept;
+void report_unchecked_failure(sqlite3* handle, const base::Path& database, int code,
+                              bool ends_process) noexcept;
 
 // Returns the warning of the node of `directory`, or an empty text. Any thread.
 std::string unchecked_commit_warning(const std::string& directory);

@@ -11,16 +11,16 @@
 #include <string_view>
 #include <utility>
 
-#include "codec/base/text/name_list.h"
+#include "codec/base/text/lists.h"
 #include "codec/checksum.h"
 #include "codec/command.h"
+#include "codec/node/paged_databases.h"
 #include "codec/page.h"
 #include "vfs/file/file_header.h"
 #include "vfs/file/move_aside.h"
 #include "vfs/options/environment.h"
 #include "vfs/options/open_request.h"
 #include "vfs/options/parameter_names.h"
-#include "vfs/os/paged_databases.h"
 #include "vfs/replica/stray_files.h"
 
 namespace dqlite::vfs {
@@ -49,7 +49,7 @@ bool is_named_like_database(const std::string& name) {
 bool is_named_like_copy(const std::string& name) {
   if (is_named_like_database(name)) return false;
 
-  const std::string file = lower_case(split_path(name).name);
+  const std::string file = lower_case(base::split_path(name).name);
   for (size_t dot = file.find('.'); dot != std::string::npos; dot = file.find('.', dot + 1)) {
     const size_t end = file.find_first_not_of("abcdefghijklmnopqrstuvwxyz", dot + 1);
     if (std::ranges::count(kCopyExtensions, file.substr(dot + 1, end - dot - 1)) != 0) return true;
@@ -197,7 +197,7 @@ class FileSearch {
     if (!std::filesystem::is_regular_file(path, ignored)) return false;
 
     const Result<uint64_t> size = size_of_data(path, false);
-    return size.is_ok() && *size != 0 && !has_node(locate_database(path).directory);
+    return size.is_ok() && *size != 0 && !base::has_node(base::locate_database(path).directory);
   }
 
   void add_if_data(const std::string& name, const std::string& path, bool is_expected) {
@@ -211,7 +211,7 @@ class FileSearch {
   const Selection& selection_;
   const IsRecorded is_recorded_;
   const Cancel must_end_;
-  const std::map<std::string, std::string> paged_ = paged_databases(selection_.directory);
+  const std::map<std::string, std::string> paged_ = codec::paged_databases(selection_.directory);
   std::vector<std::string> prefixes_;  // the directories that are still to be searched, such as "acme/"
   std::map<std::string, UnreplicatedFile> found_;
   std::vector<Status> failures_;
@@ -223,14 +223,14 @@ Selection selection_of(const std::string& directory, const std::string& opened, 
   Selection selection{directory};
   if (codec::is_database_name(opened)) selection.names.insert(opened);
 
-  const bool descends = has_subdirectories || includes_subdirectories(directory);
+  const bool descends = has_subdirectories || base::includes_subdirectories(directory);
   if (!environment_names_databases()) {
     if (descends) selection.scope = Selection::Scope::kSubdirectories;
     return selection;
   }
 
   if (const std::filesystem::path named = named_database(); named.has_filename()) {
-    const std::string name = locate_database(named).name;
+    const std::string name = base::locate_database(named).name;
     if (environment_names(directory + "/" + name)) selection.names.insert(name);
   } else if (environment_names(directory + "/any")) {
     const bool names_subdirectories = descends || environment_names(directory + "/dqlite-node/any");
@@ -265,7 +265,7 @@ bool is_import_ordered(const std::string& directory) {
 }
 
 void note_plain_file(const std::string& path) {
-  const Path file = locate_database(path);
+  const base::Path file = base::locate_database(path);
   const Result<std::shared_ptr<DataFile>> note =
       posix_files().create_new(plain_note_path(file.directory, file.name));
   if (note.status().code() == Code::kNotFound)

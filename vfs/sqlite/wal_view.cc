@@ -287,7 +287,7 @@ int WalView::copy_frame(const PageImage& frame, uint32_t page_count, const WalPo
 int WalView::fail_lost_frame() {
   if (view_.mark.is_proposed() && !is_lost_) return handle_.fail_commit(base_is_lost());
   return handle_.fail(
-      kSnapshotLost,
+      codec::kSnapshotLost,
       "read snapshot lost: this node's copy of " + access_.write->name() +
           " was replaced by a newer one, or the process that ran the node exited; retry the read");
 }
@@ -302,7 +302,8 @@ int WalView::read_frame(const PageImage& frame, std::span<uint8_t> page) {
 int WalView::read_file(uint32_t page_number, std::span<uint8_t> page) {
   const Status status = access_.state->read_file(view_, page_number, page);
   if (status) return SQLITE_OK;
-  return handle_.fail(status.code() == Code::kBusy ? kSnapshotLost : SQLITE_IOERR_READ, status.message());
+  return handle_.fail(status.code() == Code::kBusy ? codec::kSnapshotLost : SQLITE_IOERR_READ,
+                      status.message());
 }
 
 int WalView::read_by_number(uint32_t page_number, std::span<uint8_t> page) {

@@ -2,9 +2,9 @@
 
 #include <climits>
 
+#include "codec/base/io/database_path.h"
 #include "codec/base/io/node_files.h"
 #include "codec/base/log/log_queue.h"
-#include "vfs/os/database_path.h"
 #include "vfs/os/files.h"
 
 namespace dqlite::extension {
@@ -15,7 +15,7 @@ constexpr const char* kInnerNodeNote = "/dqlite-node/inner-node";
 
 // Returns the nearest directory above `directory` that has a node, or an empty text.
 std::string outer_directory_of(const std::string& directory) {
-  return directory == "/" ? "" : vfs::split_at_nearest(directory, vfs::has_node).directory;
+  return directory == "/" ? "" : base::split_at_nearest(directory, base::has_node).directory;
 }
 
 // Returns an empty text unless the node of `inner` is marked.

@@ -2,9 +2,9 @@
 
 #include <set>
 
+#include "codec/base/io/database_path.h"
 #include "codec/base/log/log_queue.h"
 #include "vfs/options/open_request.h"
-#include "vfs/os/database_path.h"
 #include "vfs/os/launcher.h"
 #include "vfs/os/mount_point.h"
 
@@ -38,7 +38,7 @@ vfs::Selection selection_with_pending(const std::string& directory) {
   using Scope = vfs::Selection::Scope;
   vfs::Selection selection = vfs::selection_of(directory);
   if (selection.scope == Scope::kNames && is_import_pending(directory))
-    selection.scope = vfs::includes_subdirectories(directory) ? Scope::kSubdirectories : Scope::kDirectory;
+    selection.scope = base::includes_subdirectories(directory) ? Scope::kSubdirectories : Scope::kDirectory;
   return selection;
 }
 

@@ -6,8 +6,8 @@
 #include "codec/base/text/quoting.h"
 #include "codec/command.h"
 #include "codec/fields.h"
+#include "codec/node/paged_databases.h"
 #include "extension/node/health/node_condition.h"
-#include "vfs/os/paged_databases.h"
 
 namespace dqlite::extension {
 namespace {
@@ -202,7 +202,7 @@ ReservedFiles::Progress ReservedFiles::own_progress(const std::string& name) {
   vfs::Adopter* adopter = adopter_;
   if (adopter != nullptr && adopter->is_committing(name)) return Progress::kCommitting;
   if (is_replicated(name)) return Progress::kReplicated;
-  if ((has_file || has_candidate) && vfs::check_not_paged(databases_.paths().directory, name).is_ok())
+  if ((has_file || has_candidate) && codec::check_not_paged(databases_.paths().directory, name).is_ok())
     return Progress::kPlain;
 
   if (self) reservations_.release(name, *self);
@@ -255,7 +255,7 @@ Result<Bytes> ReservedFiles::answer(ByteView question) {
     return Status(Code::kInvalid, "malformed question about a reserved database name");
   if (tag == kFileStateTag) return write_fields(own_state(name));
   if (tag == kPagedNameTag) {
-    DQLITE_TRY(vfs::check_not_paged(databases_.paths().directory, name));
+    DQLITE_TRY(codec::check_not_paged(databases_.paths().directory, name));
     vfs::Adopter* adopter = adopter_;
     return write_fields(adopter != nullptr && adopter->is_committing(name));
   }

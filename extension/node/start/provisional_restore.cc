@@ -54,7 +54,7 @@ Status take_restored_file(const vfs::NodePaths& paths, const VerifiedFile& verif
     return {Code::kRefused, "cannot start the node: another program is changing " + path + "; try again"};
 
   raft::Disk& disk = raft::posix_disk();
-  const vfs::Path file = vfs::split_path(path);
+  const base::Path file = base::split_path(path);
   if (!is_kept) return raft::remove_file(disk, file.directory, file.name);
 
   DQLITE_TRY(disk.rename(path, restored_path(paths.node_directory, verified.record.database)));

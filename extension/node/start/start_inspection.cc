@@ -174,7 +174,7 @@ std::string selected_name_in(const std::string& directory) {
   const std::filesystem::path selected = vfs::named_database();
   if (!selected.has_filename()) return "";
 
-  const vfs::Path path = vfs::locate_with_environment(selected);
+  const base::Path path = vfs::locate_with_environment(selected);
   return path.directory == directory ? path.name : "";
 }
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "codec/base/text/name_list.h"
+#include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
 #include "extension/node/start/remembered_parameters.h"
 #include "raft/net/address.h"

@@ -5,12 +5,12 @@
 
 #include <filesystem>
 
+#include "codec/base/io/database_path.h"
 #include "codec/base/io/node_files.h"
 #include "codec/base/text/quoting.h"
 #include "codec/file_store.h"
 #include "vfs/options/path_values.h"
 #include "vfs/options/settings.h"
-#include "vfs/os/database_path.h"
 
 namespace dqlite::launcher {
 namespace {
@@ -57,7 +57,7 @@ Status check_node_has_moved(const std::string& database_directory, const std::st
                             const std::string& lock) {
   using base::shell_word;
   const std::string failure = "cannot use the node directory " + node_directory + ": ";
-  if (vfs::has_node(database_directory) && vfs::has_node(node_directory)) {
+  if (base::has_node(database_directory) && base::has_node(node_directory)) {
     return {Code::kRefused,
             failure + database_directory +
                 " has a node too; move dqlite-node and dqlite-files out of the directory whose node is "
@@ -65,9 +65,9 @@ Status check_node_has_moved(const std::string& database_directory, const std::st
   }
 
   const std::string store = "/" + codec::file_store_name(lock);
-  const bool has_left_store = vfs::has_node(node_directory) && base::inode_at(node_directory + store) == 0 &&
+  const bool has_left_store = base::has_node(node_directory) && base::inode_at(node_directory + store) == 0 &&
                               base::inode_at(database_directory + store) != 0;
-  if (!vfs::has_node(database_directory) && !has_left_store) return Status::ok();
+  if (!base::has_node(database_directory) && !has_left_store) return Status::ok();
 
   return {Code::kRefused, failure + (has_left_store ? "the node's store" : "the node") + " is in " +
                               database_directory + "; " + (has_left_store ? "" : "omit the option, or ") +

@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
+#include "codec/base/io/database_path.h"
 #include "codec/base/text/quoting.h"
 #include "extension/programs/ctl/terminal/wording.h"
-#include "vfs/os/database_path.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -145,9 +145,9 @@ std::string advice_for_extra(const Subcommand& subcommand, const launcher::Comma
   if (!line.values.contains("node") && !line.values.contains("database") &&
       subcommand.node != Subcommand::Node::kOptional) {
     for (auto word = arguments.rbegin(); word != arguments.rend(); ++word) {
-      const std::string directory = vfs::split_path(*word).directory;
+      const std::string directory = base::split_path(*word).directory;
       if (looks_like_address(*word)) return "did you mean --node " + base::shell_word(*word) + "?";
-      if (vfs::has_node(*word) || (vfs::has_node(directory) && word->find(' ') == std::string::npos) ||
+      if (base::has_node(*word) || (base::has_node(directory) && word->find(' ') == std::string::npos) ||
           (arguments.size() == 1 && word->find_first_of("/.") != std::string::npos))
         return "did you mean --database " + base::shell_word(*word) + "?";
     }

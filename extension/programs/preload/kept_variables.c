@@ -117,8 +117,9 @@ static int find_directory_of_node(const char* database, struct stat* directory) 
 /* Returns 1 if both values of DQLITE_DATABASE name the same node, by whatever path. Allocates nothing. */
 static int is_same_node(const char* one, const char* other) {
   struct stat first, second;
-  return strcmp(one, other) == 0 || (find_directory_of_node(one, &first) && find_directory_of_node(other, &second) &&
-                                     first.st_dev == second.st_dev && first.st_ino == second.st_ino);
+  return strcmp(one, other) == 0 ||
+         (find_directory_of_node(one, &first) && find_directory_of_node(other, &second) &&
+          first.st_dev == second.st_dev && first.st_ino == second.st_ino);
 }
 
 /* Env files leave white space and quotes around a value, and the program may read its path from the same file. */
@@ -150,7 +151,7 @@ static int wants_subdirectories(void) {
   return 0;
 }
 
-/* Returns 1 if `path` is named because of subdirectories=1. See vfs/os/database_path.h. */
+/* Returns 1 if `path` is named because of subdirectories=1. See codec/base/io/database_path.h. */
 static int is_named_below(const char* database, const char* path) {
   struct stat node, found;
   const int is_wanted = wants_subdirectories();
@@ -190,8 +191,8 @@ int is_named_database(const char* path) {
   /* dqlite-run has resolved the links, including one whose target does not exist yet. A child may name another file. */
   const char* resolved = kept_value("DQLITE_WATCHED");
   char target[PATH_MAX];
-  return is_named_by(database, path) || (realpath(database, target) ? is_named_by(target, path)
-                                                                     : resolved && is_named_by(resolved, path));
+  return is_named_by(database, path) ||
+         (realpath(database, target) ? is_named_by(target, path) : resolved && is_named_by(resolved, path));
 }
 
 int is_near_named_database(const char* path) {

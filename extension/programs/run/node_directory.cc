@@ -7,6 +7,7 @@
 #include <cstring>
 #include <filesystem>
 
+#include "codec/base/io/database_path.h"
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/standard_streams.h"
 #include "codec/base/text/quoting.h"
@@ -14,7 +15,6 @@
 #include "codec/separate_node.h"
 #include "extension/programs/common/node_place.h"
 #include "vfs/options/path_values.h"
-#include "vfs/os/database_path.h"
 
 namespace dqlite::launcher {
 namespace {
@@ -60,7 +60,7 @@ Status create_durably(const std::filesystem::path& directory) {
 
 Status check_node_directory(const Options& options, bool is_paged) {
   const std::string beside = database_directory_of(options);
-  if (is_paged && options.node_directory.empty() && !vfs::has_node(beside)) {
+  if (is_paged && options.node_directory.empty() && !base::has_node(beside)) {
     return {
         Code::kRefused,
         "a database that is stored page by page requires --node-directory: a program that archives or replaces "
@@ -85,7 +85,7 @@ Status check_node_directory(const Options& options, bool is_paged) {
   DQLITE_TRY(check_node_has_moved(beside, directory,
                                   options.single ? options.single->name : codec::kDefaultLockName));
   DQLITE_TRY(check_volumes(beside, directory));
-  if (vfs::has_node(directory)) return Status::ok();
+  if (base::has_node(directory)) return Status::ok();
 
   if (::access(nearest_existing(directory).c_str(), W_OK | X_OK) != 0) return cannot_create(directory);
 

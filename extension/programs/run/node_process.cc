@@ -17,6 +17,7 @@
 #include <thread>
 
 #include "codec/base/clock.h"
+#include "codec/base/io/database_path.h"
 #include "codec/base/text/utf8.h"
 #include "codec/file_store.h"
 #include "extension/programs/common/installed_files.h"
@@ -30,7 +31,6 @@
 #include "extension/sql/claim_function.h"
 #include "vfs/options/path_values.h"
 #include "vfs/options/settings.h"
-#include "vfs/os/database_path.h"
 
 namespace dqlite::launcher {
 namespace {
@@ -188,8 +188,8 @@ Status run_node(const std::string& database, const std::string& extension) {
   raise_descriptor_limit();
   const int until = watch_ending_signals();
   // At a first start, or in a shell, a missing address is more likely a mistake.
-  const bool may_wait =
-      is_started_as_service() && vfs::has_node(vfs::locate_database(vfs::without_links(database)).directory);
+  const bool may_wait = is_started_as_service() &&
+                        base::has_node(base::locate_database(vfs::without_links(database)).directory);
   if (may_wait && !(await_own_address("listen", until) && await_own_address("http", until)))
     return Status::ok();
 

@@ -5,13 +5,13 @@
 #include <cerrno>
 #include <cstdlib>
 
+#include "codec/base/io/database_path.h"
 #include "codec/cluster_lock.h"
+#include "codec/node/paged_databases.h"
 #include "extension/programs/common/rollback_journal.h"
 #include "extension/programs/run/files/unreached_database.h"
 #include "extension/programs/run/first_import.h"
 #include "vfs/options/path_values.h"
-#include "vfs/os/database_path.h"
-#include "vfs/os/paged_databases.h"
 
 namespace dqlite::launcher {
 
@@ -47,13 +47,13 @@ Status check_paged_file(const Options& options) {
 }
 
 std::string export_node_database(const Options& options, Paging paging) {
-  const vfs::Path path = vfs::locate_database(vfs::without_links(options.database));
+  const base::Path path = base::locate_database(vfs::without_links(options.database));
   const std::string directory = node_directory_of(options);
   std::string store;
   if (paging != Paging::kOff) {
     store = codec::file_store_name(options.single->name);
   } else if (options.program.empty()) {
-    store = vfs::paged_databases(directory)[path.name];
+    store = codec::paged_databases(directory)[path.name];
     if (store.empty() && has_separate_node(options)) store = codec::file_store_name(codec::kDefaultLockName);
   }
   if (store.empty() && !wants_import())
@@ -67,10 +67,10 @@ std::string export_node_database(const Options& options, Paging paging) {
 }
 
 bool export_program_database(const Options& options, Paging paging) {
-  const vfs::Path path = vfs::locate_database(vfs::without_links(options.database));
+  const base::Path path = base::locate_database(vfs::without_links(options.database));
   const bool is_plain = paging == Paging::kRequired ||
                         (paging == Paging::kPreferred &&
-                         vfs::read_paged_list(path.directory, options.single->name).contains(path.name));
+                         codec::read_paged_list(path.directory, options.single->name).contains(path.name));
   if (is_plain) {
     ::unsetenv("DQLITE_DATABASE");
   } else {

@@ -6,6 +6,7 @@
 #include <sstream>
 #include <string_view>
 
+#include "codec/base/io/database_path.h"
 #include "codec/base/text/quoting.h"
 #include "extension/archive/settings/settings.h"
 #include "extension/programs/common/command_line.h"
@@ -16,7 +17,6 @@
 #include "vfs/options/parameter_values.h"
 #include "vfs/options/path_values.h"
 #include "vfs/options/similar_names.h"
-#include "vfs/os/database_path.h"
 
 namespace dqlite::launcher {
 namespace {
@@ -213,9 +213,9 @@ void warn_of_values(const CommandLine& line, const vfs::Settings& inherited, Opt
   }
   const std::string directory = node_directory_of(options);
   if (line.values.contains("join") && !line.values.contains("listen") && !inherited.contains("listen") &&
-      !vfs::has_node(directory))
+      !base::has_node(directory))
     options.warnings.emplace_back("--join requires an address for this node; add --listen HOST:PORT");
-  if ((line.values.contains("join") || inherited.contains("join")) && !vfs::has_node(directory))
+  if ((line.values.contains("join") || inherited.contains("join")) && !base::has_node(directory))
     warn_of_renaming_link(options);
 }
 
@@ -316,7 +316,7 @@ Status read_unit_options(const CommandLine& line, Options& options) {
 }  // namespace
 
 std::string database_directory_of(const Options& options) {
-  return vfs::locate_database(vfs::without_links(options.database)).directory;
+  return base::locate_database(vfs::without_links(options.database)).directory;
 }
 
 std::string node_directory_of(const Options& options) {

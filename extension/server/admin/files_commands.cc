@@ -5,9 +5,9 @@
 
 #include "codec/checksum.h"
 #include "codec/fields.h"
+#include "codec/node/paged_databases.h"
 #include "extension/node/file_stores.h"
 #include "vfs/options/path_values.h"
-#include "vfs/os/paged_databases.h"
 
 namespace dqlite::extension {
 namespace {
@@ -92,7 +92,7 @@ Result<SqlRows> describe_for_files(LocalNode& node, const CommandCall& call) {
   facts.databases.emplace_back(codec::FilesFacts::kEndOfReserved);
 
   // A leader also knows the names that other members have tried to create.
-  const auto paged = vfs::paged_databases(node.directory());
+  const auto paged = codec::paged_databases(node.directory());
   for (const vfs::SharedDatabase& database : node.databases().all()) {
     if (database->id() != 0 || !paged.contains(database->name())) facts.databases.push_back(database->name());
   }

@@ -5,7 +5,7 @@
 #include <filesystem>
 #include <list>
 
-#include "codec/base/text/name_list.h"
+#include "codec/base/text/lists.h"
 #include "codec/command.h"
 #include "extension/archive/archiver.h"
 #include "extension/archive/restore_plan.h"
@@ -81,7 +81,7 @@ Result<SqlRows> checkpoint_cluster(LocalNode& node, const CommandCall& call) {
 Result<SqlRows> drop_named_database(LocalNode& node, const CommandCall& call) {
   const std::filesystem::path given = text_at(call.arguments, 0);
   std::error_code ignored;
-  const vfs::Path path = vfs::split_at_nearest(given, [&](const std::string& directory) {
+  const base::Path path = base::split_at_nearest(given, [&](const std::string& directory) {
     return given.is_absolute() && std::filesystem::equivalent(directory, node.directory(), ignored);
   });
   const std::string name = path.directory.empty() ? given.string() : path.name;

@@ -12,11 +12,11 @@ namespace {
 // Translates the codes of this VFS into those of Canonical's dqlite.
 uint64_t code_for_clients(int code) {
   switch (code) {
-    case vfs::kNotLeader:
-    case vfs::kNoQuorum:
-    case vfs::kNotCommitted:
+    case codec::kNotLeader:
+    case codec::kNoQuorum:
+    case codec::kNotCommitted:
       return kNotLeaderFailure;
-    case vfs::kLeadershipLost:
+    case codec::kLeadershipLost:
       return kOutcomeUnknown;
     default:
       return static_cast<uint64_t>(code);
@@ -24,8 +24,8 @@ uint64_t code_for_clients(int code) {
 }
 
 bool is_of_this_vfs(int code) {
-  return code == vfs::kLeadershipLost || code == vfs::kNodeFailed || code == vfs::kSnapshotLost ||
-         code == vfs::kReadUnconfirmed || code == vfs::kDropped ||
+  return code == codec::kLeadershipLost || code == codec::kNodeFailed || code == codec::kSnapshotLost ||
+         code == codec::kReadUnconfirmed || code == codec::kDropped ||
          code_for_clients(code) != static_cast<uint64_t>(code);
 }
 
@@ -48,20 +48,20 @@ int result_code(const Status& status) {
     case Code::kOk:
       return SQLITE_OK;
     case Code::kNotLeader:
-      return vfs::kNotLeader;
+      return codec::kNotLeader;
     case Code::kNoQuorum:
-      return vfs::kNoQuorum;
+      return codec::kNoQuorum;
     case Code::kUnknown:
-      return vfs::kLeadershipLost;
+      return codec::kLeadershipLost;
     case Code::kNotCommitted:
-      return vfs::kNotCommitted;
+      return codec::kNotCommitted;
     case Code::kFull:
       return SQLITE_FULL;
     case Code::kCorrupt:
     case Code::kIo:
     case Code::kUnsupported:
     case Code::kPoisoned:
-      return vfs::kNodeFailed;
+      return codec::kNodeFailed;
     case Code::kInvalid:
     case Code::kRefused:
     case Code::kNotFound:
@@ -76,7 +76,7 @@ int result_code(const Status& status) {
 
 codec::ClientFailure failure_of(sqlite3* handle) {
   int code = sqlite3_extended_errcode(handle);
-  if (code == SQLITE_NOMEM && has_forced_error(handle)) code = vfs::kNotCommitted;
+  if (code == SQLITE_NOMEM && has_forced_error(handle)) code = codec::kNotCommitted;
   // SQLite has no text for codes that it does not know.
   const std::string message = is_of_this_vfs(code) || code == SQLITE_CANTOPEN ? vfs::last_error(handle) : "";
   if (code == SQLITE_OK) return {SQLITE_INTERRUPT, "interrupted"};

@@ -442,12 +442,12 @@ std::shared_ptr<vfs::NodeAccess> NodeRegistry::find(const std::string& directory
   return {entry, entry->access()};
 }
 
-vfs::Path NodeRegistry::split_at_node(const std::string& path) {
-  const vfs::Path found = vfs::split_at_nearest(path, [this](const std::string& directory) {
+base::Path NodeRegistry::split_at_node(const std::string& path) {
+  const base::Path found = base::split_at_nearest(path, [this](const std::string& directory) {
     const MutexLock lock(mutex_);
     return current(directory) != nullptr;
   });
-  return found.directory.empty() ? vfs::split_path(path) : found;
+  return found.directory.empty() ? base::split_path(path) : found;
 }
 
 bool NodeRegistry::runs(const std::string& directory) {
@@ -483,11 +483,11 @@ bool NodeRegistry::exit_stops_node() {
 }
 
 bool NodeRegistry::has_ended_node_with(const std::string& path) {
-  const vfs::Path found = vfs::split_at_nearest(path, [&](const std::string& directory) {
+  const base::Path found = base::split_at_nearest(path, [&](const std::string& directory) {
     const MutexLock lock(mutex_);
     return ended_.had_database(directory, path.substr(directory.size() + 1));
   });
-  return !found.directory.empty() && vfs::has_node(found.directory);
+  return !found.directory.empty() && base::has_node(found.directory);
 }
 
 NodeEntry& NodeRegistry::entry_of(const vfs::NodeAccess& access) {

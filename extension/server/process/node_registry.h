@@ -29,7 +29,7 @@ class NodeRegistry : public vfs::NodeProvider {
   // do not wait for each other.
   Result<vfs::OpenedNode> open(const vfs::OpenRequest& request, bool create) override;
   std::shared_ptr<vfs::NodeAccess> find(const std::string& directory) override;
-  vfs::Path split_at_node(const std::string& path) override;
+  base::Path split_at_node(const std::string& path) override;
   bool runs(const std::string& directory) override;
   bool has_ended_node_with(const std::string& path) override;
   bool prepare_kill() override;

@@ -86,7 +86,7 @@ class ReferenceTest(ScratchTest):
         self.assertEqual(set(names("URI parameters", "parameter")), parameters())
 
     def test_the_error_codes_are_those_of_the_code(self):
-        text = (REPOSITORY / "vfs" / "sqlite" / "result_codes.h").read_text()
+        text = (REPOSITORY / "codec" / "result_codes.h").read_text()
         defined = {(PRIMARY[primary] | int(extension) << 8, re.sub(r"(?<=[a-z])(?=[A-Z])", "_", name).upper())
                    for name, primary, extension in re.findall(r"int k(\w+)\s*=\s*(SQLITE_\w+) \| \((\d+) << 8\);", text)}
         self.assertTrue(defined)

@@ -74,7 +74,7 @@ TEST(Overdue, B15_a_writer_is_not_told_of_a_duplicate_that_is_then_lost) {
       std::future<int> lost = propose(first);
       std::future<int> repeated = repeat(second, before);
       overwrite();
-      LONGS_EQUAL(kNotCommitted, lost.get());
+      LONGS_EQUAL(codec::kNotCommitted, lost.get());
       LONGS_EQUAL(SQLITE_OK, repeated.get());
       second.run(*before == 0 ? "DELETE FROM t" : "ROLLBACK");
     }
@@ -118,7 +118,7 @@ TEST(Overdue, B15_a_guest_that_is_next_in_the_queue_waits_too) {
   host->write_lock().release(&holder);
   eventually([&] { return host->write_lock().queue_size().owners == 0; });
   overwrite();
-  LONGS_EQUAL(kNotCommitted, lost.get());
+  LONGS_EQUAL(codec::kNotCommitted, lost.get());
   LONGS_EQUAL(SQLITE_OK, repeated.get());
 }
 

@@ -73,7 +73,7 @@ TEST(Parts, A3_leadership_lost_between_any_two_parts_leaves_no_trace) {
     for (int i = 0; i < parts; i++) node->cluster().commit_one();
     node->cluster().lose_leadership(false);
     node->cluster().resume();
-    check_code(kNotCommitted, code);
+    check_code(codec::kNotCommitted, code);
     STRCMP_EQUAL("1000|old\n", sql.rows("SELECT * FROM t").c_str());
     node->cluster().gain_leadership();
     check_at_boundary(*node);
@@ -95,7 +95,7 @@ TEST(Parts, A3_a_new_leader_that_has_the_parts_leaves_no_trace_of_them) {
   node->cluster().commit_one();
   node->cluster().lose_leadership(true);
   node->cluster().resume();
-  check_code(kNotCommitted, code);
+  check_code(codec::kNotCommitted, code);
   node->cluster().gain_leadership();
   STRCMP_EQUAL("1000|old\n", sql.rows("SELECT * FROM t").c_str());
   check_at_boundary(*node);
@@ -125,7 +125,7 @@ TEST(Parts, A11_only_the_closing_entry_can_be_of_unknown_outcome) {
   long_waiter.run(kSchema);
   Sql sql(*node, "app.db", "&timeout=50");
   std::future<int> code = commit_while_paused(*node, sql);
-  check_code(kNotCommitted, code);
+  check_code(codec::kNotCommitted, code);
   STRCMP_CONTAINS("timed out waiting for a majority to confirm one of its parts", sql.message().c_str());
   node->cluster().resume();
   node->cluster().wait_idle();
@@ -135,7 +135,7 @@ TEST(Parts, A11_only_the_closing_entry_can_be_of_unknown_outcome) {
   Sql other(*node, "app.db", "&timeout=1000");
   code = commit_while_paused(*node, other);
   for (int i = 0; i < 6; i++) node->cluster().commit_one();
-  check_code(kLeadershipLost, code);
+  check_code(codec::kLeadershipLost, code);
   node->cluster().resume();
   node->cluster().wait_idle();
   STRCMP_EQUAL("17", long_waiter.value("SELECT count(*) FROM t").c_str());
@@ -150,7 +150,7 @@ TEST(Parts, A11_a_node_that_fails_between_parts_has_certainly_not_committed) {
   std::future<int> code = commit_while_paused(*node, sql);
   node->cluster().commit_one();
   node->storage().failed({Code::kPoisoned, "a test"});
-  check_code(kNotCommitted, code);
+  check_code(codec::kNotCommitted, code);
   STRCMP_CONTAINS("a test", sql.message().c_str());
 }
 
@@ -163,7 +163,7 @@ TEST(Parts, A3_a_part_that_is_refused_ends_the_set_for_everybody) {
     sql.run("INSERT INTO t VALUES(1000, 'old')");
     node->cluster().refuse_proposal(number);
     const int code = sql.attempt(kLarge);
-    CHECK_EQUAL(kNotCommitted, code);
+    CHECK_EQUAL(codec::kNotCommitted, code);
     STRCMP_CONTAINS("handed over", sql.message().c_str());
     node->cluster().wait_idle();
     check_at_boundary(*node);
@@ -185,7 +185,7 @@ TEST(Parts, A3_an_abort_that_is_refused_is_tried_again_with_the_next_entry) {
   unrelated.run(kSchema);
   node->cluster().refuse_proposal(6, 2);  // the last fragment, and the abort
   const int code = sql.attempt(kLarge);
-  CHECK_EQUAL(kNotCommitted, code);
+  CHECK_EQUAL(codec::kNotCommitted, code);
   node->cluster().wait_idle();
   CHECK(node->storage().applier().transaction_boundary().index <
         node->storage().applier().applied_point().index);
@@ -226,7 +226,7 @@ TEST(Parts, B14_several_databases_take_effect_together_or_not_at_all) {
   const std::string two_before = rows(*node, "two.db");
   node->cluster().refuse_proposal(10);
   const int code = sql.attempt(both);
-  CHECK_EQUAL(kNotCommitted, code);
+  CHECK_EQUAL(codec::kNotCommitted, code);
   if (sqlite3_get_autocommit(sql.handle()) == 0) sql.run("ROLLBACK");
   STRCMP_EQUAL(one_before.c_str(), rows(*node).c_str());
   STRCMP_EQUAL(two_before.c_str(), rows(*node, "two.db").c_str());
@@ -272,7 +272,7 @@ TEST(Parts, B5_space_is_left_for_the_checkpoint_of_what_is_on_its_way) {
   CHECK(node->storage().checkpointer().checkpoint_space() >= before + 2 * kPages);
   node->cluster().lose_leadership(false);
   node->cluster().resume();
-  check_code(kNotCommitted, code);
+  check_code(codec::kNotCommitted, code);
   CHECK_EQUAL(before, node->storage().checkpointer().checkpoint_space());
   node->cluster().gain_leadership();
   sql.run(kLarge);
@@ -310,8 +310,8 @@ TEST(Parts, A1_none_goes_out_before_what_it_depends_on_is_committed) {
   CHECK_TRUE(code.wait_for(std::chrono::milliseconds(50)) == std::future_status::timeout);
   node->cluster().resume();
   check_code(SQLITE_OK, first);
-  check_code(kNotCommitted, refused);
-  check_code(kNotCommitted, code);
+  check_code(codec::kNotCommitted, refused);
+  check_code(codec::kNotCommitted, code);
   sql.run(kLarge);
   node->cluster().wait_idle();
   const std::vector<LogEntry> log = node->cluster().log();

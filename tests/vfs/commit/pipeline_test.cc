@@ -48,7 +48,7 @@ TEST(Pipeline, A1_what_was_overwritten_takes_all_that_depended_on_it_and_nobody_
     codes.push_back(propose(*writers.back(), "INSERT INTO t(x) VALUES('lost')"));
   }
   overwrite();
-  for (std::future<int>& code : codes) LONGS_EQUAL(kNotCommitted, code.get());
+  for (std::future<int>& code : codes) LONGS_EQUAL(codec::kNotCommitted, code.get());
   // Frame numbers come again with other pages [B11].
   writers[3]->run("INSERT INTO t(x) VALUES('kept')");
   for (auto& writer : writers) {
@@ -81,10 +81,10 @@ TEST(Pipeline, A1_iii_a_transaction_on_a_lost_tip_can_only_end) {
   other.run("PRAGMA cache_size = 0; BEGIN IMMEDIATE");
   STRCMP_EQUAL("2", other.value("SELECT count(*) FROM t").c_str());
   overwrite();
-  LONGS_EQUAL(kNotCommitted, lost.get());
+  LONGS_EQUAL(codec::kNotCommitted, lost.get());
   one.run("INSERT INTO t(x) VALUES('new')");  // takes the place of the row that `other` has read
   const int code = other.attempt("INSERT INTO t(x) VALUES('on it'); COMMIT");
-  CHECK_EQUAL(kNotCommitted, code);
+  CHECK_EQUAL(codec::kNotCommitted, code);
   if (sqlite3_get_autocommit(other.handle()) == 0) other.run("ROLLBACK");
   STRCMP_EQUAL("committed,new", other.value("SELECT group_concat(x) FROM t").c_str());
   other.run("INSERT INTO t(x) VALUES('again')");
@@ -142,8 +142,8 @@ TEST(Pipeline, A7_a_commit_without_changes_waits_for_what_it_read_and_for_the_le
   query = std::async(std::launch::async, [&] { return other.attempt("COMMIT"); });
   CHECK_TRUE(is_waiting(query));
   overwrite();
-  LONGS_EQUAL(kNotCommitted, first.get());
-  LONGS_EQUAL(kNotCommitted, query.get());
+  LONGS_EQUAL(codec::kNotCommitted, first.get());
+  LONGS_EQUAL(codec::kNotCommitted, query.get());
 }
 
 TEST(Pipeline, A7_a_commit_without_changes_fails_if_what_it_read_was_refused_though_this_node_leads_on) {
@@ -158,8 +158,8 @@ TEST(Pipeline, A7_a_commit_without_changes_fails_if_what_it_read_was_refused_tho
   STRCMP_EQUAL("3", reader.value("SELECT count(*) FROM t").c_str());
   node->cluster().resume();
   LONGS_EQUAL(SQLITE_OK, first.get());
-  LONGS_EQUAL(kNotCommitted, refused.get());
-  CHECK_EQUAL(kNotCommitted, reader.attempt("COMMIT"));
+  LONGS_EQUAL(codec::kNotCommitted, refused.get());
+  CHECK_EQUAL(codec::kNotCommitted, reader.attempt("COMMIT"));
   STRCMP_EQUAL("2", reader.value("SELECT count(*) FROM t").c_str());
 }
 
@@ -187,8 +187,8 @@ TEST(Pipeline, B14_a_transaction_over_two_databases_leaves_both_tips_together) {
   Sql two(*node, "other.db");
   std::future<int> on_it = propose(two, "INSERT INTO u SELECT count(*) FROM u");
   overwrite();
-  LONGS_EQUAL(kNotCommitted, both.get());
-  LONGS_EQUAL(kNotCommitted, on_it.get());
+  LONGS_EQUAL(codec::kNotCommitted, both.get());
+  LONGS_EQUAL(codec::kNotCommitted, on_it.get());
   STRCMP_EQUAL("0", two.value("SELECT count(*) FROM u").c_str());
   STRCMP_EQUAL("1", one.value("SELECT count(*) FROM t").c_str());
 }
@@ -202,8 +202,8 @@ TEST(Pipeline, a_refused_proposal_takes_only_what_depends_on_it) {
   std::future<int> on_it = propose(sqls[2], "INSERT INTO t(x) VALUES('c')");
   node->cluster().resume();
   LONGS_EQUAL(SQLITE_OK, first.get());
-  LONGS_EQUAL(kNotCommitted, refused.get());
-  LONGS_EQUAL(kNotCommitted, on_it.get());
+  LONGS_EQUAL(codec::kNotCommitted, refused.get());
+  LONGS_EQUAL(codec::kNotCommitted, on_it.get());
   sqls[2].run("INSERT INTO t(x) VALUES('c')");
   STRCMP_EQUAL("a,c", sqls[1].value("SELECT group_concat(x) FROM t WHERE id > 1").c_str());
 }
@@ -211,8 +211,8 @@ TEST(Pipeline, a_refused_proposal_takes_only_what_depends_on_it) {
 TEST(Pipeline, a_create_that_was_not_confirmed_in_time_may_be_tried_again) {
   Sql sql(*node, "new.db", "&timeout=50");
   node->cluster().pause();
-  CHECK_EQUAL(kNotCommitted, sql.attempt("CREATE TABLE n(x)"));
-  CHECK_EQUAL(kNotCommitted, sql.attempt("CREATE TABLE n(x)"));
+  CHECK_EQUAL(codec::kNotCommitted, sql.attempt("CREATE TABLE n(x)"));
+  CHECK_EQUAL(codec::kNotCommitted, sql.attempt("CREATE TABLE n(x)"));
   node->cluster().resume();
   node->cluster().wait_idle();
   Sql long_waiter(*node, "new.db");
@@ -251,7 +251,7 @@ TEST(Pipeline, B11_who_only_read_what_was_discarded_sees_what_came_in_its_place)
   other.run("BEGIN IMMEDIATE");
   STRCMP_EQUAL("lost", other.value("SELECT x FROM t WHERE id = 2").c_str());
   overwrite();
-  LONGS_EQUAL(kNotCommitted, lost.get());
+  LONGS_EQUAL(codec::kNotCommitted, lost.get());
   LONGS_EQUAL(SQLITE_NOMEM, other.attempt("ROLLBACK"));
   one.run("INSERT INTO t(x) VALUES('kept')");  // has as many frames, so they get the same numbers
   STRCMP_EQUAL("kept", other.value("SELECT x FROM t WHERE id = 2").c_str());
@@ -276,9 +276,9 @@ TEST(Pipeline, what_a_transaction_only_read_of_another_database_is_committed_bef
   is_waiting(code);
   node->cluster().resume();
   LONGS_EQUAL(SQLITE_OK, first.get());
-  LONGS_EQUAL(kNotCommitted, refused.get());
+  LONGS_EQUAL(codec::kNotCommitted, refused.get());
   const int found = code.get();
-  CHECK_EQUAL(kNotCommitted, found);
+  CHECK_EQUAL(codec::kNotCommitted, found);
   STRCMP_EQUAL("1", one.value("SELECT count(*) FROM t").c_str());
 }
 
@@ -297,7 +297,7 @@ TEST(Pipeline, V_A2_a_doomed_transaction_reads_no_mixture_of_two_states) {
   other.run("BEGIN IMMEDIATE");
   STRCMP_EQUAL("old", other.value("SELECT x FROM big WHERE id = 1").c_str());
   overwrite();
-  LONGS_EQUAL(kNotCommitted, lost.get());
+  LONGS_EQUAL(codec::kNotCommitted, lost.get());
   third.run("UPDATE big SET x = 'new' WHERE id = 40");
   node->checkpoint();
   const std::string found = other.value("SELECT x FROM big WHERE id = 40");

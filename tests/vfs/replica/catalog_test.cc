@@ -132,7 +132,7 @@ TEST(Catalog, a_lost_record_is_noticed_and_the_database_is_fetched) {
     CHECK_FALSE(serves_tenant(*member));
     CHECK_FALSE(member->adopter().is_needed("tenant.db"));
     STRCMP_CONTAINS("tenant.db is unavailable", member->cluster().corruption().c_str());
-    CHECK_EQUAL(kSnapshotLost, Sql(*member, "tenant.db").attempt("SELECT x FROM t"));
+    CHECK_EQUAL(codec::kSnapshotLost, Sql(*member, "tenant.db").attempt("SELECT x FROM t"));
   }
   check_heals(*member);
   CHECK_FALSE(std::filesystem::exists(path("tenant.db.dqlite-adopting")));

@@ -107,10 +107,10 @@ TEST(Drop, connections_get_an_error_and_never_the_rows_of_the_next_database) {
   STRCMP_EQUAL("old", reader.value("SELECT x FROM t").c_str());
   Sql unused(node, "tenant.db");
   drop_and_wait(node, "tenant.db");
-  CHECK_EQUAL(kDropped, unused.attempt("SELECT x FROM t"));
+  CHECK_EQUAL(codec::kDropped, unused.attempt("SELECT x FROM t"));
   create_with(node, "tenant.db", "new");
   for (const char* statement : {"SELECT x FROM t", "INSERT INTO t VALUES(1)"}) {
-    CHECK_EQUAL(kDropped, reader.attempt(statement));
+    CHECK_EQUAL(codec::kDropped, reader.attempt(statement));
     STRCMP_CONTAINS("tenant.db was dropped", reader.message().c_str());
   }
   STRCMP_EQUAL("new", Sql(node, "tenant.db").value("SELECT group_concat(x) FROM t").c_str());
@@ -137,7 +137,7 @@ TEST(Drop, an_open_transaction_reads_on_and_commits_in_none_of_its_databases) {
   sql.run("BEGIN; INSERT INTO main.t VALUES(1); INSERT INTO tenant.t VALUES(1)");
   drop_and_wait(node, "tenant.db");
   STRCMP_EQUAL("old,1", sql.value("SELECT group_concat(x) FROM tenant.t").c_str());
-  CHECK_EQUAL(kNotCommitted, sql.attempt("COMMIT"));
+  CHECK_EQUAL(codec::kNotCommitted, sql.attempt("COMMIT"));
   STRCMP_CONTAINS("tenant.db was dropped", sql.message().c_str());
   STRCMP_EQUAL("kept", Sql(node).value("SELECT group_concat(x) FROM t").c_str());
 }

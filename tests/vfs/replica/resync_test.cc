@@ -327,7 +327,7 @@ TEST(Resync, B9_until_then_the_others_continue_and_this_one_says_why_it_does_not
   catch_up();
   CHECK(comes_true([this] { return is_equal("second.db"); }));
   Sql sql(*node);
-  CHECK_EQUAL(kSnapshotLost, sql.attempt("SELECT count(*) FROM t"));
+  CHECK_EQUAL(codec::kSnapshotLost, sql.attempt("SELECT count(*) FROM t"));
   STRCMP_CONTAINS("is unavailable on this node until it has been fetched again", sql.message().c_str());
   Sql second(*node, "second.db");
   STRCMP_EQUAL("goes on", second.value("SELECT x FROM t").c_str());
@@ -428,7 +428,7 @@ TEST(Resync, A6_a_leader_hands_over_first) {
   node->storage().verifier().suspect();
   CHECK(comes_true([this] { return node->cluster().corruption_reports().size() >= 2; }));
   CHECK_FALSE(is_served());
-  CHECK_EQUAL(kSnapshotLost, sql.attempt("UPDATE t SET x = 2 WHERE id = 1"));
+  CHECK_EQUAL(codec::kSnapshotLost, sql.attempt("UPDATE t SET x = 2 WHERE id = 1"));
   node->cluster().lose_leadership(false);
   CHECK(comes_true([this] { return is_served(); }));
   check_whole();

@@ -262,7 +262,7 @@ TEST(SnapshotPoint, A2_without_a_leader_a_node_waits_once_and_not_at_every_attem
   node->cluster().lose_leadership(false);
   node->cluster().set_node_state(NodeState::kLeaderless);
   sql.busy_timeout(40);
-  CHECK_EQUAL(kNoQuorum, sql.attempt("INSERT INTO t(x) VALUES(9)"));
+  CHECK_EQUAL(codec::kNoQuorum, sql.attempt("INSERT INTO t(x) VALUES(9)"));
   STRCMP_EQUAL("1", sql.value("SELECT count(*) FROM t").c_str());
   CHECK_EQUAL(1, node->cluster().waits());
 }
@@ -319,7 +319,7 @@ TEST(SnapshotPoint, a_first_transaction_that_fails_leaves_an_empty_database_that
   sql.run("BEGIN IMMEDIATE; CREATE TABLE t(x)");
   empty.cluster().lose_leadership(false);
   empty.cluster().gain_leadership();
-  CHECK_EQUAL(kNotCommitted, sql.attempt("COMMIT"));
+  CHECK_EQUAL(codec::kNotCommitted, sql.attempt("COMMIT"));
   STRCMP_EQUAL("0", sql.value("SELECT count(*) FROM sqlite_schema").c_str());
   sql.run("CREATE TABLE t(x); INSERT INTO t VALUES(1)");
   STRCMP_EQUAL("1", neighbour.value("SELECT count(*) FROM t").c_str());

@@ -47,7 +47,7 @@ TEST(Withheld, C5_a_file_with_part_of_a_transaction_is_not_read_before_the_log_h
   LONGS_EQUAL(1, Session(follower, "&timeout=10").number(kCounter));
   Session second(follower, "&timeout=10", "second.db");
   second.busy_timeout(0);
-  LONGS_EQUAL(kNoQuorum, second.attempt(kOther));
+  LONGS_EQUAL(codec::kNoQuorum, second.attempt(kOther));
   STRCMP_CONTAINS("second.db is ahead", second.message().c_str());
 
   follower.follow();
@@ -107,7 +107,7 @@ TEST(Withheld, C5_open_connections_wait_for_the_entries_after_a_snapshot_of_uneq
   CHECK(receive(follower.node(), stream_of(host.node())).is_ok());
 
   LONGS_EQUAL(1, Session(follower).number(kCounter));
-  LONGS_EQUAL(kSnapshotLost, in_host.attempt(kOther));
+  LONGS_EQUAL(codec::kSnapshotLost, in_host.attempt(kOther));
   const int waits = there.route.count(Kind::kWait);
   std::future<int> read = in_guest.start(kOther);
   eventually([&] { return there.route.count(Kind::kWait) > waits; });

@@ -32,7 +32,7 @@ TEST_GROUP(DroppedDatabase) {
   }
   void check_dropped(Session & old) {
     for (const char* sql : {kCounter, kRaise, kCounter}) {
-      LONGS_EQUAL(kDropped, old.attempt(sql));
+      LONGS_EQUAL(codec::kDropped, old.attempt(sql));
       STRCMP_CONTAINS("app.db was dropped", old.message().c_str());
     }
   }
@@ -73,7 +73,7 @@ TEST(DroppedDatabase, a_node_that_replays_the_past_shows_only_the_database_that_
     early->busy_timeout(0);
     for (const char* sql :
          {kCounter, kRaise, "SELECT v AS dqlite_v FROM counter", "SELECT * FROM sqlite_schema"})
-      LONGS_EQUAL_TEXT(kNoQuorum, early->attempt(sql), sql);
+      LONGS_EQUAL_TEXT(codec::kNoQuorum, early->attempt(sql), sql);
     LONGS_EQUAL(0, early->number("SELECT count(*) AS dqlite_count FROM sqlite_schema"));
     LONGS_EQUAL(SQLITE_BUSY, early->attempt("CREATE TABLE more(x)") & 0xff);
   }
@@ -112,7 +112,7 @@ TEST(DroppedDatabase, an_open_transaction_reads_on_and_is_not_committed) {
   drop();
   create();
   LONGS_EQUAL(7, old.number(kCounter));
-  LONGS_EQUAL(kNotCommitted, old.attempt("COMMIT"));
+  LONGS_EQUAL(codec::kNotCommitted, old.attempt("COMMIT"));
   LONGS_EQUAL(1, Session(host).number(kCounter));
 }
 
@@ -125,8 +125,8 @@ TEST(DroppedDatabase, queued_writers_are_refused_while_the_holder_is_idle) {
   std::future<int> second = of_follower.start(kRaise);
   eventually([&] { return host.write_lock().queue_size().waiting == 2; });
   drop();
-  LONGS_EQUAL(kDropped, first.get());
-  LONGS_EQUAL(kDropped, second.get());
+  LONGS_EQUAL(codec::kDropped, first.get());
+  LONGS_EQUAL(codec::kDropped, second.get());
 }
 
 TEST(DroppedDatabase, a_follower_that_is_behind_does_not_write_to_the_next_database) {
@@ -134,11 +134,11 @@ TEST(DroppedDatabase, a_follower_that_is_behind_does_not_write_to_the_next_datab
   Session other(follower);
   follower.fall_behind();
   drop();
-  LONGS_EQUAL(kDropped, other.attempt(kRaise));
+  LONGS_EQUAL(codec::kDropped, other.attempt(kRaise));
   check_dropped(other);
   CHECK_FALSE(host.node().databases().knows("app.db"));
   create();
-  LONGS_EQUAL(kDropped, old.attempt(kRaise));
+  LONGS_EQUAL(codec::kDropped, old.attempt(kRaise));
   follower.follow();
   Session(follower).run(kRaise);
   LONGS_EQUAL(2, Session(host).number(kCounter));
@@ -160,11 +160,11 @@ TEST(DroppedDatabase, a_commit_whose_reply_was_lost_is_reported_as_committed) {
 }
 
 TEST(DroppedDatabase, a_commit_that_never_arrived_is_reported_as_not_committed) {
-  LONGS_EQUAL(kNotCommitted, commit_across_drop(guest, guest.route, Kind::kCommit));
+  LONGS_EQUAL(codec::kNotCommitted, commit_across_drop(guest, guest.route, Kind::kCommit));
 }
 
 TEST(DroppedDatabase, a_proposal_that_never_arrived_is_reported_as_not_committed) {
-  LONGS_EQUAL(kNotCommitted, commit_across_drop(follower, follower.route, Kind::kProposal));
+  LONGS_EQUAL(codec::kNotCommitted, commit_across_drop(follower, follower.route, Kind::kProposal));
 }
 
 TEST(DroppedDatabase, a_guest_that_sends_no_id_is_refused_after_a_drop) {

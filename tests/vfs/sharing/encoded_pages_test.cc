@@ -85,7 +85,7 @@ TEST(EncodedPages, differences_from_a_base_that_the_leader_has_left_are_not_comm
   sql.run("BEGIN; UPDATE noise SET v = v + 1");
   follower.fall_behind();
   own.run("UPDATE noise SET x = randomblob(3000)");
-  LONGS_EQUAL(kNotCommitted, sql.attempt("COMMIT"));
+  LONGS_EQUAL(codec::kNotCommitted, sql.attempt("COMMIT"));
   STRCMP_CONTAINS("lost the write lock", sql.message().c_str());
   LONGS_EQUAL(200, own.number("SELECT sum(v) FROM noise"));
 }

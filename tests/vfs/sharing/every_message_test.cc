@@ -90,10 +90,10 @@ TEST_GROUP_BASE(EveryMessage, HostAndGuest) {
     const std::string raised = std::to_string(before + 1) + "\n";
     if (code == SQLITE_OK) CHECK_EQUAL_TEXT(raised, sql.rows(shape.counters), place.c_str());
     const bool may_fail =
-        mishap == Mishap::kClientDies || (mishap == Mishap::kAnotherWrites && code == kNotCommitted);
+        mishap == Mishap::kClientDies || (mishap == Mishap::kAnotherWrites && code == codec::kNotCommitted);
     CHECK_TEXT(code == SQLITE_OK || may_fail, place.c_str());
     const std::string after = final_counters(shape);
-    const bool is_committed = code == SQLITE_OK || (code == kLeadershipLost && after == raised);
+    const bool is_committed = code == SQLITE_OK || (code == codec::kLeadershipLost && after == raised);
     CHECK_EQUAL_TEXT(is_committed ? raised : std::to_string(before) + "\n", after, place.c_str());
     return is_reached;
   }

@@ -169,10 +169,10 @@ TEST(FollowerRound, B11_G54_a_schema_that_was_discarded_is_forgotten_although_th
   follower.route.close();
   rival.sql.run("ALTER TABLE counter ADD kept DEFAULT 5");
   follower.route.reopen();
-  check_codes({kNotCommitted});
+  check_codes({codec::kNotCommitted});
   // The guest has lost its lease, and may have begun between the discard and the next commit.
   const int code = writer(1).code.get();
-  LONGS_EQUAL(SQLITE_OK, code == kNotCommitted ? writer(1).sql.attempt(kRaise) : code);
+  LONGS_EQUAL(SQLITE_OK, code == codec::kNotCommitted ? writer(1).sql.attempt(kRaise) : code);
   for (RoundWriter& each : writers) STRCMP_EQUAL("1|2||5\n", each.sql.rows("SELECT * FROM counter").c_str());
 }
 
@@ -210,7 +210,7 @@ TEST(FollowerRound, the_writers_behind_a_killed_guest_continue_W16) {
   eventually([&] { return proposals_on(host) == 2; });
   host.replicator().resume();
   writer(1).start("COMMIT");
-  check_codes({SQLITE_OK, kNotCommitted, SQLITE_OK});
+  check_codes({SQLITE_OK, codec::kNotCommitted, SQLITE_OK});
   LONGS_EQUAL(113, counter_on(host));
 }
 
@@ -226,7 +226,7 @@ TEST(FollowerRound, the_writers_behind_a_silent_guest_continue_W16) {
   eventually([&] { return follower.write_lock().queue_size().owners == 0; });
   cluster.timings->lease_timeout = kLongTime;
   LONGS_EQUAL(SQLITE_OK, next.code.get());
-  LONGS_EQUAL(kNotCommitted, writer(1).sql.attempt("COMMIT"));
+  LONGS_EQUAL(codec::kNotCommitted, writer(1).sql.attempt("COMMIT"));
   LONGS_EQUAL(113, counter_on(host));
 }
 

@@ -42,7 +42,9 @@ bool break_round(int whole, size_t bytes, bool has_rival) {
   await_waiting(host, has_rival ? 2 : 1);
   follower.route.release();
 
-  const auto code = [&](int number) { return number < whole || !has_rival ? SQLITE_OK : kNotCommitted; };
+  const auto code = [&](int number) {
+    return number < whole || !has_rival ? SQLITE_OK : codec::kNotCommitted;
+  };
   check_codes({code(0), code(1), code(2)});
   if (has_rival) LONGS_EQUAL(SQLITE_OK, rival.code.get());
   LONGS_EQUAL(has_rival ? (std::array{19, 119, 1129, 11239}[whole]) : 1123, counter_on(host));
@@ -123,8 +125,9 @@ void exhaust_commit(const std::function<void()>& prepare) {
     const std::string place = "allocation " + std::to_string(granted) + ": " + std::to_string(code) + ", " +
                               std::to_string(next) + ", added " + std::to_string(added);
     CHECK_TEXT(has_failed || (code == SQLITE_OK && next == SQLITE_OK), place.c_str());
-    CHECK_TEXT(added % 100 == (code == SQLITE_OK ? 1 : 0) || (code == kLeadershipLost && added % 100 == 1),
-               place.c_str());
+    CHECK_TEXT(
+        added % 100 == (code == SQLITE_OK ? 1 : 0) || (code == codec::kLeadershipLost && added % 100 == 1),
+        place.c_str());
     CHECK_TEXT(added / 100 == (next == SQLITE_OK ? 1 : 0), place.c_str());
   }
   writer(0).sql.check_integrity();
@@ -144,7 +147,7 @@ TEST(FollowerTip, an_equal_update_of_another_node_does_not_commit_a_proposal_W2)
     CHECK_TRUE(is_same_content(proposed, copy().committed().mark));
     CHECK_FALSE(copy().has_proposed());
     follower.route.reopen();
-    check_codes({kNotCommitted});
+    check_codes({codec::kNotCommitted});
     LONGS_EQUAL(2, counter_on(host));
   }
 }
@@ -166,7 +169,7 @@ TEST(FollowerTip, a_proposal_that_arrives_after_its_lease_has_ended_is_refused_W
   host.lead();
   rival.sql.run(kRaise);
   follower.route.release();
-  check_codes({kNotCommitted});
+  check_codes({codec::kNotCommitted});
   LONGS_EQUAL(2, counter_on(host));
 }
 
@@ -208,8 +211,8 @@ TEST(FollowerTip, A10_what_depends_on_a_lost_proposal_of_the_leader_is_not_commi
   next.lead();
   host.follow();
   writer(1).start("COMMIT");
-  check_codes({kNotCommitted, kNotCommitted});
-  LONGS_EQUAL(kNotCommitted, own.code.get());
+  check_codes({codec::kNotCommitted, codec::kNotCommitted});
+  LONGS_EQUAL(codec::kNotCommitted, own.code.get());
   for (RoundWriter& each : writers) LONGS_EQUAL(1, each.sql.number(kCounter));
   LONGS_EQUAL(1, counter_on(next));
 }
@@ -225,7 +228,7 @@ TEST(FollowerTip, G46_nothing_is_committed_under_the_lease_of_a_deposed_leader_W
   CHECK_TRUE(writer(0).keeps_waiting());
   Session(next).run(append_digit(9));
   follower.route.learn_leader();
-  check_codes({kNotCommitted, kNotCommitted, kNotCommitted});
+  check_codes({codec::kNotCommitted, codec::kNotCommitted, codec::kNotCommitted});
   host.follow();
   LONGS_EQUAL(19, counter_on(follower));
 }
@@ -300,7 +303,7 @@ TEST(FollowerTip, nothing_is_committed_behind_a_proposal_for_which_the_log_has_n
   await_sent(2);
   host.replicator().fill_log(true);
   follower.route.release();
-  check_codes({SQLITE_OK, SQLITE_FULL, kNotCommitted});
+  check_codes({SQLITE_OK, SQLITE_FULL, codec::kNotCommitted});
   CHECK_FALSE(copy().has_proposed());
   host.replicator().fill_log(false);
   writer(2).sql.run(append_digit(4));
@@ -331,7 +334,7 @@ TEST(FollowerTip, a_commit_that_times_out_takes_its_proposal_off_the_tip_W12) {
   Session sql(follower, "&timeout=50");
   sql.run("BEGIN;" + append_digit(1));
   follower.route.freeze();
-  LONGS_EQUAL(kLeadershipLost, sql.attempt("COMMIT"));
+  LONGS_EQUAL(codec::kLeadershipLost, sql.attempt("COMMIT"));
   CHECK_FALSE(copy().has_proposed());
   LONGS_EQUAL(1, counter_in_file());
   follower.route.cut();
@@ -349,7 +352,7 @@ TEST(FollowerTip, the_next_lease_discards_a_proposal_that_the_leader_does_not_ha
   LONGS_EQUAL(0, proposals_on(follower));
   writer(1).sql.run(append_digit(2) + "COMMIT");
   follower.route.release();
-  check_codes({kNotCommitted});
+  check_codes({codec::kNotCommitted});
   LONGS_EQUAL(12, counter_on(host));
 }
 

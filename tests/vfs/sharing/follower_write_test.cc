@@ -74,7 +74,7 @@ TEST(FollowerWrite, A6_a_leader_whose_copy_is_quarantined_commits_no_pages_of_a_
   Session sql(follower);
   sql.run("BEGIN; UPDATE counter SET v = v + 1, x = zeroblob(300000)");
   host.node().database().quarantine("its file is lost");
-  LONGS_EQUAL(kNotCommitted, sql.attempt("COMMIT"));
+  LONGS_EQUAL(codec::kNotCommitted, sql.attempt("COMMIT"));
   sql.run("PRAGMA busy_timeout = 20");
   LONGS_EQUAL(SQLITE_BUSY, sql.attempt(kRaise) & 0xff);
   LONGS_EQUAL(1, sql.number(kCounter));
@@ -86,7 +86,7 @@ TEST(FollowerWrite, A6_a_leader_whose_copy_is_quarantined_commits_no_proposal_of
   sql.run("BEGIN; UPDATE counter SET v = v + 1");
   const size_t before = host.replicator().proposals();
   host.node().database().quarantine("its file is lost");
-  LONGS_EQUAL(kLeadershipLost, sql.attempt("COMMIT"));
+  LONGS_EQUAL(codec::kLeadershipLost, sql.attempt("COMMIT"));
   eventually([&] { return !host.write_lock().holder().exists; });
   LONGS_EQUAL(before, host.replicator().proposals());
   LONGS_EQUAL(1, sql.number(kCounter));
@@ -100,7 +100,7 @@ TEST(FollowerWrite, G46_what_a_deposed_leader_has_proposed_is_decided_by_the_nex
   next.lead();
   Session(next).run(kRaise);
   follower.route.release();
-  LONGS_EQUAL(kNotCommitted, code.get());
+  LONGS_EQUAL(codec::kNotCommitted, code.get());
   host.follow();
   LONGS_EQUAL(2, own.number(kCounter));
 }
@@ -256,7 +256,7 @@ TEST(FollowerWrite, G63_a_stopped_guest_of_a_follower_does_not_keep_the_lock_of_
   cluster.timings->lease_timeout = kLongTime;
   follower.route.release();
   own.run(kRaise);
-  LONGS_EQUAL(kNotCommitted, sql.attempt("COMMIT"));
+  LONGS_EQUAL(codec::kNotCommitted, sql.attempt("COMMIT"));
 }
 
 TEST(FollowerWrite, a_forgotten_transaction_loses_its_lease_after_the_idle_time) {
@@ -266,7 +266,7 @@ TEST(FollowerWrite, a_forgotten_transaction_loses_its_lease_after_the_idle_time)
     Session sql(*process);
     sql.run("BEGIN; UPDATE counter SET v = 100");
     own.run(kRaise);
-    LONGS_EQUAL(kNotCommitted, sql.attempt("COMMIT"));
+    LONGS_EQUAL(codec::kNotCommitted, sql.attempt("COMMIT"));
   }
 }
 
@@ -345,7 +345,7 @@ TEST(FollowerWrite, the_lease_of_a_guest_expires_if_its_machine_does_not_return)
   follower.route.close(Code::kPoisoned);
   own.run(kRaise);
   follower.route.reopen();
-  LONGS_EQUAL(kNotCommitted, sql.attempt("COMMIT"));
+  LONGS_EQUAL(codec::kNotCommitted, sql.attempt("COMMIT"));
 }
 
 TEST(FollowerWrite, the_lease_is_granted_when_a_change_of_the_schema_on_the_leader_is_committed) {

@@ -33,7 +33,7 @@ TEST_GROUP_BASE(GuestRead, HostAndGuest) {
   void discard(const std::string& text) {
     std::future<int> code = own.propose(host, text);
     host.lead();
-    LONGS_EQUAL(kNotCommitted, code.get());
+    LONGS_EQUAL(codec::kNotCommitted, code.get());
   }
 };
 
@@ -91,16 +91,16 @@ TEST(GuestRead, G4_what_is_kept_for_a_guest_is_named_and_goes_with_its_link) {
   guest.route.cut();
   eventually([&] { return host.lease_server().guest_count() == 0; });
   LONGS_EQUAL(0, database.versions().kept_bytes() + database.wal_size().all_bytes);
-  LONGS_EQUAL(kSnapshotLost, sql.attempt(kSumOfAll));
+  LONGS_EQUAL(codec::kSnapshotLost, sql.attempt(kSumOfAll));
 }
 
 TEST(GuestRead, G5_a_writer_gets_no_frame_that_has_the_sequence_of_a_discarded_one) {
   std::future<int> lost = own.propose(host, "UPDATE t SET v = 100");
   sql.run("BEGIN; UPDATE counter SET v = 7");
   host.lead();
-  LONGS_EQUAL(kNotCommitted, lost.get());
+  LONGS_EQUAL(codec::kNotCommitted, lost.get());
   own.run("UPDATE t SET v = 3");
-  LONGS_EQUAL(kNotCommitted, sql.attempt("UPDATE counter SET v = (SELECT sum(v) FROM t)"));
+  LONGS_EQUAL(codec::kNotCommitted, sql.attempt("UPDATE counter SET v = (SELECT sum(v) FROM t)"));
   LONGS_EQUAL(60, sql.number(kSumOfAll));
   LONGS_EQUAL(1, sql.number(kCounter));
 }
@@ -110,9 +110,9 @@ TEST(GuestRead, G5_discarded_pages_do_not_stay_in_the_cache_of_SQLite) {
   sql.run("BEGIN IMMEDIATE");
   LONGS_EQUAL(2000, sql.number(kSumOfAll));
   host.lead();
-  LONGS_EQUAL(kNotCommitted, lost.get());
+  LONGS_EQUAL(codec::kNotCommitted, lost.get());
   own.run("UPDATE t SET v = 3");
-  LONGS_EQUAL(kNotCommitted, sql.attempt("COMMIT"));
+  LONGS_EQUAL(codec::kNotCommitted, sql.attempt("COMMIT"));
   LONGS_EQUAL(60, sql.number(kSumOfAll));
 }
 
@@ -281,7 +281,7 @@ TEST(GuestRead, G39_a_quarantined_copy_is_refused_and_the_one_that_replaces_it_i
   old.run("BEGIN; SELECT v FROM counter");
   reader.run(kCounter);
   follower.node().database().quarantine("it differs");
-  LONGS_EQUAL(kSnapshotLost, reader.attempt(kCounter));
+  LONGS_EQUAL(codec::kSnapshotLost, reader.attempt(kCounter));
   STRCMP_CONTAINS("it differs", reader.message().c_str());
 
   own.run(kRaiseAll);
@@ -291,7 +291,7 @@ TEST(GuestRead, G39_a_quarantined_copy_is_refused_and_the_one_that_replaces_it_i
   CHECK_TRUE((*received)->write(0, *(*sent)->read(0, (*sent)->size_bytes())).is_ok());
   CHECK_TRUE((*received)->install().is_ok());
   LONGS_EQUAL(40, reader.number(kSumOfAll));
-  LONGS_EQUAL(kSnapshotLost, old.attempt(kSumOfAll));
+  LONGS_EQUAL(codec::kSnapshotLost, old.attempt(kSumOfAll));
 }
 
 TEST(GuestRead, an_open_succeeds_while_the_copy_is_replaced_and_its_reads_can_be_retried) {
@@ -301,7 +301,7 @@ TEST(GuestRead, an_open_succeeds_while_the_copy_is_replaced_and_its_reads_can_be
     before_copy();
     late.emplace(host);
     LONGS_EQUAL(SQLITE_OK, late->open_result());
-    LONGS_EQUAL(kSnapshotLost, late->attempt(kCounter));
+    LONGS_EQUAL(codec::kSnapshotLost, late->attempt(kCounter));
     return Status::unexplained(Code::kFull);
   });
   LONGS_EQUAL(1, late->number(kCounter));
@@ -316,7 +316,7 @@ TEST(GuestRead, a_linearizable_read_has_the_host_ask_the_leader) {
   });
   LONGS_EQUAL(2, strict.number(kCounter));
   host.replicator().at_barrier([] { return Status(Code::kNoQuorum, "no majority"); });
-  LONGS_EQUAL(kReadUnconfirmed, strict.attempt(kCounter));
+  LONGS_EQUAL(codec::kReadUnconfirmed, strict.attempt(kCounter));
   STRCMP_CONTAINS("no majority", strict.message().c_str());
 }
 
@@ -324,7 +324,7 @@ TEST(GuestRead, a_database_whose_data_have_not_arrived_is_not_shown_as_empty) {
   host.replicator().await_first_state(true);
   Session early(guest, "", "other.db");
   early.busy_timeout(0);
-  LONGS_EQUAL(kNoQuorum, early.attempt("SELECT * FROM sqlite_schema"));
+  LONGS_EQUAL(codec::kNoQuorum, early.attempt("SELECT * FROM sqlite_schema"));
   host.replicator().await_first_state(false);
   Session(host, "", "other.db").fill("t", 3);
   LONGS_EQUAL(3, early.number(kSumOfAll));
@@ -333,8 +333,8 @@ TEST(GuestRead, a_database_whose_data_have_not_arrived_is_not_shown_as_empty) {
 TEST(GuestRead, a_stopped_guest_reads_on_and_does_not_write) {
   sql.run("BEGIN; UPDATE counter SET v = 7");
   guest.node.stop();
-  LONGS_EQUAL(kNotCommitted, sql.attempt("COMMIT"));
-  LONGS_EQUAL(kNodeFailed, sql.attempt(kRaise));
+  LONGS_EQUAL(codec::kNotCommitted, sql.attempt("COMMIT"));
+  LONGS_EQUAL(codec::kNodeFailed, sql.attempt(kRaise));
   LONGS_EQUAL(1, sql.number(kCounter));
   own.run(kRaise);
   eventually([&] { return host.lease_server().guest_count() == 0; });

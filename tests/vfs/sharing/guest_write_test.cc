@@ -59,7 +59,7 @@ TEST(GuestWrite, the_lease_is_released_however_a_transaction_ends) {
 
 TEST(GuestWrite, A7_a_transaction_without_changes_fails_if_the_leader_is_not_confirmed) {
   host.replicator().refuse_confirmation(true);
-  LONGS_EQUAL(kNotCommitted, sql.attempt("BEGIN IMMEDIATE; COMMIT"));
+  LONGS_EQUAL(codec::kNotCommitted, sql.attempt("BEGIN IMMEDIATE; COMMIT"));
 }
 
 TEST(GuestWrite, a_transaction_without_changes_succeeds_while_the_next_writer_waits) {
@@ -77,7 +77,7 @@ TEST(GuestWrite, G14_a_writer_that_lost_its_lease_does_not_replace_the_pages_of_
   sql.run("BEGIN; UPDATE counter SET v = 100");
   lose_the_lease();
   own.run(kRaise);
-  LONGS_EQUAL(kNotCommitted, sql.attempt("COMMIT"));
+  LONGS_EQUAL(codec::kNotCommitted, sql.attempt("COMMIT"));
   STRCMP_CONTAINS("lost the write lock", sql.message().c_str());
   LONGS_EQUAL(2, sql.number(kCounter));
 }
@@ -89,7 +89,7 @@ TEST(GuestWrite, G15_a_writer_that_lost_its_lease_waits_for_the_new_holder) {
   std::future<int> code = sql.start("COMMIT");
   eventually([&] { return host.write_lock().queue_size().waiting == 1; });
   own.run("COMMIT");
-  LONGS_EQUAL(kNotCommitted, code.get());
+  LONGS_EQUAL(codec::kNotCommitted, code.get());
   LONGS_EQUAL(2, sql.number(kCounter));
 }
 
@@ -215,8 +215,8 @@ TEST(GuestWrite, B1_a_transaction_that_has_read_writes_unless_what_it_read_has_c
 
 TEST(GuestWrite, a_node_that_cannot_write_tells_its_guest_why) {
   host.follow();
-  for (const auto& [node_state, code] :
-       {std::pair(NodeState::kRemoved, kNotLeader), std::pair(NodeState::kFailed, kNodeFailed)}) {
+  for (const auto& [node_state, code] : {std::pair(NodeState::kRemoved, codec::kNotLeader),
+                                         std::pair(NodeState::kFailed, codec::kNodeFailed)}) {
     host.replicator().set_node_state(node_state);
     LONGS_EQUAL(code, sql.attempt(kRaise));
     STRCMP_CONTAINS("a test", sql.message().c_str());

@@ -68,7 +68,7 @@ TEST(HostChange, G7_a_page_that_the_next_host_has_overwritten_is_lost_and_not_wr
   Session(host).run(kRaiseAll);
   host.checkpoint();
   sql.run(kCounter);
-  LONGS_EQUAL(kSnapshotLost, old.attempt(kSumOfAll));
+  LONGS_EQUAL(codec::kSnapshotLost, old.attempt(kSumOfAll));
 }
 
 TEST(HostChange, G9_the_same_sequence_in_a_new_generation_is_another_state) {
@@ -94,7 +94,7 @@ TEST(HostChange, G10_an_open_transaction_fails_if_somebody_did) {
   sql.run("BEGIN; UPDATE counter SET v = 7");
   host.restart();
   Session(host).run(kRaise);
-  LONGS_EQUAL(kNotCommitted, sql.attempt("COMMIT"));
+  LONGS_EQUAL(codec::kNotCommitted, sql.attempt("COMMIT"));
   LONGS_EQUAL(2, sql.number(kCounter));
 }
 
@@ -200,7 +200,7 @@ TEST(HostChange, G12_a_name_that_was_committed_without_its_transaction_does_not_
   host.restart();
   Session(host).run(kRaise);
   guest.route.reopen();
-  LONGS_EQUAL(kNotCommitted, code.get());
+  LONGS_EQUAL(codec::kNotCommitted, code.get());
   LONGS_EQUAL(20, sql.number(kSumOfAll));
 }
 
@@ -213,7 +213,7 @@ TEST(HostChange, G13_the_outcome_is_unknown_if_the_log_begins_behind_the_entry) 
   host.kill();
   guest.route.cut();
   host.start(all);
-  LONGS_EQUAL(kLeadershipLost, code.get());
+  LONGS_EQUAL(codec::kLeadershipLost, code.get());
   LONGS_EQUAL(2, sql.number(kCounter));
 }
 
@@ -226,7 +226,7 @@ TEST(HostChange, G13_the_outcome_is_known_if_the_log_begins_right_after_the_gran
   host.start(all);
   Session(host).run(kRaise);
   guest.route.reopen();
-  LONGS_EQUAL(kNotCommitted, code.get());
+  LONGS_EQUAL(codec::kNotCommitted, code.get());
 }
 
 TEST(HostChange, G25_the_first_write_of_a_transaction_that_has_read_waits_for_the_next_host) {
@@ -257,7 +257,7 @@ TEST(HostChange, G54_a_schema_that_is_lost_with_the_host_was_never_seen) {
     return guest.route.count(Kind::kGrant) != 0;
   });
   other.route.close(Code::kPoisoned);
-  LONGS_EQUAL(kLeadershipLost, lost.get());
+  LONGS_EQUAL(codec::kLeadershipLost, lost.get());
   host.restart();
   Session(host).run("ALTER TABLE counter ADD kept DEFAULT 5");
   STRCMP_EQUAL("1|1||5\n", sql.rows("SELECT * FROM counter").c_str());
@@ -291,7 +291,7 @@ TEST(HostChange, G59_the_old_memory_is_not_read_beside_a_host_that_refuses_the_g
   guest.route.version++;
   host.restart();
   Session(host).run(kRaise);
-  LONGS_EQUAL(kSnapshotLost, sql.attempt(kCounter));
+  LONGS_EQUAL(codec::kSnapshotLost, sql.attempt(kCounter));
   STRCMP_CONTAINS("stop the programs that use the older version", sql.message().c_str());
   guest.route.version--;
   LONGS_EQUAL(2, sql.number(kCounter));

@@ -48,7 +48,7 @@ TEST(IdleTimeout, statements_on_cached_pages_are_activity) {
     sql.run("BEGIN IMMEDIATE");
     check_keeps_lease([&] { sql.run(kRaise); });
     own.run(kRaise);  // when the transaction has become idle
-    LONGS_EQUAL(kNotCommitted, sql.attempt("COMMIT"));
+    LONGS_EQUAL(codec::kNotCommitted, sql.attempt("COMMIT"));
   }
 }
 
@@ -73,7 +73,7 @@ TEST(IdleTimeout, a_connection_has_its_own_timeout_and_the_next_one_has_the_defa
     Session sql(*process);
     sql.run(std::string("BEGIN;") + kRaise);
     own.run(kRaise);
-    LONGS_EQUAL(kNotCommitted, sql.attempt("COMMIT"));
+    LONGS_EQUAL(codec::kNotCommitted, sql.attempt("COMMIT"));
   }
 }
 
@@ -84,7 +84,7 @@ TEST(IdleTimeout, a_connection_can_have_a_shorter_timeout_than_its_host) {
     Session sql(*process, "&idle=1");
     sql.run(std::string("BEGIN;") + kRaise);
     own.run(kRaise);
-    LONGS_EQUAL(kNotCommitted, sql.attempt("COMMIT"));
+    LONGS_EQUAL(codec::kNotCommitted, sql.attempt("COMMIT"));
   }
 }
 
@@ -100,7 +100,7 @@ TEST(IdleTimeout, B14_a_transaction_fails_if_a_database_that_it_only_locked_has_
     for (const bool reads_main : {true, false}) {
       sql.run("BEGIN IMMEDIATE;" + (reads_main ? raise_second : kRaise));
       reads_main ? own.run(kRaise) : other.run(raise_second);  // when the transaction has become idle
-      LONGS_EQUAL(kNotCommitted, sql.attempt("COMMIT"));
+      LONGS_EQUAL(codec::kNotCommitted, sql.attempt("COMMIT"));
     }
   }
   LONGS_EQUAL(3, own.number(kCounter));

@@ -25,7 +25,8 @@ for (int granted = 0; has_failed; granted++) {
   const std::string place = "allocation " + std::to_string(granted) + ": " + std::to_string(code);
   CHECK_TEXT(has_failed || code == SQLITE_OK, place.c_str());
   const long added = Session(host).number("UPDATE counter SET v = v + 1 RETURNING v - 1") - before;
-  CHECK_TEXT(added == (code == SQLITE_OK ? 1 : 0) || (code == kLeadershipLost && added == 1), place.c_str());
+  CHECK_TEXT(added == (code == SQLITE_OK ? 1 : 0) || (code == codec::kLeadershipLost && added == 1),
+             place.c_str());
 }
 sql.check_integrity();
 }

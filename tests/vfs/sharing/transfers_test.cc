@@ -37,7 +37,8 @@ class Teller {
     sql_.attempt("PRAGMA cache_size = 3");
     for (; !is_ending_; rounds++) {
       const int code = random_() % 2 == 0 ? transfer() : audit();
-      const bool may_repeat = code == kNotCommitted || code == kSnapshotLost || (code & 0xff) == SQLITE_BUSY;
+      const bool may_repeat =
+          code == codec::kNotCommitted || code == codec::kSnapshotLost || (code & 0xff) == SQLITE_BUSY;
       expect(code == SQLITE_OK || may_repeat,
              std::to_string(code) + " " + sql_.error() + ", " + sql_.message());
       sql_.attempt("ROLLBACK");

@@ -91,7 +91,7 @@ TEST(CommitBesideStock, V_A3_a_majority_that_is_not_there_rolls_back_the_stock_f
   open(2, "50");
   insert(2);
   node->cluster().pause();
-  CHECK_EQUAL(kLeadershipLost, sql->attempt("COMMIT"));
+  CHECK_EQUAL(codec::kLeadershipLost, sql->attempt("COMMIT"));
   node->cluster().lose_leadership(false);
   node->cluster().resume();
   node->cluster().gain_leadership();
@@ -108,7 +108,7 @@ TEST(CommitBesideStock, V_A3_with_a_majority_all_of_them_commit) {
 TEST(CommitBesideStock, V_A3_a_refused_commit_rolls_back_a_single_stock_main_too) {
   open(0);
   insert(0);
-  CHECK_EQUAL(kNotCommitted, commit_and_overwrite());
+  CHECK_EQUAL(codec::kNotCommitted, commit_and_overwrite());
   STRCMP_EQUAL("0|0", counts(0).c_str());
   CHECK_EQUAL(SQLITE_ERROR, sql->attempt("COMMIT"));
   insert(0);
@@ -129,7 +129,7 @@ TEST(CommitBesideStock,
   open_replicated({});
   sql->run(
       "BEGIN; INSERT INTO t(x) VALUES(1); INSERT INTO stock0.m VALUES(1); INSERT INTO stock1.m VALUES(1)");
-  CHECK_EQUAL(kNotCommitted, commit_and_overwrite());
+  CHECK_EQUAL(codec::kNotCommitted, commit_and_overwrite());
   STRCMP_CONTAINS("overwritten by a new leader", sql->message().c_str());
   STRCMP_EQUAL("0|0|0|", rows_of({"t", "stock0.m", "stock1.m"}).c_str());
   sql->run(
@@ -147,7 +147,7 @@ TEST(CommitBesideStock, V_A3_B14_under_a_super_journal_several_replicated_databa
       "BEGIN; INSERT INTO t(x) VALUES(1); INSERT INTO two.m VALUES(1);"
       "INSERT INTO stock0.m VALUES(1); INSERT INTO stock1.m VALUES(1)";
   sql->run(insert_all);
-  CHECK_EQUAL(kNotCommitted, commit_and_overwrite());
+  CHECK_EQUAL(codec::kNotCommitted, commit_and_overwrite());
   STRCMP_EQUAL("0|0|0|0|", rows_of({"t", "two.m", "stock0.m", "stock1.m"}).c_str());
   const size_t before = node->cluster().proposals();
   sql->run(insert_all + "; COMMIT");
@@ -159,7 +159,7 @@ TEST(CommitBesideStock, V_A3_a_rollback_that_meets_an_old_super_journal_commits_
   open_replicated({});
   sql->run(
       "BEGIN; INSERT INTO t(x) VALUES(1); INSERT INTO stock0.m VALUES(1); INSERT INTO stock1.m VALUES(1)");
-  CHECK_EQUAL(kNotCommitted, commit_and_overwrite());
+  CHECK_EQUAL(codec::kNotCommitted, commit_and_overwrite());
   const size_t before = node->cluster().proposals();
   sql->run("BEGIN; INSERT INTO t(x) VALUES(1); INSERT INTO stock0.m VALUES(1); ROLLBACK");
   CHECK_EQUAL(before, node->cluster().proposals());
@@ -175,7 +175,7 @@ TEST(CommitBesideStock, V_A3_a_refused_commit_under_a_super_journal_shows_nothin
   for (sqlite3_stmt* select : selects) CHECK_EQUAL(SQLITE_ROW, sqlite3_step(select));
   sql->run("BEGIN; INSERT INTO t(x) VALUES(1); INSERT INTO two.m VALUES(1)");
   sql->run("INSERT INTO stock0.m VALUES(1); INSERT INTO stock1.m VALUES(1)");
-  CHECK_EQUAL(kNotCommitted, commit_and_overwrite());
+  CHECK_EQUAL(codec::kNotCommitted, commit_and_overwrite());
   STRCMP_EQUAL("1|2|0|0|", rows_of({"t", "two.m", "stock0.m", "stock1.m"}).c_str());
   for (sqlite3_stmt* select : selects) sqlite3_finalize(select);
   STRCMP_EQUAL("1|2|0|0|", rows_of({"t", "two.m", "stock0.m", "stock1.m"}).c_str());
@@ -189,7 +189,7 @@ TEST(CommitBesideStock, V_A3_a_refused_commit_undoes_a_plain_file_in_wal_mode) {
   const std::string insert_all =
       "BEGIN; INSERT INTO t(x) VALUES(1); INSERT INTO stock0.m VALUES(1); INSERT INTO stock1.m VALUES(1)";
   sql->run(insert_all);
-  CHECK_EQUAL(kNotCommitted, commit_and_overwrite());
+  CHECK_EQUAL(codec::kNotCommitted, commit_and_overwrite());
   STRCMP_EQUAL("0|0|0|", rows_of({"t", "stock0.m", "stock1.m"}).c_str());
   sql->run(insert_all + "; COMMIT");
   STRCMP_EQUAL("1|1|1|", rows_of({"t", "stock0.m", "stock1.m"}).c_str());
@@ -208,7 +208,7 @@ TEST(CommitBesideStock, V_A3_a_refused_commit_undoes_a_main_in_memory_and_tempor
     const std::string insert =
         "BEGIN; INSERT INTO one.m VALUES(1); INSERT INTO " + std::string(table) + " VALUES(1)";
     sql->run(insert);
-    CHECK_EQUAL(kNotCommitted, commit_and_overwrite());
+    CHECK_EQUAL(codec::kNotCommitted, commit_and_overwrite());
     STRCMP_EQUAL("0|", rows_of({table}).c_str());
     sql->run(insert + "; COMMIT");
     STRCMP_EQUAL("1|", rows_of({table}).c_str());
@@ -249,7 +249,7 @@ TEST(CommitBesideStock, B14_two_replicated_databases_beside_a_main_in_memory_are
   const std::string insert_all =
       "BEGIN; INSERT INTO m VALUES(1); INSERT INTO one.m VALUES(1); INSERT INTO two.m VALUES(1)";
   sql->run(insert_all);
-  CHECK_EQUAL(kNotCommitted, commit_and_overwrite());
+  CHECK_EQUAL(codec::kNotCommitted, commit_and_overwrite());
   STRCMP_EQUAL("0|0|", rows_of({"one.m", "two.m"}).c_str());
   const size_t before = node->cluster().proposals();
   sql->run(insert_all + "; COMMIT");
@@ -264,7 +264,7 @@ TEST(CommitBesideStock, B14_two_replicated_databases_beside_a_plain_main_are_one
       "BEGIN; INSERT INTO main.m VALUES(1); INSERT INTO replicated.t(x) VALUES(1); INSERT INTO two.m "
       "VALUES(1)";
   sql->run(insert_all);
-  CHECK_EQUAL(kNotCommitted, commit_and_overwrite());
+  CHECK_EQUAL(codec::kNotCommitted, commit_and_overwrite());
   STRCMP_EQUAL("0|0|", rows_of({"replicated.t", "two.m"}).c_str());
   const size_t before = node->cluster().proposals();
   sql->run(insert_all + "; COMMIT");
@@ -278,7 +278,7 @@ TEST(CommitBesideStock, V_A3_several_plain_files_and_several_replicated_ones_are
   const size_t before = node->cluster().proposals();
   sql->run("BEGIN; INSERT INTO main.m VALUES(1); INSERT INTO stock0.m VALUES(1)");
   sql->run("INSERT INTO replicated.t(x) VALUES(1); INSERT INTO two.m VALUES(1)");
-  CHECK_EQUAL(kNotCommitted, sql->attempt("COMMIT"));
+  CHECK_EQUAL(codec::kNotCommitted, sql->attempt("COMMIT"));
   STRCMP_CONTAINS("open a replicated database as main", sql->message().c_str());
   CHECK_EQUAL(before, node->cluster().proposals());
   STRCMP_EQUAL("0|0|0|0|", rows_of({"main.m", "stock0.m", "replicated.t", "two.m"}).c_str());

@@ -57,7 +57,7 @@ TEST(CommitGroup, B14_two_databases_are_one_entry_and_both_learn_the_outcome) {
 TEST(CommitGroup, frames_that_differ_from_the_header_in_one_database_fail_both) {
   change(*a);
   change(*b, 2);
-  CHECK_EQUAL(kNotCommitted, group().commit());
+  CHECK_EQUAL(codec::kNotCommitted, group().commit());
   CHECK_EQUAL(proposals, node->cluster().proposals());
   CHECK(a->lock_state() == LockState::kIdle && b->lock_state() == LockState::kIdle);
   STRCMP_EQUAL("old old", values().c_str());
@@ -92,7 +92,7 @@ TEST(CommitGroup, V_A3_only_a_single_database_commits_in_phase_one) {
   a->begin_write();
   a->update(2, "new");
   b->begin_write();
-  CHECK_EQUAL(kNotCommitted, group().commit_early({.hide_error = true}));
+  CHECK_EQUAL(codec::kNotCommitted, group().commit_early({.hide_error = true}));
   CHECK_EQUAL(SQLITE_OK, group().commit_early({.would_stay = true}));
   STRCMP_EQUAL("old old", values().c_str());
   b->write.unlock_write();

@@ -78,7 +78,7 @@ TEST(Commit, A1_a_transaction_of_an_old_term_is_refused_and_leaves_no_trace) {
   node.cluster().lose_leadership(false);
   node.cluster().gain_leadership();
   size_t before = node.cluster().proposals();
-  CHECK_EQUAL(kNotCommitted, sql.attempt("COMMIT"));
+  CHECK_EQUAL(codec::kNotCommitted, sql.attempt("COMMIT"));
   CHECK_EQUAL(before, node.cluster().proposals());
   STRCMP_CONTAINS("lost or transferred leadership", sql.message().c_str());
   STRCMP_EQUAL("0", sql.value("SELECT count(*) FROM t").c_str());
@@ -95,7 +95,7 @@ TEST(Commit, A1_a_proposal_that_the_log_refuses_is_certainly_not_committed) {
   sql.run(kSchema);
   node.cluster().commit_foreign(nullptr);  // begins a term that the databases do not know yet
   node.cluster().wait_idle();
-  CHECK_EQUAL(kNotCommitted, sql.attempt("INSERT INTO t(x) VALUES('vanished')"));
+  CHECK_EQUAL(codec::kNotCommitted, sql.attempt("INSERT INTO t(x) VALUES('vanished')"));
   node.cluster().lose_leadership(true);
   node.cluster().gain_leadership();
   sql.run("INSERT INTO t(x) VALUES('there')");
@@ -150,9 +150,9 @@ TEST(Commit, A7_a_deposed_leader_refuses_a_write_transaction_without_changes) {
   sql.run("INSERT INTO t VALUES(1, 'x')");
   node.cluster().refuse_confirmation(true);
   sql.run("BEGIN IMMEDIATE; SELECT * FROM t");
-  CHECK_EQUAL(kNotCommitted, sql.attempt("COMMIT"));
+  CHECK_EQUAL(codec::kNotCommitted, sql.attempt("COMMIT"));
   CHECK_EQUAL(1, sqlite3_get_autocommit(sql.handle()));
-  CHECK_EQUAL(kNotCommitted, sql.attempt("INSERT OR IGNORE INTO t VALUES(1, 'y')"));
+  CHECK_EQUAL(codec::kNotCommitted, sql.attempt("INSERT OR IGNORE INTO t VALUES(1, 'y')"));
   node.cluster().refuse_confirmation(false);
   sql.run("INSERT OR IGNORE INTO t VALUES(1, 'y')");
   STRCMP_EQUAL("1|x\n", sql.rows("SELECT * FROM t").c_str());
@@ -165,7 +165,7 @@ TEST(Commit, A11_a_commit_of_unknown_outcome_ends_the_transaction_and_a_second_o
   Sql sql(node, "app.db", "&timeout=50");
   sql.run("BEGIN IMMEDIATE; INSERT INTO t(x) VALUES('maybe')");
   node.cluster().pause();
-  CHECK_EQUAL(kLeadershipLost, sql.attempt("COMMIT"));
+  CHECK_EQUAL(codec::kLeadershipLost, sql.attempt("COMMIT"));
   STRCMP_CONTAINS("may still be committed", sql.message().c_str());
   CHECK_EQUAL(1, sqlite3_get_autocommit(sql.handle()));
   CHECK_EQUAL(SQLITE_ERROR, sql.attempt("COMMIT"));
@@ -185,7 +185,7 @@ TEST(Commit, A11_a_refused_commit_ends_the_transaction_and_a_second_one_is_not_o
   Sql sql(node);
   sql.run(kSchema);
   sql.run("BEGIN; INSERT INTO t(x) VALUES('vanished')");
-  CHECK_EQUAL(kNotCommitted, commit_and_overwrite(node, sql));
+  CHECK_EQUAL(codec::kNotCommitted, commit_and_overwrite(node, sql));
   CHECK_EQUAL(1, sqlite3_get_autocommit(sql.handle()));
   CHECK_EQUAL(SQLITE_ERROR, sql.attempt("COMMIT"));
   STRCMP_EQUAL("0", sql.value("SELECT count(*) FROM t").c_str());
@@ -266,7 +266,8 @@ TEST(Commit, B11_nothing_vanished_is_visible_in_warm_caches_of_pooled_connection
   Sql* all[] = {&one, &two, &three};
   for (Sql* sql : all) STRCMP_EQUAL("200", sql->value("SELECT count(*) FROM t WHERE x = 'old'").c_str());
 
-  CHECK_EQUAL(kNotCommitted, commit_and_overwrite(node, one, "UPDATE t SET x = 'vanished' WHERE id = 100"));
+  CHECK_EQUAL(codec::kNotCommitted,
+              commit_and_overwrite(node, one, "UPDATE t SET x = 'vanished' WHERE id = 100"));
   for (Sql* sql : all) STRCMP_EQUAL("200", sql->value("SELECT count(*) FROM t WHERE x = 'old'").c_str());
 
   // This transaction has as many frames and pages as the one that vanished: only the salt in the header tells
@@ -293,7 +294,7 @@ TEST(Commit, B11_a_spilled_transaction_that_vanished_leaves_nothing_in_the_priva
       "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 500) "
       "INSERT INTO t SELECT i, hex(zeroblob(50)) FROM n");
   std::string before = dump(one);
-  CHECK_EQUAL(kNotCommitted, commit_and_overwrite(node, one, "UPDATE t SET x = 'vanished'"));
+  CHECK_EQUAL(codec::kNotCommitted, commit_and_overwrite(node, one, "UPDATE t SET x = 'vanished'"));
   STRCMP_EQUAL(before.c_str(), dump(one).c_str());
   one.run("BEGIN; UPDATE t SET x = 'rolled back'; ROLLBACK");
   STRCMP_EQUAL(before.c_str(), dump(one).c_str());
@@ -312,7 +313,7 @@ TEST(Commit, B11_V_A6_a_failed_commit_beside_an_open_select_shows_nothing_of_its
   sqlite3_stmt* select = nullptr;
   sqlite3_prepare_v2(sql.handle(), "SELECT x FROM t ORDER BY id", -1, &select, nullptr);
   CHECK_EQUAL(SQLITE_ROW, sqlite3_step(select));
-  CHECK_EQUAL(kNotCommitted, commit_and_overwrite(node, sql, "UPDATE t SET x = 'vanished'"));
+  CHECK_EQUAL(codec::kNotCommitted, commit_and_overwrite(node, sql, "UPDATE t SET x = 'vanished'"));
   int code = sqlite3_step(select);
   if (code == SQLITE_ROW) {
     STRCMP_EQUAL("b", reinterpret_cast<const char*>(sqlite3_column_text(select, 0)));
@@ -391,7 +392,7 @@ TEST(CommitOfSeveral, B14_a_failure_rolls_back_both) {
   for (bool swapped : {false, true}) {
     open(swapped ? "b.db" : "a.db", swapped ? "a.db" : "b.db");
     sql->run("BEGIN; INSERT INTO main.m VALUES(1); INSERT INTO two.n VALUES(1)");
-    CHECK_EQUAL(kNotCommitted, commit_and_overwrite(*node, *sql));
+    CHECK_EQUAL(codec::kNotCommitted, commit_and_overwrite(*node, *sql));
     STRCMP_CONTAINS("overwritten by a new leader", sql->message().c_str());
     STRCMP_EQUAL("0|0\n", counts().c_str());
     CHECK_EQUAL(SQLITE_ERROR, sql->attempt("COMMIT"));
@@ -412,7 +413,7 @@ TEST(CommitOfSeveral, B14_a_failure_beside_an_open_select_shows_nothing_of_itsel
   sqlite3_prepare_v2(sql->handle(), "SELECT x FROM two.n", -1, &select, nullptr);
   CHECK_EQUAL(SQLITE_ROW, sqlite3_step(select));
   sql->run("BEGIN; INSERT INTO main.m VALUES(1); INSERT INTO two.n VALUES(1)");
-  CHECK_EQUAL(kNotCommitted, commit_and_overwrite(*node, *sql));
+  CHECK_EQUAL(codec::kNotCommitted, commit_and_overwrite(*node, *sql));
   // The open SELECT keeps its snapshot.
   STRCMP_EQUAL("3", sql->value("SELECT count(*) FROM two.n").c_str());
   sqlite3_finalize(select);
@@ -443,7 +444,7 @@ TEST(CommitOfSeveral, A1_B14_a_database_locked_in_an_old_term_refuses_the_commit
   node->cluster().lose_leadership(false);
   node->cluster().gain_leadership();
   sql->run("INSERT INTO main.m SELECT count(*) FROM two.n");
-  CHECK_EQUAL(kNotCommitted, sql->attempt("COMMIT"));
+  CHECK_EQUAL(codec::kNotCommitted, sql->attempt("COMMIT"));
   STRCMP_EQUAL("0|0\n", counts().c_str());
 }
 
@@ -483,19 +484,19 @@ TEST(Commit, a_write_on_a_follower_fails_at_once_and_changes_nothing) {
   Sql sql(node, "app.db", "&timeout=100");  // how long a write waits for a leader
   node.cluster().lose_leadership(false);
   node.cluster().wait_idle();
-  CHECK_EQUAL(kNotLeader, sql.attempt("INSERT INTO t(x) VALUES(1)"));
+  CHECK_EQUAL(codec::kNotLeader, sql.attempt("INSERT INTO t(x) VALUES(1)"));
   STRCMP_EQUAL("attempt to write a readonly database", sql.error().c_str());
   STRCMP_CONTAINS("127.0.0.1:9999", sql.message().c_str());
-  CHECK_EQUAL(kNotLeader, sql.attempt("BEGIN IMMEDIATE"));
+  CHECK_EQUAL(codec::kNotLeader, sql.attempt("BEGIN IMMEDIATE"));
   CHECK_EQUAL(1, sqlite3_get_autocommit(sql.handle()));
   STRCMP_EQUAL("0", sql.value("SELECT count(*) FROM t").c_str());
   node.cluster().set_node_state(NodeState::kLeaderless);
   sql.busy_timeout(0);
-  CHECK_EQUAL(kNoQuorum, sql.attempt("INSERT INTO t(x) VALUES(1)"));
+  CHECK_EQUAL(codec::kNoQuorum, sql.attempt("INSERT INTO t(x) VALUES(1)"));
   node.cluster().set_node_state(NodeState::kFailed);
-  CHECK_EQUAL(kNodeFailed, sql.attempt("INSERT INTO t(x) VALUES(1)"));
+  CHECK_EQUAL(codec::kNodeFailed, sql.attempt("INSERT INTO t(x) VALUES(1)"));
   node.cluster().set_node_state(NodeState::kJoining);
-  CHECK_EQUAL(kNoQuorum, sql.attempt("INSERT INTO t(x) VALUES(1)"));
+  CHECK_EQUAL(codec::kNoQuorum, sql.attempt("INSERT INTO t(x) VALUES(1)"));
   node.cluster().gain_leadership();
   sql.run("INSERT INTO t(x) VALUES(1)");
 }

@@ -235,7 +235,7 @@ TEST(CommitValidation, P15_a_statement_of_another_handle_with_the_same_cache_end
   grow();
   writer.run("UPDATE t SET x = 'new'; COMMIT");
   while (sqlite3_step(cursor) == SQLITE_ROW) continue;
-  CHECK_EQUAL(kSnapshotLost, sqlite3_finalize(cursor));
+  CHECK_EQUAL(codec::kSnapshotLost, sqlite3_finalize(cursor));
   STRCMP_EQUAL("new", mine->value("SELECT x FROM t").c_str());
   check_intact(mine.get());
 }
@@ -298,7 +298,7 @@ TEST(CommitValidation, P10_a_transaction_fails_if_the_tip_under_it_is_discarded)
   std::future<int> growth = propose(*other, "INSERT INTO log VALUES(zeroblob(20000))");
   mine->run("UPDATE t SET x = 'lost'");
   overwrite();
-  LONGS_EQUAL(kNotCommitted, growth.get());
+  LONGS_EQUAL(codec::kNotCommitted, growth.get());
   check_commit_is_refused();
   STRCMP_EQUAL("old", mine->value("SELECT x FROM t").c_str());
   check_intact(mine.get());

@@ -43,7 +43,7 @@ TEST_GROUP(JoiningConnection) {
   }
 
   void check_busy(Sql & sql, const std::string& text) {
-    LONGS_EQUAL_TEXT(kNoQuorum, sql.attempt(text), text.c_str());
+    LONGS_EQUAL_TEXT(codec::kNoQuorum, sql.attempt(text), text.c_str());
     STRCMP_CONTAINS("this node is joining a cluster and has not received its data yet",
                     sql.message().c_str());
   }
@@ -70,7 +70,7 @@ TEST(JoiningConnection, it_is_busy_in_a_transaction_too) {
   check_busy(sql, "SELECT x FROM t");
   check_busy(sql, "SELECT x FROM t");
   sql.run("ROLLBACK");
-  CHECK_EQUAL(kNoQuorum, sql.attempt("BEGIN IMMEDIATE"));
+  CHECK_EQUAL(codec::kNoQuorum, sql.attempt("BEGIN IMMEDIATE"));
   check_busy(sql, "SELECT x FROM t");
 }
 
@@ -106,7 +106,7 @@ TEST(JoiningConnection, nothing_is_copied) {
   Sql copy(":memory:");
   for (int again = 0; again < 3; again++) {
     sqlite3_backup* backup = sqlite3_backup_init(copy.handle(), "main", sql.handle(), "main");
-    CHECK_EQUAL(kNoQuorum, sqlite3_backup_step(backup, -1));
+    CHECK_EQUAL(codec::kNoQuorum, sqlite3_backup_step(backup, -1));
     sqlite3_backup_finish(backup);
     STRCMP_CONTAINS("has not received its data yet", sql.message().c_str());
     check_busy(sql, "VACUUM INTO '" + directory.path() + "/copy'");
@@ -123,7 +123,7 @@ TEST(JoiningConnection, pages_that_were_replayed_so_far_are_neither_read_nor_cop
   for (Sql* sql : {&before, &after, &before, &after}) {
     sql->busy_timeout(0);
     sqlite3_backup* backup = sqlite3_backup_init(copy.handle(), "main", sql->handle(), "main");
-    CHECK_EQUAL(kNoQuorum, sqlite3_backup_step(backup, -1));
+    CHECK_EQUAL(codec::kNoQuorum, sqlite3_backup_step(backup, -1));
     sqlite3_backup_finish(backup);
     check_busy(*sql, "VACUUM INTO '" + directory.path() + "/copy'");
     STRCMP_EQUAL("7", sql->value(kOwnTable).c_str());

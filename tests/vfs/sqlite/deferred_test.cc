@@ -51,7 +51,7 @@ TEST(Deferred, P3_what_is_discarded_is_never_seen_and_its_reader_continues_with_
   std::future<std::string> seen = read_async(other, "SELECT x FROM t");
   CHECK_TRUE(is_waiting(seen));
   overwrite();
-  LONGS_EQUAL(kNotCommitted, lost.get());
+  LONGS_EQUAL(codec::kNotCommitted, lost.get());
   STRCMP_EQUAL("old", seen.get().c_str());
   one.run("UPDATE t SET x = 'kept'");
   one.run("UPDATE u SET x = 'kept'");
@@ -87,7 +87,7 @@ TEST(Deferred, P2_what_the_cache_has_of_a_transaction_that_could_see_it_is_not_s
   std::future<std::string> seen = read_async(other, "SELECT x FROM t");
   CHECK_TRUE(is_waiting(seen));
   overwrite();
-  LONGS_EQUAL(kNotCommitted, first.get());
+  LONGS_EQUAL(codec::kNotCommitted, first.get());
   STRCMP_EQUAL("old", seen.get().c_str());
 }
 
@@ -101,7 +101,7 @@ TEST(Deferred, P1_the_size_of_the_database_is_a_committed_one) {
   std::future<std::string> seen = read_async(other, "PRAGMA page_count");
   CHECK_TRUE(is_waiting(seen));
   overwrite();
-  LONGS_EQUAL(kNotCommitted, first.get());
+  LONGS_EQUAL(codec::kNotCommitted, first.get());
   STRCMP_EQUAL(before.c_str(), seen.get().c_str());
 }
 
@@ -256,8 +256,8 @@ TEST(Deferred, P10_A1_iii_what_depends_on_a_lost_tip_since_it_writes_can_only_en
   std::future<int> lost = propose(one, "UPDATE u SET x = 'lost'");
   other.run("UPDATE t SET x = 'on it'");
   overwrite();
-  LONGS_EQUAL(kNotCommitted, lost.get());
-  CHECK_EQUAL(kNotCommitted, other.attempt("SELECT x FROM u; COMMIT"));
+  LONGS_EQUAL(codec::kNotCommitted, lost.get());
+  CHECK_EQUAL(codec::kNotCommitted, other.attempt("SELECT x FROM u; COMMIT"));
   if (sqlite3_get_autocommit(other.handle()) == 0) other.run("ROLLBACK");
   STRCMP_EQUAL("old|other\n", other.rows("SELECT t.x, u.x FROM t, u").c_str());
 }
@@ -372,7 +372,7 @@ TEST(Deferred, B15_nothing_is_seen_that_is_not_committed_while_proposals_are_ref
             sql.attempt("UPDATE n SET i = " + std::to_string(std::stol(seen) + 1) + " WHERE id = " + id);
         if (code == SQLITE_OK) code = sql.attempt("COMMIT");
         if (code == SQLITE_OK) done++;
-        if (code != SQLITE_OK && (code & 0xff) != SQLITE_BUSY && code != kNotCommitted) wrong_codes++;
+        if (code != SQLITE_OK && (code & 0xff) != SQLITE_BUSY && code != codec::kNotCommitted) wrong_codes++;
         if (sqlite3_get_autocommit(sql.handle()) == 0) sql.run("ROLLBACK");
       }
     });

@@ -37,14 +37,14 @@ TEST_GROUP(ErrorCodes) {
 };
 
 TEST(ErrorCodes, the_numbers_are_fixed) {
-  CHECK_EQUAL(8 | 40 << 8, kNotLeader);
-  CHECK_EQUAL(5 | 40 << 8, kNoQuorum);
-  CHECK_EQUAL(10 | 41 << 8, kLeadershipLost);
-  CHECK_EQUAL(10 | 42 << 8, kNotCommitted);
-  CHECK_EQUAL(10 | 43 << 8, kNodeFailed);
-  CHECK_EQUAL(10 | 44 << 8, kSnapshotLost);
-  CHECK_EQUAL(10 | 45 << 8, kReadUnconfirmed);
-  CHECK_EQUAL(14 | 40 << 8, kDropped);
+  CHECK_EQUAL(8 | 40 << 8, codec::kNotLeader);
+  CHECK_EQUAL(5 | 40 << 8, codec::kNoQuorum);
+  CHECK_EQUAL(10 | 41 << 8, codec::kLeadershipLost);
+  CHECK_EQUAL(10 | 42 << 8, codec::kNotCommitted);
+  CHECK_EQUAL(10 | 43 << 8, codec::kNodeFailed);
+  CHECK_EQUAL(10 | 44 << 8, codec::kSnapshotLost);
+  CHECK_EQUAL(10 | 45 << 8, codec::kReadUnconfirmed);
+  CHECK_EQUAL(14 | 40 << 8, codec::kDropped);
 }
 
 TEST(ErrorCodes, a_message_belongs_to_its_connection_and_else_to_the_process) {
@@ -52,10 +52,10 @@ TEST(ErrorCodes, a_message_belongs_to_its_connection_and_else_to_the_process) {
   Sql one(node);
   Sql two(node);
   report_error(nullptr, SQLITE_CANTOPEN, "of the process");
-  report_error(one.handle(), kNotLeader, "of the first");
+  report_error(one.handle(), codec::kNotLeader, "of the first");
   STRCMP_EQUAL("of the first", last_error(one.handle()).c_str());
   STRCMP_EQUAL("of the process", last_error(two.handle()).c_str());
-  report_error(one.handle(), kNotLeader, "newer");
+  report_error(one.handle(), codec::kNotLeader, "newer");
   STRCMP_EQUAL("newer", last_error(one.handle()).c_str());
   forget_errors(one.handle());
   STRCMP_EQUAL("of the process", last_error(one.handle()).c_str());
@@ -64,10 +64,10 @@ TEST(ErrorCodes, a_message_belongs_to_its_connection_and_else_to_the_process) {
 TEST(ErrorCodes, an_open_that_failed_later_is_the_newest_failure_of_every_connection) {
   TestNode node(directory.path());
   Sql one(node);
-  report_error(one.handle(), kNotLeader, "older");
+  report_error(one.handle(), codec::kNotLeader, "older");
   report_error(nullptr, SQLITE_CANTOPEN, "of an ATTACH");
   STRCMP_EQUAL("of an ATTACH", last_error(one.handle()).c_str());
-  report_error(one.handle(), kNotLeader, "newest");
+  report_error(one.handle(), codec::kNotLeader, "newest");
   STRCMP_EQUAL("newest", last_error(one.handle()).c_str());
 }
 
@@ -79,7 +79,7 @@ TEST(ErrorCodes, a_failure_does_not_report_the_errno_of_an_earlier_system_call) 
     errno = ENOTCONN;
     return Status(Code::kNoQuorum, "there is no leader");
   });
-  CHECK_EQUAL(kReadUnconfirmed, sql.attempt("SELECT * FROM t"));
+  CHECK_EQUAL(codec::kReadUnconfirmed, sql.attempt("SELECT * FROM t"));
   CHECK_EQUAL(0, sqlite3_system_errno(sql.handle()));
 }
 

@@ -21,7 +21,7 @@ TEST(JoiningSchema, the_second_check_gets_a_placeholder_and_the_third_is_refused
   CHECK_EQUAL(SQLITE_OK, own.schema.lock_read());
   CHECK_TRUE(own.schema.shows_placeholder());
   CHECK_FALSE(own.view.is_valid());
-  CHECK_EQUAL(kNoQuorum, own.schema.lock_read());
+  CHECK_EQUAL(codec::kNoQuorum, own.schema.lock_read());
 }
 
 TEST(JoiningSchema, only_page_1_of_the_placeholder_can_be_read_and_it_goes_when_the_data_arrive) {
@@ -30,7 +30,7 @@ TEST(JoiningSchema, only_page_1_of_the_placeholder_can_be_read_and_it_goes_when_
   Bytes page(Parts::kPageSize);
   CHECK_EQUAL(SQLITE_OK, own.schema.read_placeholder(page, 0));
   CHECK_EQUAL(0xf0, page[40]);  // the highest byte of the schema version
-  CHECK_EQUAL(kNoQuorum, own.schema.read_placeholder(page, Parts::kPageSize));
+  CHECK_EQUAL(codec::kNoQuorum, own.schema.read_placeholder(page, Parts::kPageSize));
   node->cluster().await_first_state(false);
   CHECK_EQUAL(SQLITE_OK, own.schema.lock_read());
   CHECK_FALSE(own.schema.shows_placeholder());

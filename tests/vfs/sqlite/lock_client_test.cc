@@ -69,6 +69,6 @@ TEST(LockClient, a_node_that_cannot_write_refuses_and_releases_the_lock) {
   Parts own(*node);
   own.lock.queue_next_transaction();
   node->cluster().lose_leadership(true);
-  CHECK_EQUAL(kNotLeader, own.lock.refuse(own.lock.begin_request()));
+  CHECK_EQUAL(codec::kNotLeader, own.lock.refuse(own.lock.begin_request()));
   CHECK(own.lock_state() == LockState::kIdle);
 }

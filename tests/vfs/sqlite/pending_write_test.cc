@@ -158,13 +158,13 @@ TEST(PendingWrite, V_A6_a_failure_under_write_restores_the_header) {
   own.begin_write();
   own.update(2, "new");
   own.seal();
-  own.write.finish(kNotCommitted, {});
+  own.write.finish(codec::kNotCommitted, {});
   CHECK(own.write.phase() == Phase::kCommitted);
   CHECK_EQUAL(0U, own.view.sealed_frames());
   CHECK_FALSE(own.view.is_valid());
   own.write.unlock_write();
   CHECK_TRUE(own.write.is_idle());
-  CHECK_EQUAL(kNotCommitted, own.write.end_phase_two());
+  CHECK_EQUAL(codec::kNotCommitted, own.write.end_phase_two());
 }
 
 TEST(PendingWrite, an_invalid_change_of_phase_fails_the_node_and_not_the_process) {
@@ -173,10 +173,10 @@ TEST(PendingWrite, an_invalid_change_of_phase_fails_the_node_and_not_the_process
   const size_t proposals = node->cluster().proposals();
   Parts own(*node);
   own.begin_write();
-  CHECK_EQUAL(kNodeFailed, own.write.begin(own.acquire(), std::nullopt));
+  CHECK_EQUAL(codec::kNodeFailed, own.write.begin(own.acquire(), std::nullopt));
   const char* text = "internal check failed: is_valid_phase_change at pending_write.cc:";
   STRCMP_CONTAINS(text, node->cluster().difference().c_str());  // the argument of Replicator::fail
-  CHECK_EQUAL(kNodeFailed, application.attempt("COMMIT"));
+  CHECK_EQUAL(codec::kNodeFailed, application.attempt("COMMIT"));
   STRCMP_CONTAINS(text, application.message().c_str());
   CHECK_EQUAL(proposals, node->cluster().proposals());
   STRCMP_EQUAL("old", other->value("SELECT x FROM t").c_str());

@@ -74,7 +74,7 @@ TEST(SqliteHandle, the_busy_handler_is_the_one_that_sqlite_has_at_the_time) {
 TEST(SqliteHandle, A11_a_failed_commit_is_never_busy_and_an_ordinary_wait_replaces_its_message) {
   SqliteHandle handle(nullptr);
   handle.set_handle(&raw);
-  CHECK_EQUAL(kLeadershipLost, handle.fail_commit({Code::kUnknown, "a"}));
+  CHECK_EQUAL(codec::kLeadershipLost, handle.fail_commit({Code::kUnknown, "a"}));
   CHECK_EQUAL(SQLITE_IOERR_READ, handle.fail_commit({Code::kBusy, "b"}));
   STRCMP_EQUAL("b", sql.message().c_str());
   CHECK_EQUAL(SQLITE_BUSY, handle.busy("app.db"));

@@ -107,7 +107,7 @@ TEST(UncheckedCommit, a_blob_that_was_only_read_is_not_reported) {
   sqlite3_blob* blob = nullptr;
   CHECK_EQUAL(SQLITE_OK, sqlite3_blob_open(sql->handle(), "main", "t", "x", 1, 1, &blob));
   node->cluster().refuse_confirmation(true);
-  CHECK_EQUAL(kNotCommitted, sqlite3_blob_close(blob));
+  CHECK_EQUAL(codec::kNotCommitted, sqlite3_blob_close(blob));
   STRCMP_EQUAL("", warning().c_str());
 }
 
@@ -117,9 +117,9 @@ TEST(UncheckedCommit, a_write_to_a_blob_fails_once_its_lock_is_lost) {
   node->cluster().lose_leadership(false);
   node->cluster().gain_leadership();
 
-  CHECK_EQUAL(kNotCommitted, sqlite3_blob_write(blob, "new", 3, 40000));
+  CHECK_EQUAL(codec::kNotCommitted, sqlite3_blob_write(blob, "new", 3, 40000));
   STRCMP_CONTAINS("blob", sql->message().c_str());
-  CHECK_EQUAL(kNotCommitted, sqlite3_blob_close(blob));
+  CHECK_EQUAL(codec::kNotCommitted, sqlite3_blob_close(blob));
   STRCMP_EQUAL("", warning().c_str());
   STRCMP_EQUAL("1", sql->value("SELECT x = zeroblob(50000) FROM t").c_str());
   CHECK_EQUAL(SQLITE_OK, sqlite3_blob_close(start_blob()));

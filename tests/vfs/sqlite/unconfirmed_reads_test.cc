@@ -43,7 +43,7 @@ struct UnconfirmedReadsFixture : PausedNode {
     std::future<int> code = std::async(std::launch::async, [&] { return second->attempt(named); });
     has_read.get_future().wait();
     overwrite();
-    LONGS_EQUAL(kNotCommitted, lost.get());
+    LONGS_EQUAL(codec::kNotCommitted, lost.get());
     return code.get();
   }
   void check_unconfirmed(int code) const {
@@ -114,16 +114,16 @@ TEST(UnconfirmedReads, a_write_that_finds_another_schema_is_run_again) {
 }
 
 TEST(UnconfirmedReads, a_commit_keeps_its_own_error) {
-  LONGS_EQUAL(kNotCommitted, run_on_lost_row(std::string("INSERT OR IGNORE") + kDuplicate));
-  LONGS_EQUAL(kNotCommitted, run_on_lost_row("BEGIN IMMEDIATE; SELECT note_read(x) FROM t; COMMIT"));
+  LONGS_EQUAL(codec::kNotCommitted, run_on_lost_row(std::string("INSERT OR IGNORE") + kDuplicate));
+  LONGS_EQUAL(codec::kNotCommitted, run_on_lost_row("BEGIN IMMEDIATE; SELECT note_read(x) FROM t; COMMIT"));
 
   open_select();
-  LONGS_EQUAL(kNotCommitted, run_on_lost_row("BEGIN IMMEDIATE; SELECT note_read(x) FROM t; COMMIT"));
+  LONGS_EQUAL(codec::kNotCommitted, run_on_lost_row("BEGIN IMMEDIATE; SELECT note_read(x) FROM t; COMMIT"));
 }
 
 TEST(UnconfirmedReads, a_commit_keeps_its_own_error_if_another_database_has_the_lost_row) {
   second = std::make_unique<Sql>(*node, "other.db");
   second->run("CREATE TABLE v(x); ATTACH 'file:" + directory.path() + "/app.db?vfs=dqlite' AS app");
-  LONGS_EQUAL(kNotCommitted,
+  LONGS_EQUAL(codec::kNotCommitted,
               run_on_lost_row("BEGIN IMMEDIATE; INSERT INTO v SELECT note_read(x) FROM t; COMMIT"));
 }

@@ -596,23 +596,23 @@ TEST(Waiting, a_write_that_keeps_another_node_s_writers_waiting_does_not_wait_fo
   second.cluster().set_node_state(NodeState::kFollower);
   const int code = refused.get();
   CHECK_TRUE(is_at_once);
-  CHECK_EQUAL(kNoQuorum, code);
+  CHECK_EQUAL(codec::kNoQuorum, code);
 }
 
 TEST(Waiting, a_write_learns_at_once_that_another_node_leads_or_that_nobody_has_for_long) {
   Sql sql(*node, "app.db", "&timeout=300");
   node->cluster().lose_leadership(true);
   node->cluster().wait_idle();
-  CHECK_EQUAL(kNotLeader, sql.attempt("INSERT INTO t(x) VALUES(1)"));
+  CHECK_EQUAL(codec::kNotLeader, sql.attempt("INSERT INTO t(x) VALUES(1)"));
   node->cluster().set_node_state(NodeState::kLeaderless);
   auto waiting = std::async(std::launch::async, [&] { return sql.attempt("INSERT INTO t(x) VALUES(1)"); });
   node->cluster().set_node_state(NodeState::kFollower);
-  LONGS_EQUAL(kNotLeader, waiting.get());
+  LONGS_EQUAL(codec::kNotLeader, waiting.get());
   node->cluster().set_node_state(NodeState::kLeaderless);
   // The first attempt waits for a leader until the timeout. SQLite's further attempts do not wait again.
   sql.busy_timeout(200);
-  CHECK_EQUAL(kNoQuorum, sql.attempt("INSERT INTO t(x) VALUES(1)"));
-  CHECK_EQUAL(kNoQuorum, sql.attempt("INSERT INTO t(x) VALUES(1)"));
+  CHECK_EQUAL(codec::kNoQuorum, sql.attempt("INSERT INTO t(x) VALUES(1)"));
+  CHECK_EQUAL(codec::kNoQuorum, sql.attempt("INSERT INTO t(x) VALUES(1)"));
 }
 
 TEST(Waiting, no_write_begins_in_a_term_that_the_consensus_has_ended) {
@@ -648,7 +648,7 @@ TEST(Waiting, the_log_has_one_line_for_each_write_that_waits) {
   sqlite3_api_routines listening = *api;
   listening.log = keep_log_line;
   set_sqlite_api(&listening);
-  for (int i = 0; i < 2; i++) CHECK_EQUAL(kNoQuorum, sql.attempt("INSERT INTO t(x) VALUES(1)"));
+  for (int i = 0; i < 2; i++) CHECK_EQUAL(codec::kNoQuorum, sql.attempt("INSERT INTO t(x) VALUES(1)"));
   set_sqlite_api(api);
   CHECK_EQUAL(40, calls);
   LONGS_EQUAL(2, log_lines.size());
@@ -709,6 +709,6 @@ TEST(Waiting, lost_leadership_wakes_the_waiters_and_each_is_told) {
   }
   wait_for_waiters(3);
   node->cluster().lose_leadership(false);
-  for (std::future<int>& code : codes) LONGS_EQUAL(kNotLeader, code.get());
+  for (std::future<int>& code : codes) LONGS_EQUAL(codec::kNotLeader, code.get());
   holder.run("ROLLBACK");
 }

@@ -5,12 +5,12 @@
 #include <filesystem>
 #include <iostream>
 
+#include "codec/base/io/database_path.h"
 #include "codec/file_store.h"
 #include "extension/programs/ctl/commands/files_orders.h"
 #include "extension/programs/ctl/subcommand.h"
 #include "extension/programs/ctl/terminal/spool_file.h"
 #include "extension/programs/ctl/terminal/terminal.h"
-#include "vfs/os/database_path.h"
 
 namespace dqlite::ctl {
 namespace {

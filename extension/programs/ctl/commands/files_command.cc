@@ -6,6 +6,7 @@
 #include <filesystem>
 #include <iostream>
 
+#include "codec/base/io/database_path.h"
 #include "codec/base/io/node_files.h"
 #include "codec/file_store.h"
 #include "extension/archive/settings/utc_time.h"
@@ -19,7 +20,6 @@
 #include "extension/programs/files/store/marks.h"
 #include "extension/programs/files/tree/selection.h"
 #include "vfs/options/path_values.h"
-#include "vfs/os/database_path.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -204,7 +204,7 @@ Status extract_database(const Invocation& invocation, const std::string& store_n
     const std::filesystem::path& origin = location.database_directory();
     return vfs::without_links(origin / key) == origin / location.database;
   };
-  const vfs::Path file = vfs::split_path(path);
+  const base::Path file = base::split_path(path);
   DQLITE_TRY_VALUE(const files::Directory directory, files::Directory::open(file.directory));
   DQLITE_TRY_VALUE(const files::Place place, directory.locate(file.name));
 
@@ -217,7 +217,7 @@ Status extract_database(const Invocation& invocation, const std::string& store_n
                    .in("backup not written"));
     DQLITE_TRY_VALUE(const StoredEntries entries, entries_below(store, ""));
     for (auto [key, entry] : entries) {
-      if (!key.ends_with("/" + vfs::split_path(location.database).name) || !entry.is_file() ||
+      if (!key.ends_with("/" + base::split_path(location.database).name) || !entry.is_file() ||
           !is_chosen(key))
         continue;
       if (!entry.is_valid()) return Status(Code::kCorrupt, "the stored entry " + key + " is invalid");

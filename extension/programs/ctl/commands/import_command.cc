@@ -3,11 +3,11 @@
 #include <filesystem>
 #include <iostream>
 
+#include "codec/base/io/database_path.h"
 #include "extension/node/advice/advice.h"
 #include "extension/programs/ctl/subcommand.h"
 #include "extension/programs/ctl/terminal/terminal.h"
 #include "vfs/options/path_values.h"
-#include "vfs/os/database_path.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -21,7 +21,7 @@ Result<std::string> name_to_import(const Location& location, const std::string& 
     return Status(Code::kNotFound,
                   "cannot import " + typed + ": there is no such file in " + location.directory.string());
 
-  const vfs::Path found = vfs::locate_database(path);
+  const base::Path found = base::locate_database(path);
   if (found.directory == location.directory) return found.name;
   return Status(Code::kRefused, "cannot import " + typed +
                                     ": it does not belong to this node; copy it into " +

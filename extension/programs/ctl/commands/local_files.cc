@@ -8,7 +8,7 @@
 #include <iostream>
 #include <span>
 
-#include "codec/base/text/name_list.h"
+#include "codec/base/text/lists.h"
 #include "codec/unprotected_path_text.h"
 #include "extension/node/advice/files_status.h"
 #include "extension/programs/ctl/terminal/terminal.h"

@@ -7,6 +7,7 @@
 #include <filesystem>
 #include <iostream>
 
+#include "codec/base/io/database_path.h"
 #include "codec/base/io/file_access.h"
 #include "codec/base/text/quoting.h"
 #include "extension/programs/ctl/subcommand.h"
@@ -15,14 +16,13 @@
 #include "extension/programs/ctl/terminal/wording.h"
 #include "extension/sql/restore_file.h"
 #include "vfs/file/move_aside.h"
-#include "vfs/os/database_path.h"
 
 namespace dqlite::ctl {
 namespace {
 
 // True if `path` is the copy of a dropped database (vfs/replica/dropped_copies.h).
 bool is_dropped_copy(const std::string& path) {
-  return vfs::split_path(path).directory.ends_with("/dqlite-node/dropped");
+  return base::split_path(path).directory.ends_with("/dqlite-node/dropped");
 }
 
 // True if `path` has the name of a file that a node has kept, and no longer writes.
@@ -38,7 +38,7 @@ std::string stem_of_copy(std::filesystem::path file) {
 // Returns the name of the database from which the node in `directory` has kept this file, or an empty text.
 std::string origin_of(const std::string& path, const std::string& directory) {
   if (!is_dropped_copy(path)) {
-    const vfs::Path found = vfs::locate_database(path);
+    const base::Path found = base::locate_database(path);
     return found.directory == directory ? vfs::name_before_move(found.name) : "";
   }
 
@@ -73,8 +73,8 @@ Status choose_origin(const Invocation& invocation, const std::string& path) {
 
 // The file of a replicated database lacks the commits since its last checkpoint, and may change at any time.
 Status check_not_replicated(Target& target, const std::string& path) {
-  const vfs::Path found = vfs::locate_database(path);
-  if (!vfs::has_node(found.directory) || was_kept(path)) return Status::ok();
+  const base::Path found = base::locate_database(path);
+  if (!base::has_node(found.directory) || was_kept(path)) return Status::ok();
 
   const Location& location = target.location();
   if (found.directory == location.directory.string() && found.name != location.database) {
@@ -265,12 +265,12 @@ Status restore_absent(const Invocation& invocation, Backup& backup, const std::s
   Target& target = invocation.target;
   const Location& location = target.location();
   const std::string& name = location.database;
-  const std::string file_name = vfs::split_path(name).name;
+  const std::string file_name = base::split_path(name).name;
 
   DQLITE_TRY_VALUE(const std::vector<std::string> names, target.database_names());
   const std::string meant = mistyped_name(name, names);
   if (!meant.empty() && origin_of(backup.path, location.directory) != name &&
-      vfs::split_path(backup.path).name != file_name) {
+      base::split_path(backup.path).name != file_name) {
     return {Code::kNotFound, "the cluster has no database " + name + "; did you mean " +
                                  base::shell_word(meant) + "? Otherwise, rename the backup to " +
                                  base::shell_word(file_name) + ", and restore that file"};

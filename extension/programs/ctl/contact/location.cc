@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "codec/base/io/database_path.h"
 #include "codec/base/text/quoting.h"
 #include "codec/base/text/url_secrets.h"
 #include "codec/separate_node.h"
@@ -9,7 +10,6 @@
 #include "extension/programs/ctl/setup/setup_files.h"
 #include "extension/programs/ctl/terminal/wording.h"
 #include "vfs/options/path_values.h"
-#include "vfs/os/database_path.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -46,7 +46,7 @@ Result<Location> location_of_path(const std::string& typed) {
   // The node's own folder stands for the node.
   if (const size_t own = (path.string() + "/").find("/dqlite-node/"); own != std::string::npos)
     return Location{.directory = path.string().substr(0, std::max<size_t>(own, 1))};
-  const vfs::Path found = vfs::locate_database(path);
+  const base::Path found = base::locate_database(path);
   return Location{.directory = found.directory, .database = path.has_filename() ? found.name : ""};
 }
 
@@ -58,8 +58,8 @@ Status check_addresses(const std::string& typed) {
                                 shell_word(typed.substr(0, key)) + " --tls " +
                                 shell_word(typed.substr(key + 5)) + "?"};
   const bool has_slash = typed.find('/') != std::string::npos;
-  if (typed.find_first_of("/.~") == 0 || vfs::has_node(typed) ||
-      (has_slash ? vfs::has_node(vfs::split_path(typed).directory)
+  if (typed.find_first_of("/.~") == 0 || base::has_node(typed) ||
+      (has_slash ? base::has_node(base::split_path(typed).directory)
                  : typed.ends_with(".db") && !typed.starts_with("file:")))
     return {Code::kInvalid, refusal + ": it is a path; did you mean --database " + shell_word(typed) + "?"};
   if (typed.starts_with("file:"))
@@ -104,7 +104,7 @@ Result<Location> local_location(const std::string& database, const launcher::Com
                                 const vfs::Settings& variables) {
   DQLITE_TRY_VALUE(Location location, database.empty() ? Location{} : location_of_path(database));
   const bool is_option = line.values.contains("node_directory");
-  if (!is_option && location.is_local() && vfs::has_node(location.directory)) return location;
+  if (!is_option && location.is_local() && base::has_node(location.directory)) return location;
 
   std::string typed = value_in(is_option ? line.values : variables, "node_directory");
   if (!is_option && typed.empty()) {
@@ -138,7 +138,7 @@ std::vector<std::string> nodes_in(const std::filesystem::path& parent) {
   std::error_code failure;
   for (std::filesystem::directory_iterator each(parent, failure), end; !failure && each != end;
        each.increment(failure)) {
-    if (vfs::has_node(each->path())) names.push_back(each->path().filename());
+    if (base::has_node(each->path())) names.push_back(each->path().filename());
   }
   std::ranges::sort(names);
   return names;
@@ -233,7 +233,7 @@ Result<Location> read_archive_location(const launcher::CommandLine& line, const 
   // Without a node, only the archive can tell whether the folders are part of the name. `./` lets it decide.
   const std::filesystem::path typed = std::filesystem::path(vfs::with_home(database)).lexically_normal();
   if (typed.is_relative() && typed.has_parent_path() && !location->database.empty() &&
-      !vfs::has_node(location->directory))
+      !base::has_node(location->directory))
     location->database = "./" + typed.string();
   if (line.values.contains("archive")) location->directory.clear();
   if (!vfs::means_off(vfs::lower_case(archive))) location->archive = archive;

@@ -7,8 +7,11 @@
 #include <cstdlib>
 #include <vector>
 
+#include "codec/base/io/database_path.h"
+#include "codec/base/io/scratch_directory.h"
 #include "codec/base/text/quoting.h"
 #include "codec/file_store.h"
+#include "codec/node/paged_databases.h"
 #include "extension/archive/settings/variable_names.h"
 #include "extension/node/json_text.h"
 #include "extension/programs/ctl/contact/contact.h"
@@ -19,9 +22,6 @@
 #include "vfs/options/amounts.h"
 #include "vfs/options/ctl_timeout.h"
 #include "vfs/options/parameter_names.h"
-#include "vfs/os/database_path.h"
-#include "vfs/os/paged_databases.h"
-#include "vfs/os/scratch_directory.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -69,7 +69,7 @@ void prepare_environment(bool may_host, std::optional<int> timeout_ms) {
 std::string scratch_fallback(const Location& location) {
   const Result<Location> local =
       location.is_local() ? location : read_location({}, vfs::settings_in(environ));
-  if (!local.is_ok() || !vfs::has_node(local->directory)) return "/dev/shm";
+  if (!local.is_ok() || !base::has_node(local->directory)) return "/dev/shm";
   return local->directory / "dqlite-node";
 }
 
@@ -120,7 +120,7 @@ TakeRows keep_in(Table& result) {
 
 Result<Target> Target::open(Location location, std::optional<int> timeout_ms, bool may_host) {
   // With --node, the local disk is examined only if it is needed, because it may hang.
-  if (vfs::scratch_directory("").empty()) vfs::provide_scratch_directory(scratch_fallback(location));
+  if (base::scratch_directory("").empty()) base::provide_scratch_directory(scratch_fallback(location));
   prepare_environment(may_host, timeout_ms);
   DQLITE_TRY(load_sqlite());
   DQLITE_TRY_VALUE(SqlConnection memory, SqlConnection::open(":memory:"));
@@ -302,14 +302,14 @@ Result<bool> Target::has_database(const std::string& name) {
 std::string Target::store_of_paged_database() {
   if (!location_.is_local()) return "";
 
-  const std::string store = vfs::paged_databases(location_.directory)[location_.database];
+  const std::string store = codec::paged_databases(location_.directory)[location_.database];
   const Result<bool> is_replicated = store.empty() ? Result<bool>(false) : has_database(location_.database);
   return is_replicated.is_ok() && *is_replicated ? "" : store;
 }
 
 Status Target::check_not_paged() {
   if (store_of_paged_database().empty()) return Status::ok();
-  return vfs::check_not_paged(location_.directory, location_.database);
+  return codec::check_not_paged(location_.directory, location_.database);
 }
 
 bool Target::has_no_database() {

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <iostream>
 
-#include "codec/base/text/name_list.h"
+#include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
 #include "codec/base/text/utf8.h"
 #include "codec/cluster_lock.h"

@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <iostream>
 
-#include "codec/base/text/name_list.h"
+#include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
 #include "codec/base/text/url_secrets.h"
 #include "codec/file_store.h"

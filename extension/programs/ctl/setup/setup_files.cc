@@ -10,11 +10,11 @@
 #include <fstream>
 #include <sstream>
 
+#include "codec/base/io/database_path.h"
 #include "codec/base/io/file_error.h"
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/posix_io.h"
 #include "vfs/options/path_values.h"
-#include "vfs/os/database_path.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -62,7 +62,7 @@ bool is_installed(const SetupFile& file) {
 }
 
 Status install_file(const SetupFile& file) {
-  const std::string directory = vfs::split_path(file.path).directory;
+  const std::string directory = base::split_path(file.path).directory;
   if (::mkdir(directory.c_str(), kDirectoryMode) == 0) {
     ::chmod(directory.c_str(), kDirectoryMode);
     DQLITE_TRY(sync_directory_of(directory));
@@ -83,13 +83,13 @@ Status uninstall_file(const std::string& path) {
     return errno == ENOENT ? Status::ok() : file_failure("remove", path, errno);
 
   DQLITE_TRY(sync_directory_of(path));
-  const std::string directory = vfs::split_path(path).directory;
+  const std::string directory = base::split_path(path).directory;
   if (directory != kUnitDirectory) ::rmdir(directory.c_str());
   return Status::ok();
 }
 
 Status sync_directory_of(const std::string& path) {
-  const std::string directory = vfs::split_path(path).directory;
+  const std::string directory = base::split_path(path).directory;
   const auto opened = base::open_directory(directory);
   const int error = opened != nullptr && ::fsync(opened->descriptor()) == 0 ? 0 : errno;
   return error == 0 ? Status::ok() : file_failure("sync", directory, error);

@@ -5,8 +5,9 @@
 #include <algorithm>
 #include <set>
 
+#include "codec/base/io/database_path.h"
 #include "codec/base/text/key_text.h"
-#include "codec/base/text/name_list.h"
+#include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
 #include "extension/programs/common/installed_files.h"
 #include "extension/programs/ctl/setup/drop_in.h"
@@ -19,7 +20,6 @@
 #include "extension/programs/ctl/terminal/terminal.h"
 #include "extension/programs/ctl/terminal/wording.h"
 #include "vfs/options/path_values.h"
-#include "vfs/os/database_path.h"
 
 extern "C" {
 #include "extension/programs/common/binaries/program_file.h"
@@ -118,7 +118,7 @@ Status Planner::run() {
   DQLITE_TRY(choose_node_directory());
 
   const ServiceData data(setup_.options);
-  const bool is_by_hand = service().launcher_options && vfs::has_node(data.node_directory()) && !token_;
+  const bool is_by_hand = service().launcher_options && base::has_node(data.node_directory()) && !token_;
   plan_.origin = must_restore(setup_.options) ? Origin::kArchive : Origin::kOwnData;
   if (token_) plan_.origin = Origin::kToken;
   if (is_by_hand) plan_.origin = Origin::kNodeSetUpByHand;
@@ -233,7 +233,7 @@ Status Planner::choose_paging() {
 Status Planner::choose_node_directory() {
   RunOptions& options = setup_.options;
   const std::string beside = ServiceData(options).directory();
-  if (options.has("paged") && !options.has("node_directory") && !vfs::has_node(beside)) {
+  if (options.has("paged") && !options.has("node_directory") && !base::has_node(beside)) {
     DQLITE_TRY_VALUE(const std::string path, launcher::node_directory_path(setup_.default_node_directory()));
     options.add("node_directory", path);
   }
@@ -243,7 +243,7 @@ Status Planner::choose_node_directory() {
     return refusal("--node-directory requires a database that is stored page by page; omit the option");
 
   const std::string earlier = installed_ ? ServiceData(installed_->options).node_directory() : beside;
-  if (earlier == directory || (!vfs::has_node(earlier) && earlier != beside)) return Status::ok();
+  if (earlier == directory || (!base::has_node(earlier) && earlier != beside)) return Status::ok();
   return launcher::check_node_has_moved(earlier, directory, options.lock_name());
 }
 
@@ -310,12 +310,12 @@ Status Planner::check_data(const ServiceData& data) const {
             "cannot write " + setup_.node_unit_path() + ": it is another unit; rename that unit"};
   if (plan_.origin == Origin::kNodeSetUpByHand) return data.check_other_users(setup_, /*allows_guests=*/true);
 
-  const std::string node = vfs::locate_database(data.node_directory() + "/database").directory;
-  if (vfs::has_node(node) && service().launcher_options)
+  const std::string node = base::locate_database(data.node_directory() + "/database").directory;
+  if (base::has_node(node) && service().launcher_options)
     return refusal(node +
                    " has a node already; to take it over, run this without --token: dqlite-ctl setup " +
                    base::shell_word(setup_.service));
-  if (vfs::has_node(node)) {
+  if (base::has_node(node)) {
     return refusal(
         node +
         " has a node already, but the service's ExecStart= does not begin with dqlite-run. If that node is left over, rename " +

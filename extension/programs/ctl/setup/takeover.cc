@@ -4,13 +4,13 @@
 
 #include <algorithm>
 
+#include "codec/base/io/database_path.h"
 #include "codec/base/io/node_files.h"
 #include "codec/key_choice.h"
 #include "extension/programs/common/command_line.h"
 #include "extension/programs/ctl/setup/trial.h"
 #include "extension/programs/ctl/terminal/wording.h"
 #include "vfs/options/settings.h"
-#include "vfs/os/database_path.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -82,7 +82,7 @@ Result<RunOptions> options_of_own_launcher(const Service& service, const RunOpti
 
   RunOptions options = inherited->with(*written).with(given);
   const std::string directory = ServiceData(options).node_directory();
-  if (!options.has("database") || !vfs::has_node(directory)) return options;
+  if (!options.has("database") || !base::has_node(directory)) return options;
 
   if (options.has("join") && !options.has("listen"))
     return Status(Code::kInvalid,

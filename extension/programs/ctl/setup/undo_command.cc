@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <iostream>
 
+#include "codec/base/io/database_path.h"
 #include "codec/base/io/node_files.h"
 #include "codec/base/text/quoting.h"
 #include "codec/file_store.h"
@@ -16,7 +17,6 @@
 #include "extension/programs/ctl/terminal/terminal.h"
 #include "extension/programs/ctl/terminal/wording.h"
 #include "extension/programs/files/local/applied_state.h"
-#include "vfs/os/database_path.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -66,7 +66,7 @@ class Undo {
   Status run(bool is_confirmed);
 
  private:
-  [[nodiscard]] bool has_node() const { return data_ && vfs::has_node(data_->node_directory()); }
+  [[nodiscard]] bool has_node() const { return data_ && base::has_node(data_->node_directory()); }
   [[nodiscard]] bool is_member() const { return !own_id_.empty(); }
   // An operator stops the service on a machine that is given up, so that it does not serve a separate copy.
   // A unit that has dqlite-run in its own command would not use plain SQLite.

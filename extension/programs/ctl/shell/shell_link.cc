@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "codec/base/clock.h"
+#include "codec/result_codes.h"
 #include "extension/programs/ctl/terminal/terminal.h"
-#include "vfs/sqlite/result_codes.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -19,8 +19,8 @@ Status with_link_code(const Status& failure, const SqlConnection& connection) {
   const int code = connection.last_code();
   const bool has_left_queue = code == SQLITE_BUSY && stop_signal() != 0;
   if (code == SQLITE_INTERRUPT || has_left_queue) return {Code::kBusy, failure.message()};
-  if (code == vfs::kLeadershipLost) return {Code::kUnknown, failure.message()};
-  if (code == vfs::kNoQuorum) return {Code::kTimeout, failure.message()};
+  if (code == codec::kLeadershipLost) return {Code::kUnknown, failure.message()};
+  if (code == codec::kNoQuorum) return {Code::kTimeout, failure.message()};
   return failure;
 }
 
@@ -139,7 +139,7 @@ class RemoteLink : public ShellLink {
     if (done.is_ok()) return rows.finish();
     if (done.code() == Code::kIo) return done;  // a failure of `take_part`
 
-    if (connection.last_code() == vfs::kNotLeader) return Status(Code::kNotLeader, done.message());
+    if (connection.last_code() == codec::kNotLeader) return Status(Code::kNotLeader, done.message());
     return with_link_code(done, connection);
   }
 

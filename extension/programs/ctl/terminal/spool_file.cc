@@ -15,8 +15,8 @@
 
 #include "codec/base/io/descriptor_table.h"
 #include "codec/base/io/file_error.h"
+#include "codec/base/io/scratch_directory.h"
 #include "extension/programs/ctl/terminal/standard_streams.h"
-#include "vfs/os/scratch_directory.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -43,7 +43,7 @@ Status SpoolFile::prepare() {
   // Also a warning on a closed pipe must not end the process while the directory exists.
   (void)std::signal(SIGPIPE, SIG_IGN);
   const char* chosen = std::getenv("TMPDIR");
-  parent_ = ::access("/var/tmp", W_OK | X_OK) == 0 ? "/var/tmp" : vfs::scratch_directory("/tmp");
+  parent_ = ::access("/var/tmp", W_OK | X_OK) == 0 ? "/var/tmp" : base::scratch_directory("/tmp");
   if (chosen != nullptr && *chosen != '\0') parent_ = chosen;
   std::string name = parent_ + "/dqlite-ctl.XXXXXX";
   if (::mkdtemp(name.data()) == nullptr)

@@ -2,9 +2,9 @@
 
 #include <dlfcn.h>
 
+#include "codec/result_codes.h"
 #include "extension/programs/common/installed_files.h"
 #include "extension/programs/files/tree/directory.h"
-#include "vfs/sqlite/result_codes.h"
 
 namespace dqlite::launcher::files {
 namespace {
@@ -14,7 +14,7 @@ void* system_sqlite = nullptr;
 #define DQLITE_SQLITE(name) DQLITE_SQLITE_IN(system_sqlite, name)
 
 Code code_of_sqlite(int code) {
-  if (code == vfs::kDropped) return Code::kPoisoned;
+  if (code == codec::kDropped) return Code::kPoisoned;
   switch (code & 0xff) {
     case SQLITE_FULL:
       return Code::kFull;

@@ -6,6 +6,7 @@
 #include <cstdio>
 #include <cstdlib>
 
+#include "codec/base/io/database_path.h"
 #include "codec/base/io/node_files.h"
 #include "codec/base/text/quoting.h"
 #include "codec/fields.h"
@@ -13,7 +14,6 @@
 #include "extension/programs/run/messages.h"
 #include "extension/sql/claim_function.h"
 #include "vfs/options/path_values.h"
-#include "vfs/os/database_path.h"
 
 namespace dqlite::launcher::files {
 namespace {
@@ -66,7 +66,8 @@ std::string some_of(const std::vector<std::string>& paths, size_t max_count) {
 
 std::string FilesTask::database_directory() const {
   const std::string path = vfs::without_links(database);
-  return path.starts_with(directory + "/") || path == directory ? directory : vfs::split_path(path).directory;
+  return path.starts_with(directory + "/") || path == directory ? directory
+                                                                : base::split_path(path).directory;
 }
 
 Status load_extension_for_files(const FilesTask& task, const codec::Fence& fence) {

@@ -110,7 +110,7 @@ class Session {
   // Returns the key that --database has or would have if that file is not stored in this form, and otherwise an empty text.
   [[nodiscard]] std::string unpaged_database_key() const;
   Result<NamedDatabase> named_database();
-  // Tells the node their names (vfs/os/paged_databases.h). Needs a head.
+  // Tells the node their names (codec/node/paged_databases.h). Needs a head.
   Status list_paged_databases();
   // Called by a waiter. Fails while the program's database has left this form, and another machine has not adopted it yet.
   Status check_adopted();

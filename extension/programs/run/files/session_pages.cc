@@ -8,14 +8,14 @@
 #include <cstdio>
 #include <utility>
 
+#include "codec/base/io/database_path.h"
 #include "codec/base/text/quoting.h"
 #include "codec/fields.h"
+#include "codec/node/paged_databases.h"
 #include "extension/programs/run/files/page_readers.h"
 #include "extension/programs/run/files/session.h"
 #include "extension/programs/run/messages.h"
 #include "vfs/options/path_values.h"
-#include "vfs/os/database_path.h"
-#include "vfs/os/paged_databases.h"
 
 namespace dqlite::launcher::files {
 namespace {
@@ -39,7 +39,7 @@ Status Session::list_as_paged(std::set<std::string> names) {
   for (const std::string& name : names) text += name + '\0';
 
   DQLITE_TRY(task_.open_state_directory());
-  const std::string path = task_.state_path(vfs::kPagedListEnding);
+  const std::string path = task_.state_path(codec::kPagedListEnding);
   const std::string temporary = path + "-new";
   ::unlink(temporary.c_str());
   const Descriptor file(base::create_node_file(temporary, O_WRONLY));
@@ -89,7 +89,7 @@ Status Session::check_adopted() {
 
 // The name is listed first, so that the node cannot adopt the file after the check.
 Status Session::claim_program_database() {
-  paged_names_ = vfs::read_paged_list(task_.directory, task_.lock);
+  paged_names_ = codec::read_paged_list(task_.directory, task_.lock);
   if (task_.paging == Paging::kOff) return Status::ok();
 
   std::set<std::string> names = paged_names_;
@@ -114,7 +114,7 @@ Status Session::refuse_replicated_database() const {
   const std::string file = base::shell_word(task_.directory + "/" + named_database_);
   const std::string target = base::shell_word(task_.database_directory() + "/" + named_database_);
   const std::string copy =
-      base::shell_word("/var/tmp/" + vfs::split_path(named_database_).name + ".converted");
+      base::shell_word("/var/tmp/" + base::split_path(named_database_).name + ".converted");
   return {
       Code::kPoisoned,
       "the cluster already replicates " + named_database_ +
@@ -148,7 +148,7 @@ bool Session::is_for_node(const std::string& key) const {
 
   const std::string path = vfs::without_links(tree_->path_of(key));
   if (task_.selects_subdirectories) return path.starts_with(task_.directory + "/");
-  return named_database_.empty() && vfs::split_path(path).directory == task_.directory;
+  return named_database_.empty() && base::split_path(path).directory == task_.directory;
 }
 
 std::string Session::paged_selection_text() const {

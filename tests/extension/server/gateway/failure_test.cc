@@ -34,7 +34,7 @@ TEST(DriverCodes, each_code_before_and_after_an_effect) {
       {SQLITE_FULL, SQLITE_FULL, false, SQLITE_FULL},
       {SQLITE_CONSTRAINT_UNIQUE, SQLITE_CONSTRAINT_UNIQUE, false, SQLITE_CONSTRAINT_UNIQUE},
       {SQLITE_ABORT_ROLLBACK, SQLITE_ABORT_ROLLBACK, false, SQLITE_ABORT_ROLLBACK},
-      {vfs::kNodeFailed, vfs::kNodeFailed, false, vfs::kNodeFailed},
+      {codec::kNodeFailed, codec::kNodeFailed, false, codec::kNodeFailed},
   };
   for (const Row& row : kRows) {
     CHECK_EQUAL(row.without_effect, told(row.code, false));

@@ -1,4 +1,4 @@
-// The extended result codes of this VFS. dqlite-ctl includes this file, too.
+// The extended result codes of the VFS.
 //
 // The primary code (the lowest byte) tells an application that knows nothing of dqlite what to do, and the
 // extended code says more. Tests compare the table in docs/reference.md with this file.
@@ -6,7 +6,7 @@
 
 #include <sqlite3.h>
 
-namespace dqlite::vfs {
+namespace dqlite::codec {
 
 // The node does not lead: write on the leader.
 constexpr int kNotLeader = SQLITE_READONLY | (40 << 8);
@@ -25,4 +25,4 @@ constexpr int kReadUnconfirmed = SQLITE_IOERR | (45 << 8);
 // The database was dropped: close the connection.
 constexpr int kDropped = SQLITE_CANTOPEN | (40 << 8);
 
-}  // namespace dqlite::vfs
+}  // namespace dqlite::codec

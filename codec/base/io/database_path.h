@@ -2,7 +2,7 @@
 //
 // The nearest `dqlite-node` at or above the file decides. One in a higher directory counts only if it has a marker file for
 // `subdirectories=1`, so that a node in a home directory captures nothing. extension/programs/preload/kept_variables.c follows the
-// same rule. Inline, because the commands use it without linking this module. Any thread; calls block on the disk.
+// same rule. Any thread; calls block on the disk.
 #pragma once
 
 #include <sys/stat.h>
@@ -12,7 +12,7 @@
 #include <array>
 #include <string>
 
-namespace dqlite::vfs {
+namespace dqlite::base {
 
 struct Path {
   std::string directory;
@@ -65,4 +65,4 @@ inline Path locate_database(const std::string& path) {
   return is_below && includes_subdirectories(nearest.directory) ? nearest : split_path(path);
 }
 
-}  // namespace dqlite::vfs
+}  // namespace dqlite::base

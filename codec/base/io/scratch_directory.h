@@ -1,6 +1,4 @@
 // Chooses the directory for temporary files. A container with a read-only root may have none of the usual ones.
-//
-// Inline, because the commands use it without linking this module.
 #pragma once
 
 #include <sys/stat.h>
@@ -10,7 +8,7 @@
 #include <initializer_list>
 #include <string>
 
-namespace dqlite::vfs {
+namespace dqlite::base {
 
 // Returns the directory that SQLite chooses for its temporary files, or `fallback` if SQLite finds none that is writable.
 // SQLite's last choice, the working directory, does not count, because it may change.
@@ -30,4 +28,4 @@ inline void provide_scratch_directory(const std::string& fallback) {
   if (scratch_directory("").empty()) ::setenv("SQLITE_TMPDIR", fallback.c_str(), 1);
 }
 
-}  // namespace dqlite::vfs
+}  // namespace dqlite::base

@@ -2,8 +2,7 @@
 // plain files, so the node must neither adopt them nor create databases under their names.
 //
 // The launcher of a lock lists their names in the file LOCK.paged, each followed by a NUL. The list counts only while the lock's
-// store exists, and never for a database that the node has already. Inline, because the commands use it without linking this
-// module. Any thread; calls block on the disk.
+// store exists, and never for a database that the node has already. Any thread; calls block on the disk.
 #pragma once
 
 #include <fcntl.h>
@@ -18,13 +17,13 @@
 #include "codec/base/status.h"
 #include "codec/file_store.h"
 
-namespace dqlite::vfs {
+namespace dqlite::codec {
 
 inline constexpr const char* kPagedListEnding = ".paged";
 
 // Returns no names if the list cannot be read.
 inline std::set<std::string> read_paged_list(const std::string& directory, const std::string& lock) {
-  const std::string path = codec::files_state_path(directory, lock, kPagedListEnding);
+  const std::string path = files_state_path(directory, lock, kPagedListEnding);
   const int file = base::open_file(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
   if (file < 0) return {};
 
@@ -44,13 +43,12 @@ inline std::set<std::string> read_paged_list(const std::string& directory, const
 inline std::map<std::string, std::string> paged_databases(const std::string& directory) {
   int ignored = 0;
   std::map<std::string, std::string> stores;
-  for (const std::string& file : base::names_in(directory + codec::kFilesStateDirectory, ignored)) {
+  for (const std::string& file : base::names_in(directory + kFilesStateDirectory, ignored)) {
     if (!file.ends_with(kPagedListEnding)) continue;
 
     const std::string lock = file.substr(0, file.rfind('.'));
-    if (base::inode_at(directory + "/" + codec::file_store_name(lock)) == 0) continue;
-    for (const std::string& name : read_paged_list(directory, lock))
-      stores[name] = codec::file_store_name(lock);
+    if (base::inode_at(directory + "/" + file_store_name(lock)) == 0) continue;
+    for (const std::string& name : read_paged_list(directory, lock)) stores[name] = file_store_name(lock);
   }
   return stores;
 }
@@ -64,4 +62,4 @@ inline Status check_not_paged(const std::string& directory, const std::string& n
           "active machine, or get a copy with 'dqlite-ctl files extract'"};
 }
 
-}  // namespace dqlite::vfs
+}  // namespace dqlite::codec
