@@ -47,6 +47,7 @@
 
 #include <string_view>
 
+#include "codec/base/io/node_names.h"
 #include "codec/page.h"
 
 namespace dqlite::codec {
@@ -404,7 +405,7 @@ bool is_database_name(std::string_view name) {
   if (name.size() > kMaxNameSize || name.find('\0') != std::string_view::npos) return false;
   for (int depth = 0; depth <= kMostSubdirectories; depth++) {
     const std::string_view part = name.substr(0, name.find('/'));
-    if (part.empty() || part == "." || part == ".." || part == "dqlite-node") return false;
+    if (part.empty() || part == "." || part == ".." || part == base::kNodeDirectoryName) return false;
     if (part.size() == name.size()) return true;
     name.remove_prefix(part.size() + 1);
   }

@@ -6,17 +6,12 @@
 #include <string_view>
 #include <vector>
 
+#include "codec/base/io/node_names.h"
 #include "codec/big_endian.h"
 #include "codec/bytes.h"
 #include "codec/cluster_lock.h"
 
 namespace dqlite::codec {
-
-// These three follow the directory of the node.
-inline constexpr const char* kFilesStateDirectory = "/dqlite-node/files";
-inline constexpr const char* kFilesAsideDirectory = "/dqlite-node/files-aside";
-// Its subdirectories are named after the time of the deletion, and have the files under their former paths.
-inline constexpr const char* kFilesDeletedDirectory = "/dqlite-node/files-deleted";
 
 // Returns the name of the database that stores the files of a lock.
 inline std::string file_store_name(const std::string& lock) {
@@ -44,7 +39,7 @@ inline bool has_file_store_header(ByteView first_page) {
 // Returns the path of a file of the lock's launcher on this machine. `ending` is such as ".lock".
 inline std::string files_state_path(const std::string& directory, const std::string& lock,
                                     const char* ending) {
-  return directory + kFilesStateDirectory + "/" + lock + ending;
+  return directory + base::kFilesStateDirectory + "/" + lock + ending;
 }
 
 // What a launcher tells its node with each request. A node before 0.25 takes the last two for kReady.

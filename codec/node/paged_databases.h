@@ -13,6 +13,7 @@
 #include <string>
 
 #include "codec/base/io/node_files.h"
+#include "codec/base/io/node_names.h"
 #include "codec/base/io/posix_io.h"
 #include "codec/base/status.h"
 #include "codec/file_store.h"
@@ -43,7 +44,7 @@ inline std::set<std::string> read_paged_list(const std::string& directory, const
 inline std::map<std::string, std::string> paged_databases(const std::string& directory) {
   int ignored = 0;
   std::map<std::string, std::string> stores;
-  for (const std::string& file : base::names_in(directory + kFilesStateDirectory, ignored)) {
+  for (const std::string& file : base::names_in(directory + base::kFilesStateDirectory, ignored)) {
     if (!file.ends_with(kPagedListEnding)) continue;
 
     const std::string lock = file.substr(0, file.rfind('.'));

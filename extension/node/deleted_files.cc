@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "codec/base/io/node_files.h"
+#include "codec/base/io/node_names.h"
 #include "codec/base/log/log_queue.h"
 #include "vfs/sqlite/open_mark.h"
 
@@ -76,7 +77,7 @@ DeletedFiles::Databases DeletedFiles::await_last_deletion(Clock::duration pause,
 void DeletedFiles::decide(vfs::Database& database, const Drop& drop) {
   vfs::FileWatcher& watcher = database.file_watcher();
   if (!watcher.is_due_for_drop() || keep_if_open(database)) return;
-  if (!has_directory_() || base::inode_at(databases_.paths().node_directory + "/identity") == 0)
+  if (!has_directory_() || base::inode_at(databases_.paths().node_directory + "/" + base::kIdentityFile) == 0)
     return watcher.keep("the node's directory was deleted or moved, too");
   if (!watcher.complete_moved_file()) return;
   const Status dropped = drop(database);

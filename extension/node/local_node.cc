@@ -9,6 +9,7 @@
 #include "codec/base/clock.h"
 #include "codec/base/io/descriptor_table.h"
 #include "codec/base/io/node_files.h"
+#include "codec/base/io/node_names.h"
 #include "codec/base/log/event_log.h"
 #include "codec/base/log/log_queue.h"
 #include "extension/node/changed_files.h"
@@ -64,7 +65,7 @@ void report_risky_options(LocalNode& node, const vfs::OpenParameters& parameters
 }  // namespace
 
 LocalNode::LocalNode(const std::string& directory, Hooks hooks)
-    : paths_{directory, directory + "/dqlite-node"}, hooks_(std::move(hooks)) {}
+    : paths_{directory, base::node_directory_in(directory)}, hooks_(std::move(hooks)) {}
 
 LocalNode::~LocalNode() {
   shutdown_.run_for_destructor();

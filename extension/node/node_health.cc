@@ -4,11 +4,11 @@
 #include <iterator>
 
 #include "codec/base/io/node_files.h"
+#include "codec/base/io/node_names.h"
 #include "codec/base/io/posix_io.h"
 #include "codec/base/log/event_log.h"
 #include "codec/base/log/log_queue.h"
 #include "codec/base/text/utf8.h"
-#include "codec/setup_warning.h"
 #include "extension/node/advice/files_status.h"
 #include "extension/node/health/nested_nodes.h"
 #include "extension/node/health/node_condition.h"
@@ -112,7 +112,7 @@ void NodeHealth::add_warnings(HealthFacts& facts) {
   std::ranges::move(nested_node_warnings(facts.directory), std::back_inserter(warnings));
   if (facts.status.feature_level >= raft::kFeatureLevelFiles)
     facts.files_warnings = files_warnings(facts.directory);
-  warnings.push_back(base::one_line(base::read_note(facts.directory + codec::kSetupWarningFile)));
+  warnings.push_back(base::one_line(base::read_note(facts.directory + base::kSetupWarningFile)));
   warnings.push_back(node_.file_survey().mount_warning());
   warnings.push_back(base::event_log_trouble());
   for (std::string& stray : set.strays().warnings()) warnings.push_back(std::move(stray));

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "codec/base/io/node_files.h"
+#include "codec/base/io/node_names.h"
 #include "codec/base/log/event_log.h"
 #include "codec/base/text/quoting.h"
 #include "extension/node/health/advisor.h"
@@ -139,7 +140,7 @@ void NodeMonitor::check_files(vfs::DatabaseDirectory& databases) {
   }
   catalog.forget_unused();
   // Otherwise only the next write to the log would find that out.
-  has_directory_ = base::inode_at(databases.paths().node_directory + "/identity") != 0;
+  has_directory_ = base::inode_at(databases.paths().node_directory + "/" + base::kIdentityFile) != 0;
 }
 
 void NodeMonitor::take_sample(vfs::HostAccess& access, vfs::LogApplier& applier, bool is_caught_up) {

@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "codec/base/io/database_path.h"
+#include "codec/base/io/node_names.h"
 #include "codec/base/io/scratch_directory.h"
 #include "codec/base/io/standard_streams.h"
 #include "codec/base/status.h"
@@ -328,7 +329,7 @@ void export_settings(const Options& options, const std::string& extension) {
   ::setenv("DQLITE_DATABASE", options.database.c_str(), 1);
   if (!options.node_directory.empty()) ::setenv("DQLITE_NODE_DIRECTORY", options.node_directory.c_str(), 1);
   ::setenv("DQLITE_EXTENSION", extension.c_str(), 1);
-  base::provide_scratch_directory(node_directory_of(options) + "/dqlite-node");
+  base::provide_scratch_directory(base::node_directory_in(node_directory_of(options)));
   for (const std::string& warning : launcher::export_archive_variables()) warn(warning);
 }
 

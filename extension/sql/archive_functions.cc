@@ -10,6 +10,7 @@
 #include <optional>
 #include <vector>
 
+#include "codec/base/io/node_names.h"
 #include "codec/base/io/scratch_directory.h"
 #include "codec/base/text/lists.h"
 #include "codec/command.h"
@@ -265,7 +266,8 @@ using HistoryArguments = std::array<std::optional<std::string>, 4>;
 
 std::string history_scratch_directory(sqlite3* handle) {
   const Result<ConnectionNode> node = node_of_connection(handle);
-  return base::scratch_directory(node.is_ok() ? node->connection->node().directory() + "/dqlite-node" : ".");
+  return base::scratch_directory(node.is_ok() ? base::node_directory_in(node->connection->node().directory())
+                                              : ".");
 }
 
 struct HistoryTable : ReadOnlyTable {

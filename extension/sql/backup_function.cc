@@ -7,6 +7,7 @@
 #include <string>
 
 #include "codec/base/io/database_path.h"
+#include "codec/base/io/node_names.h"
 #include "codec/base/threads/worker.h"
 #include "codec/page.h"
 #include "codec/sharing.h"
@@ -56,8 +57,6 @@ Result<uint64_t> write_guest_backup(vfs::StateAccess& state, const BackupTarget&
     if (index.status().code() != Code::kBusy || attempt == kBackupAttempts || is_cancelled()) return index;
   }
 }
-
-const char kNodeDirectory[] = "dqlite-node";
 
 // Writes the pages of `listing.databases[number]` to `file`.
 Status write_exported(const ConnectionNode& node, const vfs::ExportListing& listing, size_t number,
@@ -235,8 +234,8 @@ Result<std::string> check_backup_target(const std::string& path) {
   const std::string parent = resolved;
   std::string target = (parent == "/" ? "" : parent) + "/" + name;
   const std::string root = base::locate_database(target).directory;
-  DQLITE_TRY_VALUE(bool is_node, vfs::posix_files().exists(root + "/" + kNodeDirectory));
-  if (is_node || (parent + "/").find(std::string("/") + kNodeDirectory + "/") != std::string::npos) {
+  DQLITE_TRY_VALUE(bool is_node, vfs::posix_files().exists(base::node_directory_in(root)));
+  if (is_node || base::is_in_node_directory(parent)) {
     return Status(Code::kRefused,
                   "cannot write the backup: " + root +
                       " is the directory of a node, which owns every file in it; choose another directory");

@@ -9,6 +9,7 @@
 #include <memory>
 #include <string>
 
+#include "codec/base/io/node_names.h"
 #include "extension/client/port_probe.h"
 #include "extension/server/admin/health_rows.h"
 #include "extension/server/admin/import_commands.h"
@@ -37,7 +38,7 @@ namespace {
 const bool kIsCtlProcess = ::secure_getenv(kCtlVariable) != nullptr;
 
 Result<SqlRows> is_node_running(sqlite3*, const SqlRow& arguments) {
-  const std::string node_directory = text_at(arguments, 0) + "/dqlite-node";
+  const std::string node_directory = base::node_directory_in(text_at(arguments, 0));
   // The lock is tested last, so that a guest that takes over meanwhile is not missed.
   const bool runs = has_guests(node_directory, Rank::kUnable) || raft::DirectoryLock::holder(node_directory);
   return one_value(int64_t{runs ? 1 : 0});

@@ -10,6 +10,7 @@
 #include <list>
 #include <thread>
 
+#include "codec/base/io/node_names.h"
 #include "extension/server/admin/import_commands.h"
 #include "extension/server/process/signal_watch.h"
 #include "extension/sql/connection_node.h"
@@ -109,7 +110,7 @@ void install_start_wait() {
 // --- the launcher ---
 
 bool is_stored_member(const std::string& directory) {
-  const auto stored = raft::IdentityFile::inspect(raft::posix_disk(), directory + "/dqlite-node");
+  const auto stored = raft::IdentityFile::inspect(raft::posix_disk(), base::node_directory_in(directory));
   return stored.is_ok() && (*stored)->identity().node_id != 0;
 }
 

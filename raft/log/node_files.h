@@ -11,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "codec/base/io/node_names.h"
 #include "raft/core/configuration.h"
 #include "raft/log/checked_file.h"
 
@@ -60,7 +61,7 @@ inline constexpr const char* kLearnedAgain =
     "no action is needed, because the node learns this from the other members";
 
 // clang-format off
-inline constexpr NodeFile kIdentity{"identity", magic("DLQI"), Copies::kOne, OnDamage::kRefuse,
+inline constexpr NodeFile kIdentity{base::kIdentityFile, magic("DLQI"), Copies::kOne, OnDamage::kRefuse,
     "the node's identity is unknown",
     "restore that file from a recent copy of this node's directory, or remove the member with dqlite_remove() on "
     "another node, move this node's directory away, and let it join again. If there is no other member, move only "

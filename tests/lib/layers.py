@@ -56,7 +56,6 @@ HEADERS_FOR_PROGRAMS = {
     "extension/sql/script_foreign_keys.h",
     "extension/sql/start_wait.h",
     "raft/net/address.h",
-    "vfs/file/move_aside.h",
     "vfs/options/amounts.h",
     "vfs/options/ctl_timeout.h",
     "vfs/options/parameter_names.h",

@@ -699,7 +699,7 @@ mutation("a restore is undone after a later start has committed", "extension/nod
          "record.boot_counter == identity.boot_counter", "record.boot_counter <= identity.boot_counter",
          process_test="test_a_restore_is_not_undone_after_another_start_even_if_that_left_its_marker")
 mutation("deleting a member's directory drops its databases in the cluster", "extension/node/deleted_files.cc",
-         'if (!has_directory_() || base::inode_at(databases_.paths().node_directory + "/identity") == 0)', "if (false)",
+         'if (!has_directory_() || base::inode_at(databases_.paths().node_directory + "/" + base::kIdentityFile) == 0)', "if (false)",
          process_test="test_a_database_that_is_deleted_after_the_identity_is_not_dropped")
 
 # --- founding with existing data ---

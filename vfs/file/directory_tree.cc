@@ -6,6 +6,7 @@
 #include <string_view>
 
 #include "codec/base/io/database_path.h"
+#include "codec/base/io/node_names.h"
 
 namespace dqlite::vfs {
 namespace {
@@ -34,13 +35,13 @@ Status mark_subdirectories(Files& files, const std::string& directory, bool are_
     DQLITE_TRY(are_included ? files.open(path, true).status() : files.remove(path));
     has_changed = true;
   }
-  return has_changed ? files.sync_directory(directory + "/dqlite-node") : Status::ok();
+  return has_changed ? files.sync_directory(base::node_directory_in(directory)) : Status::ok();
 }
 
 DirectoryTree::Paths DirectoryTree::subdirectories_of(const std::string& path) const {
   Paths found;
-  if (!path.starts_with(prefix_) || std::string_view(path).substr(prefix_.size()).starts_with("dqlite-node/"))
-    return found;
+  static const std::string own = std::string(base::kNodeDirectoryName) + "/";
+  if (!path.starts_with(prefix_) || path.compare(prefix_.size(), own.size(), own) == 0) return found;
   for (size_t slash = path.find('/', prefix_.size()); slash != path.npos; slash = path.find('/', slash + 1))
     found.push_back(path.substr(0, slash));
   return found;
@@ -55,7 +56,7 @@ Result<DirectoryTree::Modes> DirectoryTree::examine(const Paths& subdirectories)
     if (S_ISLNK(*mode)) return refuse_link(path);
     if (!S_ISDIR(*mode))
       return Status(Code::kRefused, path + " is a file, but must be a directory; move that file away");
-    DQLITE_TRY_VALUE(const bool is_other_node, below_.exists(path + "/dqlite-node"));
+    DQLITE_TRY_VALUE(const bool is_other_node, below_.exists(base::node_directory_in(path)));
     if (is_other_node) return refuse_other_node(path);
     modes.push_back(*mode & kSubdirectoryBits);
     const MutexLock lock(mutex_);

@@ -9,6 +9,7 @@
 #include <string_view>
 
 #include "codec/base/io/database_path.h"
+#include "codec/base/io/node_names.h"
 #include "codec/base/status.h"
 #include "codec/fence.h"
 
@@ -50,7 +51,7 @@ struct OpenParameters {
 };
 
 // The name in a request that opens the node and no database. It is the node's own folder, so no database has it.
-constexpr std::string_view kNodeOnly = "dqlite-node";
+constexpr std::string_view kNodeOnly = base::kNodeDirectoryName;
 
 struct OpenRequest {
   base::Path path;

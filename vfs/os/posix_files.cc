@@ -15,6 +15,7 @@
 #include "codec/base/io/database_path.h"
 #include "codec/base/io/descriptor_table.h"
 #include "codec/base/io/node_files.h"
+#include "codec/base/io/node_names.h"
 #include "codec/base/io/posix_io.h"
 #include "codec/file_store.h"
 #include "vfs/os/descriptor_cache.h"
@@ -55,7 +56,7 @@ int open_truncated(const std::string& path) {
 
 // Only the two directories of a node stay open, or its subdirectories would take their place in the cache.
 std::shared_ptr<const base::OpenDirectory> open_for_sync(const std::string& path) {
-  if (path.ends_with("/dqlite-node") || base::has_node(path)) return base::open_directory(path);
+  if (path.ends_with(base::node_directory_in("")) || base::has_node(path)) return base::open_directory(path);
   const int descriptor = base::open_file(path, O_RDONLY | O_DIRECTORY);
   if (descriptor < 0) return nullptr;
   return base::close_unless_owned(descriptor,

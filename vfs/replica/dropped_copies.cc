@@ -5,6 +5,7 @@
 #include <string_view>
 #include <vector>
 
+#include "codec/base/io/node_names.h"
 #include "codec/base/log/log_queue.h"
 #include "codec/base/text/quoting.h"
 #include "codec/fields.h"
@@ -118,8 +119,8 @@ bool DroppedCopies::keep(Database& database, bool is_current) {
 
 // Creates a hard link if the file is current and intact, and otherwise copies the pages.
 Status DroppedCopies::write_copy(Database& database, bool is_current) {
-  const std::string complete = with_replaced(database.name(), "/", "%2F").substr(0, kLongestCopyStem) + "." +
-                               std::to_string(database.id());
+  const std::string complete = with_replaced(database.name(), "/", "%2F").substr(0, base::kLongestCopyStem) +
+                               "." + std::to_string(database.id());
   const std::string incomplete = complete + std::string(kIncompleteSuffix);
   std::string file_name = is_current ? complete : incomplete;
   if (files_.path_info(path_of(file_name))) return files_.sync_directory(directory());

@@ -20,6 +20,7 @@
 #include <vector>
 
 #include "codec/base/clock.h"
+#include "codec/base/io/node_names.h"
 #include "codec/base/threads/mutex.h"
 #include "codec/command.h"
 #include "vfs/commit/replicator.h"
@@ -68,7 +69,7 @@ class DroppedCopies {
     uint64_t size_bytes = 0;
   };
 
-  [[nodiscard]] std::string directory() const { return node_directory_ + "/dropped"; }
+  [[nodiscard]] std::string directory() const { return node_directory_ + "/" + base::kDroppedDirectory; }
   [[nodiscard]] std::string path_of(const std::string& file_name) const {
     return directory() + "/" + file_name;
   }

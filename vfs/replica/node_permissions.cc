@@ -12,6 +12,7 @@
 
 #include "codec/base/io/file_access.h"
 #include "codec/base/io/node_files.h"
+#include "codec/base/io/node_names.h"
 #include "codec/base/io/posix_io.h"
 #include "codec/base/log/log_queue.h"
 #include "codec/command.h"
@@ -40,7 +41,7 @@ void give_store(const std::string& directory, const std::string& store, const ba
   std::set<std::string> paths{prefix + store, prefix + store + std::string(kCandidateSuffix)};
   int error = 0;
   for (const std::string& name : base::names_in(directory, error)) {
-    if (name_before_move(name) == store) paths.insert(prefix + name);
+    if (base::name_before_move(name) == store) paths.insert(prefix + name);
   }
 
   for (const std::string& path : paths) {

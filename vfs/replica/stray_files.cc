@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "codec/base/io/database_path.h"
+#include "codec/base/io/node_names.h"
 #include "codec/base/log/check_evidence.h"
 #include "codec/base/log/log_queue.h"
 #include "codec/base/text/quoting.h"
@@ -102,7 +103,7 @@ Status StrayFiles::load_directory(const std::string& prefix) {
     const std::string name = prefix + entry;
     if (name.ends_with(kCandidateSuffix)) resume(name.substr(0, name.size() - kCandidateSuffix.size()));
 
-    const std::string former = name_before_move(name);
+    const std::string former = base::name_before_move(name);
     if (former.empty() || catalog_.find_name(name) != nullptr) continue;
 
     const std::string path = directory_ + "/" + former;

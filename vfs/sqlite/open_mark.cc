@@ -8,6 +8,7 @@
 
 #include "codec/base/fork.h"
 #include "codec/base/io/node_files.h"
+#include "codec/base/io/node_names.h"
 #include "codec/checksum.h"
 #include "vfs/os/files.h"
 
@@ -15,7 +16,7 @@ namespace dqlite::vfs {
 namespace {
 
 std::string marks_path(const std::string& directory) {
-  return directory + "/dqlite-node/open";
+  return base::node_file_in(directory, "open");
 }
 
 // If two names share a byte, a deleted file may be restored without need, but none is dropped by mistake.

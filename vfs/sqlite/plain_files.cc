@@ -14,6 +14,7 @@
 
 #include "codec/base/fork.h"
 #include "codec/base/io/node_files.h"
+#include "codec/base/io/node_names.h"
 #include "codec/base/log/log_queue.h"
 #include "codec/base/threads/mutex.h"
 #include "vfs/options/environment.h"
@@ -44,7 +45,7 @@ struct ReportedFiles {
 };
 
 std::string node_directory_for(const std::filesystem::path& database) {
-  return base::locate_database(database).directory + "/dqlite-node";
+  return base::node_directory_in(base::locate_database(database).directory);
 }
 
 // True if `file` is beside the named file, or below the named directory.

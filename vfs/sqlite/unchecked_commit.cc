@@ -11,6 +11,7 @@
 #include <exception>
 
 #include "codec/base/io/node_files.h"
+#include "codec/base/io/node_names.h"
 #include "codec/base/log/event_log.h"
 #include "codec/base/text/utf8.h"
 #include "vfs/os/call_stack.h"
@@ -20,7 +21,6 @@
 namespace dqlite::vfs {
 namespace {
 
-constexpr const char* kUncheckedCommitNote = "/dqlite-node/unchecked-commit";
 constexpr const char* kReturningRemedy = "put such writes between BEGIN and COMMIT";
 constexpr const char* kExitNotice =
     "; this process is killed so that it cannot act on that write; if the program checks the result of every reset, "
@@ -123,7 +123,7 @@ void report_unchecked_failure(sqlite3* handle, const base::Path& database, int c
     base::log_event(base::Level::kError, message, {{"node", database.directory}});
     base::print_error(message, deadline);
     base::flush_events(deadline);
-    replace_unchecked_note(database.directory + kUncheckedCommitNote, details);
+    replace_unchecked_note(database.directory + base::kUncheckedCommitNote, details);
   } catch (const std::exception&) {
     // Memory has run out. SQLite must still get the original code.
   }
@@ -132,7 +132,7 @@ void report_unchecked_failure(sqlite3* handle, const base::Path& database, int c
 }
 
 std::string unchecked_commit_warning(const std::string& directory) {
-  const std::string path = directory + kUncheckedCommitNote;
+  const std::string path = directory + base::kUncheckedCommitNote;
   struct stat found {};
   if (::lstat(path.c_str(), &found) != 0 || found.st_mtime < std::time(nullptr) - kUncheckedWarningSeconds)
     return "";

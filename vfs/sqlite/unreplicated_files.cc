@@ -11,6 +11,7 @@
 #include <string_view>
 #include <utility>
 
+#include "codec/base/io/node_names.h"
 #include "codec/base/text/lists.h"
 #include "codec/checksum.h"
 #include "codec/command.h"
@@ -59,7 +60,7 @@ bool is_named_like_copy(const std::string& name) {
 
 std::string plain_note_path(const std::string& directory, const std::string& name) {
   const uint64_t hash = codec::checksum(Bytes(name.begin(), name.end()));
-  return directory + "/dqlite-node/" + std::string(kPlainNotePrefix) + std::to_string(hash);
+  return base::node_file_in(directory, "") + std::string(kPlainNotePrefix) + std::to_string(hash);
 }
 
 bool has_plain_note(const std::string& directory, const std::string& name) {
@@ -91,7 +92,7 @@ Result<uint64_t> size_of_data(const std::string& path, bool is_expected) {
 
 IsRecorded read_stored_catalog(const std::string& directory) {
   const Result<std::vector<CatalogChange>> changes =
-      CatalogFile(posix_files(), directory + "/dqlite-node").read();
+      CatalogFile(posix_files(), base::node_directory_in(directory)).read();
   std::map<uint64_t, std::string> names_by_id;  // the change that removes a database has no name
   if (changes.is_ok()) {
     for (const CatalogChange& change : *changes) names_by_id[change.database] = change.name;
@@ -233,7 +234,7 @@ Selection selection_of(const std::string& directory, const std::string& opened, 
     const std::string name = base::locate_database(named).name;
     if (environment_names(directory + "/" + name)) selection.names.insert(name);
   } else if (environment_names(directory + "/any")) {
-    const bool names_subdirectories = descends || environment_names(directory + "/dqlite-node/any");
+    const bool names_subdirectories = descends || environment_names(base::node_file_in(directory, "any"));
     selection.scope = names_subdirectories ? Selection::Scope::kSubdirectories : Selection::Scope::kDirectory;
   }
   return selection;
@@ -275,7 +276,7 @@ void note_plain_file(const std::string& path) {
 
 void prune_plain_notes(const std::string& directory) {
   Files& files = posix_files();
-  const std::string prefix = directory + "/dqlite-node/";
+  const std::string prefix = base::node_file_in(directory, "");
   const Result<std::vector<std::string>> entries = files.list(prefix);
   if (!entries.is_ok()) return;
 

@@ -12,16 +12,14 @@
 #include <array>
 #include <string>
 
+#include "codec/base/io/node_names.h"
+
 namespace dqlite::base {
 
 struct Path {
   std::string directory;
   std::string name;  // relative to the directory
 };
-
-// Empty files, of which one is enough. After the loss of a single marker, an open would create a second node.
-inline constexpr std::array<const char*, 2> kSubdirectoryMarkers = {"/dqlite-node/subdirectories",
-                                                                    "/dqlite-node/subdirectories.copy"};
 
 // Splits a path at its last slash. Without one, the directory is ".".
 inline Path split_path(const std::string& path) {
@@ -32,7 +30,7 @@ inline Path split_path(const std::string& path) {
 
 inline bool has_node(const std::string& directory) {
   struct stat found {};
-  return ::stat((directory + "/dqlite-node").c_str(), &found) == 0;
+  return ::stat(node_directory_in(directory).c_str(), &found) == 0;
 }
 
 // True if the databases below `directory` belong to its node. Anybody can create a node in a directory like /tmp, so
@@ -44,7 +42,7 @@ inline bool includes_subdirectories(const std::string& directory) {
   if (std::ranges::none_of(kSubdirectoryMarkers, exists) || ::stat(directory.c_str(), &parent) != 0)
     return false;
   if ((parent.st_mode & S_IWOTH) == 0 || (parent.st_mode & S_ISVTX) == 0) return true;
-  return ::lstat((directory + "/dqlite-node").c_str(), &node) == 0 &&
+  return ::lstat(node_directory_in(directory).c_str(), &node) == 0 &&
          (node.st_uid == ::geteuid() || node.st_uid == parent.st_uid);
 }
 

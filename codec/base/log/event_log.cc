@@ -26,6 +26,7 @@
 #include "codec/base/fork.h"
 #include "codec/base/io/descriptor_table.h"
 #include "codec/base/io/node_files.h"
+#include "codec/base/io/node_names.h"
 #include "codec/base/log/journal.h"
 #include "codec/base/status.h"
 #include "codec/base/text/utf8.h"
@@ -153,7 +154,7 @@ int write_to_stream(int descriptor, std::span<const EventLine> lines) {
 }
 
 bool is_data(const std::string& path) {
-  return path.find("/dqlite-node/") != std::string::npos || has_sqlite_header(path);
+  return is_in_node_directory(path) || has_sqlite_header(path);
 }
 
 int append_to_file(const std::string& path, std::span<const EventLine> lines) {

@@ -7,6 +7,7 @@
 #include <set>
 
 #include "codec/base/io/node_files.h"
+#include "codec/base/io/node_names.h"
 #include "codec/base/io/posix_io.h"
 #include "codec/base/text/amount_text.h"
 #include "codec/base/text/utf8.h"
@@ -90,7 +91,7 @@ bool has_files_launcher(const std::string& directory, const std::string& lock) {
 
 std::vector<codec::FilesStatus> read_files_status(const std::string& directory) {
   int ignored = 0;
-  const std::string state = directory + codec::kFilesStateDirectory + "/";
+  const std::string state = directory + base::kFilesStateDirectory + "/";
   std::vector<codec::FilesStatus> all;
   for (const std::string& name : base::names_in(state, ignored)) {
     if (!name.ends_with(".status")) continue;
@@ -127,7 +128,7 @@ codec::FilesRisks read_files_risks(const std::string& directory, const std::stri
 }
 
 bool has_files_aside(const std::string& directory) {
-  return base::inode_at(directory + codec::kFilesAsideDirectory) != 0;
+  return base::inode_at(directory + base::kFilesAsideDirectory) != 0;
 }
 
 uint64_t files_lag_ms(const codec::FilesStatus& status) {
@@ -171,7 +172,7 @@ std::vector<Advice> files_warnings(const std::string& directory) {
 
   if (has_files_aside(directory)) {
     warnings.push_back(
-        {"files that the cluster has not stored were moved to " + directory + codec::kFilesAsideDirectory +
+        {"files that the cluster has not stored were moved to " + directory + base::kFilesAsideDirectory +
          ": they are edits made while this machine was not running the program, or changes lost in a crash; "
          "keep what you need, and then delete that directory; edit files on the active machine, or after a clean "
          "stop on the machine that ran the program last"});

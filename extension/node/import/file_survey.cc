@@ -3,6 +3,7 @@
 #include <set>
 
 #include "codec/base/io/database_path.h"
+#include "codec/base/io/node_names.h"
 #include "codec/base/log/log_queue.h"
 #include "vfs/options/open_request.h"
 #include "vfs/os/launcher.h"
@@ -15,10 +16,9 @@ namespace {
 constexpr std::chrono::milliseconds kBriefSearchTime{500};
 // How long the thread that moves a file waits for a standard error that nobody reads.
 constexpr std::chrono::milliseconds kAsidePrintTime{250};
-constexpr const char* kPendingImportFile = "/dqlite-node/import-pending";
 
 bool is_import_pending(const std::string& directory) {
-  return vfs::posix_files().path_info(directory + kPendingImportFile).is_ok();
+  return vfs::posix_files().path_info(directory + base::kPendingImportFile).is_ok();
 }
 
 // Best effort, because only reports and `dqlite-ctl import` depend on it.
@@ -26,9 +26,9 @@ void set_import_pending(const std::string& directory, bool is_pending) {
   if (is_pending == is_import_pending(directory)) return;
 
   if (is_pending) {
-    (void)vfs::posix_files().create_new(directory + kPendingImportFile);
+    (void)vfs::posix_files().create_new(directory + base::kPendingImportFile);
   } else {
-    (void)vfs::posix_files().remove(directory + kPendingImportFile);
+    (void)vfs::posix_files().remove(directory + base::kPendingImportFile);
   }
 }
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <filesystem>
 
+#include "codec/base/io/node_names.h"
 #include "codec/base/log/check_evidence.h"
 #include "codec/command.h"
 #include "codec/fields.h"
@@ -49,7 +50,7 @@ Status check_guess(ByteView guess, const std::vector<std::string>& names) {
 
 Status give_up_misplaced_node(const std::string& node_directory, bool is_new, const Status& refusal) {
   // The directory above it has the user's files.
-  DQLITE_TRY(DQLITE_CHECK_EVIDENCE(node_directory.ends_with("/dqlite-node")));
+  DQLITE_TRY(DQLITE_CHECK_EVIDENCE(node_directory.ends_with(base::node_directory_in(""))));
 
   std::error_code failure;
   if (is_new) std::filesystem::remove_all(node_directory, failure);

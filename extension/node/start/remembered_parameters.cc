@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "codec/base/io/node_names.h"
 #include "codec/base/log/log_queue.h"
 #include "codec/key_choice.h"
 #include "raft/log/node_files.h"
@@ -17,8 +18,6 @@
 
 namespace dqlite::extension {
 namespace {
-
-constexpr const char* kParametersFile = "parameters";
 
 // Returns false at a line that is not `name=value`. A text that was emptied or cut off is malformed too, because the node
 // would otherwise start without its encryption.
@@ -93,7 +92,7 @@ Result<std::string> guess(const std::string& listen, const vfs::OpenParameters& 
 Result<RememberedParameters> RememberedParameters::read(const std::string& node_directory) {
   RememberedParameters parameters;
   parameters.node_directory_ = node_directory;
-  const std::string path = node_directory + "/" + kParametersFile;
+  const std::string path = node_directory + "/" + base::kParametersFile;
   const Result<Bytes> text = base::read_whole_file(raft::posix_disk(), path);
   if (text.status().code() == Code::kFull) return text.status();
   const auto copies = read_checked_parameters(node_directory);
@@ -116,7 +115,7 @@ Result<RememberedParameters> RememberedParameters::read(const std::string& node_
 
 void RememberedParameters::repair(raft::IdentityFile& identity) const {
   if (is_text_damaged_)
-    base::queue_log(node_directory_ + "/" + kParametersFile +
+    base::queue_log(node_directory_ + "/" + base::kParametersFile +
                     " is missing, corrupt or stale; the node uses its checksummed copy");
   Status repaired = needs_repair_ ? store() : Status::ok();
   if (repaired) repaired = identity.mark_upgraded();
@@ -151,7 +150,7 @@ Status RememberedParameters::store() const {
   const uint64_t sequence = copies && !copies->empty() ? copies->front().sequence + 1 : 1;
   DQLITE_TRY(raft::write_node_file(raft::posix_disk(), node_directory_, raft::node_files::kSettings, body,
                                    sequence));
-  return base::replace_file(raft::posix_disk(), node_directory_, kParametersFile, body);
+  return base::replace_file(raft::posix_disk(), node_directory_, base::kParametersFile, body);
 }
 
 int remembered_file_delay_ms(const RememberedParameters& remembered) {

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "codec/base/io/node_names.h"
 #include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
 #include "extension/node/start/remembered_parameters.h"
@@ -60,7 +61,7 @@ class StartPlanner {
   [[nodiscard]] bool is_for(Kind kind) const { return facts_.caller.kind == kind; }
   [[nodiscard]] bool is_in_use() const { return is_for(Kind::kTakeOver) || facts_.caller.has_guests; }
   [[nodiscard]] bool has_question() const { return plan_.question != Question::kNone; }
-  [[nodiscard]] std::string node_directory() const { return facts_.directory + "/dqlite-node"; }
+  [[nodiscard]] std::string node_directory() const { return base::node_directory_in(facts_.directory); }
   [[nodiscard]] const std::string& source() const {
     return plan_.restore.from.empty() ? plan_.archive : plan_.restore.from;
   }
@@ -525,7 +526,7 @@ std::string file_prevents_restore(const std::string& path, StartFacts::File file
 }
 
 std::string restore_advice(const std::string& directory, const std::string& archive) {
-  const std::string node_directory = directory + "/dqlite-node";
+  const std::string node_directory = base::node_directory_in(directory);
   return "to restore all databases from the archive " + archive +
          ", stop the node, move its remaining databases away, run mv -T " + base::shell_word(node_directory) +
          " " + base::shell_word(node_directory + ".old") + ", and start it with restore=required";

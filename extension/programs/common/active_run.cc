@@ -11,6 +11,7 @@
 
 #include "codec/base/io/file_error.h"
 #include "codec/base/io/node_files.h"
+#include "codec/base/io/node_names.h"
 #include "codec/base/io/posix_io.h"
 #include "codec/file_store.h"
 #include "extension/programs/common/installed_files.h"
@@ -43,7 +44,7 @@ bool is_byte_locked(int file, off_t byte) {
 }  // namespace
 
 std::string run_path(const std::string& directory, const std::string& lock) {
-  return directory + "/dqlite-node/run-" + lock;
+  return base::node_file_in(directory, "run-" + lock);
 }
 
 void export_run(const RunDetails& run) {

@@ -7,6 +7,7 @@
 
 #include "codec/base/io/database_path.h"
 #include "codec/base/io/node_files.h"
+#include "codec/base/io/node_names.h"
 #include "codec/base/text/quoting.h"
 #include "codec/file_store.h"
 #include "vfs/options/path_values.h"
@@ -47,7 +48,7 @@ Result<std::string> node_directory_path(const std::string& typed) {
   std::error_code ignored;
   if (std::filesystem::exists(path, ignored) && !std::filesystem::is_directory(path, ignored))
     return Status(Code::kInvalid, invalid + "it is not a directory; name one, such as /var/lib/dqlite/app");
-  if ((path + "/").find("/dqlite-node/") != std::string::npos)
+  if (base::is_in_node_directory(path))
     return Status(Code::kInvalid,
                   invalid + "the node creates dqlite-node itself; name the directory that contains it");
   return path;

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <cstdlib>
 
+#include "codec/base/io/node_names.h"
 #include "codec/base/text/quoting.h"
 #include "extension/programs/common/installed_files.h"
 #include "extension/programs/run/messages.h"
@@ -38,7 +39,7 @@ bool start_directory(void* library, void* handle, const std::string& directory, 
 bool has_node_file(const std::filesystem::path& directory, std::string_view prefix) {
   std::error_code ignored;
   return std::ranges::any_of(
-      std::filesystem::directory_iterator(directory / "dqlite-node", ignored),
+      std::filesystem::directory_iterator(directory / base::kNodeDirectoryName, ignored),
       [prefix](const auto& entry) { return entry.path().filename().string().starts_with(prefix); });
 }
 

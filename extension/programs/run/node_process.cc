@@ -18,6 +18,7 @@
 
 #include "codec/base/clock.h"
 #include "codec/base/io/database_path.h"
+#include "codec/base/io/node_names.h"
 #include "codec/base/text/utf8.h"
 #include "codec/file_store.h"
 #include "extension/programs/common/installed_files.h"
@@ -126,7 +127,8 @@ void open_database(void* library, const std::string& database, NodeUse use,
 
 bool has_created_files(const std::filesystem::path& database) {
   std::error_code ignored;
-  return std::filesystem::exists(database.has_filename() ? database : database / "dqlite-node", ignored);
+  return std::filesystem::exists(database.has_filename() ? database : database / base::kNodeDirectoryName,
+                                 ignored);
 }
 
 bool may_program_precede_open(const std::string& database) {

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "codec/base/io/descriptor_table.h"
+#include "codec/base/io/node_names.h"
 #include "extension/node/file_stores.h"
 #include "vfs/database/backup.h"
 #include "vfs/file/changed_file.h"
@@ -121,7 +122,7 @@ Status refuse_unwritten(const std::string& directory, const std::string& name) {
   const std::string refusal =
       "no such database: '" + name + "' does not exist on this node or has never been written to";
   const Result<std::vector<vfs::KnownFile>> files =
-      vfs::known_files(vfs::posix_files(), directory, directory + "/dqlite-node");
+      vfs::known_files(vfs::posix_files(), directory, base::node_directory_in(directory));
   if (!files) return {Code::kNotFound, refusal};
   std::set<std::string> names;
   for (const vfs::KnownFile& file : *files) names.insert(file.record.name);

@@ -8,6 +8,7 @@
 #include <thread>
 
 #include "codec/base/io/node_files.h"
+#include "codec/base/io/node_names.h"
 #include "codec/base/log/log_queue.h"
 #include "codec/base/threads/memory_retry.h"
 #include "codec/base/threads/thread.h"
@@ -48,7 +49,7 @@ Status may_not_host(const std::string& directory) {
 
 HostWatcher::HostWatcher(const std::string& directory, std::optional<vfs::HeldDescriptor> socket,
                          int timeout_ms, StartNode start_node)
-    : paths_{directory, directory + "/dqlite-node"},
+    : paths_{directory, base::node_directory_in(directory)},
       start_node_(std::move(start_node)),
       dialer_(paths_, std::move(socket)),
       guest_(vfs::posix_files(), paths_, dialer_),

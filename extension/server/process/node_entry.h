@@ -16,6 +16,7 @@
 
 #include "codec/base/io/descriptor_table.h"
 #include "codec/base/io/node_files.h"
+#include "codec/base/io/node_names.h"
 #include "extension/server/process/host_watcher.h"
 #include "extension/server/process/node_server.h"
 
@@ -82,7 +83,7 @@ class NodeEntry {
  private:
   friend class NodeUse;
 
-  [[nodiscard]] std::string node_directory() const { return directory_ + "/dqlite-node"; }
+  [[nodiscard]] std::string node_directory() const { return base::node_directory_in(directory_); }
 
   const std::string directory_;
   const uint32_t descriptor_epoch_ = base::watch_descriptors();

@@ -20,6 +20,7 @@
 #include "codec/base/io/descriptor_table.h"
 #include "codec/base/io/descriptors.h"
 #include "codec/base/io/node_files.h"
+#include "codec/base/io/node_names.h"
 #include "codec/base/io/standard_streams.h"
 #include "codec/base/log/log_queue.h"
 #include "codec/base/system/memory_budget.h"
@@ -144,7 +145,7 @@ constexpr std::chrono::seconds kSweepInterval{1};
 constexpr std::chrono::seconds kRemovalTime{1};
 
 std::optional<uint64_t> instance_in(const std::string& directory) {
-  const auto stored = raft::IdentityFile::inspect(raft::posix_disk(), directory + "/dqlite-node");
+  const auto stored = raft::IdentityFile::inspect(raft::posix_disk(), base::node_directory_in(directory));
   if (!stored.is_ok()) return std::nullopt;
   return (*stored)->identity().instance;
 }
@@ -313,7 +314,7 @@ Result<std::shared_ptr<NodeEntry>> NodeRegistry::enter_once(const std::string& d
     entries_.push_back(entry);
   }
 
-  const vfs::NodePaths paths{directory, directory + "/dqlite-node"};
+  const vfs::NodePaths paths{directory, base::node_directory_in(directory)};
   DQLITE_TRY(check_not_stopped(directory));
   DQLITE_TRY(await_permissions(paths, request.path.name));
   const bool is_new = base::inode_at(paths.node_directory) == 0;
@@ -343,7 +344,7 @@ Status NodeRegistry::enter(NodeEntry& entry, const vfs::OpenRequest& request, bo
   if (!base::can_open(kDescriptors)) return too_few_descriptors();
   base::memory_limit = base::read_memory_limit();
 
-  const std::string node_directory = directory + "/dqlite-node";
+  const std::string node_directory = base::node_directory_in(directory);
   const int remembered_ms = raft::remembered_timeout_ms(raft::posix_disk(), node_directory);
   const Deadline begin = Clock::now();
   Deadline deadline =
@@ -411,7 +412,7 @@ std::unique_ptr<HostWatcher> NodeRegistry::new_watcher(NodeEntry& entry,
   const auto take_over = [this, &entry](const vfs::OpenParameters& parameters) {
     return start(entry, parameters, {StartCaller::Kind::kTakeOver});
   };
-  const int timeout_ms = raft::remembered_timeout_ms(raft::posix_disk(), directory + "/dqlite-node");
+  const int timeout_ms = raft::remembered_timeout_ms(raft::posix_disk(), base::node_directory_in(directory));
   return std::make_unique<HostWatcher>(directory, std::move(socket), timeout_ms, take_over);
 }
 
@@ -731,7 +732,8 @@ void NodeRegistry::sweep(bool lacks_descriptors) {
       if (!entry->is_retired() && entry->is_deleted()) {
         if (!is_used(entry) && !entry->is_serving()) {
           retire_entry(*entry);
-        } else if (entry->server() != nullptr && base::inode_at(entry->directory() + "/dqlite-node") != 0) {
+        } else if (entry->server() != nullptr &&
+                   base::inode_at(base::node_directory_in(entry->directory())) != 0) {
           // Another process has started a node there, into whose directory this one must not write.
           entry->server()->node().consensus().fail(directory_is_lost(*entry));
         }

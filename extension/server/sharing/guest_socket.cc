@@ -15,6 +15,7 @@
 #include "codec/base/io/descriptors.h"
 #include "codec/base/io/file_error.h"
 #include "codec/base/io/node_files.h"
+#include "codec/base/io/node_names.h"
 #include "codec/base/net/unix_socket.h"
 #include "codec/base/threads/memory_retry.h"
 #include "codec/base/threads/thread.h"
@@ -162,7 +163,7 @@ HostDialer::HostDialer(vfs::NodePaths paths, std::optional<vfs::HeldDescriptor> 
 
 Status HostDialer::check_directory() const {
   if (inode_at(paths_.node_directory) == directory_inode_ &&
-      inode_at(paths_.node_directory + "/identity") != 0)
+      inode_at(paths_.node_directory + "/" + base::kIdentityFile) != 0)
     return Status::ok();
   return {Code::kPoisoned, paths_.node_directory +
                                " was deleted or replaced while this process was using it; move it back, or "

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "codec/base/io/node_names.h"
 #include "codec/command.h"
 #include "codec/sharing.h"
 #include "extension/node/node_archive.h"
@@ -37,7 +38,7 @@ struct OpenCall {
 // remembers their values.
 Result<std::string> remembered_mismatch(const std::string& directory, const vfs::OpenParameters& parameters) {
   if (!parameters.archive && !parameters.file_delay_ms) return std::string();
-  const auto remembered = RememberedParameters::read(directory + "/dqlite-node");
+  const auto remembered = RememberedParameters::read(base::node_directory_in(directory));
   if (!remembered) return std::string();
 
   Result<std::string> mismatch = archive_mismatch(parameters.archive, remembered->value(kArchiveParameter));

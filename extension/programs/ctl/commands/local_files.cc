@@ -8,6 +8,7 @@
 #include <iostream>
 #include <span>
 
+#include "codec/base/io/node_names.h"
 #include "codec/base/text/lists.h"
 #include "codec/unprotected_path_text.h"
 #include "extension/node/advice/files_status.h"
@@ -20,17 +21,17 @@ namespace {
 constexpr size_t kMaxNotedPaths = 3;
 
 struct KeptFile {
-  std::string hour;  // the name of its subdirectory of kFilesDeletedDirectory
+  std::string hour;  // the name of its subdirectory of base::kFilesDeletedDirectory
   std::string path;  // within that subdirectory
   int64_t bytes = 0;
 };
 
 std::string deleted_directory(const Invocation& invocation) {
-  return invocation.target.location().directory.string() + codec::kFilesDeletedDirectory;
+  return invocation.target.location().directory.string() + base::kFilesDeletedDirectory;
 }
 
 Result<launcher::files::Directory> open_node_directory(const Location& location) {
-  const std::string path = location.directory / "dqlite-node";
+  const std::string path = location.directory / base::kNodeDirectoryName;
   if (::access(path.c_str(), F_OK) != 0 && errno == ENOENT) return no_node_in(location);
   return launcher::files::Directory::open(path);
 }
@@ -38,7 +39,7 @@ Result<launcher::files::Directory> open_node_directory(const Location& location)
 // Returns the oldest files first. Follows no link, and skips what the launcher removes meanwhile.
 Result<std::vector<KeptFile>> find_kept_files(const Location& location) {
   DQLITE_TRY_VALUE(const launcher::files::Directory node, open_node_directory(location));
-  const std::string top = std::filesystem::path(codec::kFilesDeletedDirectory).filename() / "";
+  const std::string top = std::filesystem::path(base::kFilesDeletedDirectory).filename() / "";
 
   std::vector<KeptFile> kept;
   std::vector<std::string> pending{top};

@@ -9,25 +9,25 @@
 
 #include "codec/base/io/database_path.h"
 #include "codec/base/io/file_access.h"
+#include "codec/base/io/node_names.h"
 #include "codec/base/text/quoting.h"
 #include "extension/programs/ctl/subcommand.h"
 #include "extension/programs/ctl/terminal/spool_file.h"
 #include "extension/programs/ctl/terminal/terminal.h"
 #include "extension/programs/ctl/terminal/wording.h"
 #include "extension/sql/restore_file.h"
-#include "vfs/file/move_aside.h"
 
 namespace dqlite::ctl {
 namespace {
 
 // True if `path` is the copy of a dropped database (vfs/replica/dropped_copies.h).
 bool is_dropped_copy(const std::string& path) {
-  return base::split_path(path).directory.ends_with("/dqlite-node/dropped");
+  return base::split_path(path).directory.ends_with(base::node_file_in("", base::kDroppedDirectory));
 }
 
 // True if `path` has the name of a file that a node has kept, and no longer writes.
 bool was_kept(const std::string& path) {
-  return is_dropped_copy(path) || !vfs::name_before_move(path).empty();
+  return is_dropped_copy(path) || !base::name_before_move(path).empty();
 }
 
 std::string stem_of_copy(std::filesystem::path file) {
@@ -39,7 +39,7 @@ std::string stem_of_copy(std::filesystem::path file) {
 std::string origin_of(const std::string& path, const std::string& directory) {
   if (!is_dropped_copy(path)) {
     const base::Path found = base::locate_database(path);
-    return found.directory == directory ? vfs::name_before_move(found.name) : "";
+    return found.directory == directory ? base::name_before_move(found.name) : "";
   }
 
   std::string name = stem_of_copy(path);
@@ -55,11 +55,11 @@ Status choose_origin(const Invocation& invocation, const std::string& path) {
   const auto typed = invocation.line.values.find("database");
   const bool is_typed = typed != invocation.line.values.end();
   if (is_typed && location.database.empty() && std::filesystem::path(typed->second).has_filename() &&
-      typed->second.find("dqlite-node/") != std::string::npos)
+      base::is_in_node_directory("/" + typed->second))
     return {Code::kInvalid,
             "--database names a file in dqlite-node; give the path of the database to replace"};
 
-  const bool is_shortened = is_dropped_copy(path) && stem_of_copy(path).size() >= vfs::kLongestCopyStem;
+  const bool is_shortened = is_dropped_copy(path) && stem_of_copy(path).size() >= base::kLongestCopyStem;
   if (is_shortened && location.database.empty())
     return {Code::kInvalid, "its name is shortened; give the path of the database in --database"};
 
@@ -251,7 +251,7 @@ void create_empty_for(const Backup& backup, const Location& location) {
   struct stat source {};
   struct stat rights {};
   if (::stat(backup.path.c_str(), &source) != 0 ||
-      ::stat((location.directory / "dqlite-node").c_str(), &rights) != 0)
+      ::stat((location.directory / base::kNodeDirectoryName).c_str(), &rights) != 0)
     return;
 
   // Only users who may write to the node keep the right to write.

@@ -5,7 +5,7 @@
 #include <iostream>
 
 #include "codec/base/io/node_files.h"
-#include "codec/setup_warning.h"
+#include "codec/base/io/node_names.h"
 #include "extension/node/advice/advice.h"
 #include "extension/node/json_text.h"
 #include "extension/programs/ctl/setup/service_check.h"
@@ -261,7 +261,7 @@ ServiceReport check_local_units(const Location& location) {
 
   ServiceReport report = check_units(*setup);
   const std::string changed = changed_units_warning(*setup);
-  if (!changed.empty() && changed != base::read_note(location.directory.string() + codec::kSetupWarningFile))
+  if (!changed.empty() && changed != base::read_note(location.directory.string() + base::kSetupWarningFile))
     report.problems.push_back({changed, /*is_failure=*/false});
   return report;
 }

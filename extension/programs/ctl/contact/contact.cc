@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "codec/base/io/node_names.h"
 #include "extension/client/port_probe.h"
 #include "extension/programs/ctl/setup/service_check.h"
 #include "extension/programs/ctl/terminal/terminal.h"
@@ -48,7 +49,7 @@ std::string why_no_answer(const std::string& address, PortOwner owner, const std
 
 Status check_directory(const Location& location) {
   std::error_code failure;
-  if (std::filesystem::exists(location.directory / "dqlite-node", failure)) return Status::ok();
+  if (std::filesystem::exists(location.directory / base::kNodeDirectoryName, failure)) return Status::ok();
   if (failure)
     return {Code::kRefused, "cannot read " + location.directory.string() + ": " + failure.message()};
   return no_node_in(location);
@@ -56,7 +57,8 @@ Status check_directory(const Location& location) {
 
 Status check_running(SqlConnection& connection, const Location& location) {
   // A user who cannot see the lock is told so by the open.
-  if (::access((location.directory / "dqlite-node").c_str(), R_OK | X_OK) != 0) return Status::ok();
+  if (::access((location.directory / base::kNodeDirectoryName).c_str(), R_OK | X_OK) != 0)
+    return Status::ok();
   DQLITE_TRY_VALUE(const Table found,
                    connection.query("SELECT dqlite_ctl_is_running(?) AS runs", {location.directory}));
   if (found.at(0, "runs").text == "1") return Status::ok();

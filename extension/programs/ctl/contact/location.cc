@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "codec/base/io/database_path.h"
+#include "codec/base/io/node_names.h"
 #include "codec/base/text/quoting.h"
 #include "codec/base/text/url_secrets.h"
 #include "codec/separate_node.h"
@@ -44,7 +45,7 @@ Result<Location> location_of_path(const std::string& typed) {
   DQLITE_TRY(absolute);
   const std::filesystem::path path = vfs::without_links(*absolute);
   // The node's own folder stands for the node.
-  if (const size_t own = (path.string() + "/").find("/dqlite-node/"); own != std::string::npos)
+  if (const size_t own = base::find_node_directory(path); own != std::string::npos)
     return Location{.directory = path.string().substr(0, std::max<size_t>(own, 1))};
   const base::Path found = base::locate_database(path);
   return Location{.directory = found.directory, .database = path.has_filename() ? found.name : ""};

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "codec/base/io/database_path.h"
+#include "codec/base/io/node_names.h"
 #include "codec/base/io/scratch_directory.h"
 #include "codec/base/text/quoting.h"
 #include "codec/file_store.h"
@@ -70,7 +71,7 @@ std::string scratch_fallback(const Location& location) {
   const Result<Location> local =
       location.is_local() ? location : read_location({}, vfs::settings_in(environ));
   if (!local.is_ok() || !base::has_node(local->directory)) return "/dev/shm";
-  return local->directory / "dqlite-node";
+  return local->directory / base::kNodeDirectoryName;
 }
 
 // The node lists its databases as JSON, which cannot carry a name that is not UTF-8.

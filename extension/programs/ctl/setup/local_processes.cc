@@ -15,6 +15,7 @@
 #include <set>
 #include <sstream>
 
+#include "codec/base/io/node_names.h"
 #include "codec/base/io/posix_io.h"
 #include "extension/programs/common/kernel_sockets.h"
 #include "extension/programs/ctl/setup/setup_files.h"
@@ -104,7 +105,7 @@ bool LocalProcess::has_opened_for_writing(const std::string& path) const {
 }
 
 bool LocalProcess::has_file_of_node(const std::string& directory) const {
-  const std::string own_files = directory + "/dqlite-node/";
+  const std::string own_files = base::node_file_in(directory, "");
   const auto next = files.lower_bound(own_files);
   return next != files.end() && next->first.starts_with(own_files);
 }

@@ -9,10 +9,10 @@
 #include <set>
 
 #include "codec/base/io/node_files.h"
+#include "codec/base/io/node_names.h"
 #include "codec/base/io/posix_io.h"
 #include "codec/base/text/quoting.h"
 #include "codec/bytes.h"
-#include "codec/setup_warning.h"
 #include "extension/programs/common/active_run.h"
 #include "extension/programs/ctl/setup/drop_in.h"
 #include "extension/programs/ctl/setup/local_processes.h"
@@ -204,7 +204,7 @@ void UnitsCheck::check_write_access(const Service& service) {
     if (process.credentials.user != 0) workers.insert(process.credentials);
   }
 
-  std::vector<std::string> paths{data_.node_directory() + "/dqlite-node"};
+  std::vector<std::string> paths{base::node_directory_in(data_.node_directory())};
   if (!databases_.empty()) paths.push_back(databases_.front());
   for (const Credentials& worker : workers) {
     if (std::ranges::all_of(paths, [&](const std::string& path) { return may_write(worker, path); }))
@@ -293,7 +293,7 @@ std::string changed_units_warning(const Setup& setup) {
 
 // The service's user owns the directory, so the file is never opened by a name that exists.
 void store_setup_warning(const Setup& setup, const std::string& warning) {
-  const std::string path = ServiceData(setup.options).node_directory() + codec::kSetupWarningFile;
+  const std::string path = ServiceData(setup.options).node_directory() + base::kSetupWarningFile;
   ::unlink(path.c_str());
   const int file = warning.empty() ? -1 : base::create_node_file(path, O_WRONLY);
   if (file < 0) return;
@@ -310,7 +310,7 @@ std::string remedy_for_unreachable(const Setup& setup) {
 std::string tool_command(const Setup& setup) {
   const std::string directory = ServiceData(setup.options).node_directory();
   struct stat owner {};
-  if (::stat((directory + "/dqlite-node").c_str(), &owner) != 0) ::stat(directory.c_str(), &owner);
+  if (::stat(base::node_directory_in(directory).c_str(), &owner) != 0) ::stat(directory.c_str(), &owner);
 
   std::string command = "sudo -u " + shell_word(user_name(owner.st_uid));
   if (setup.options.has("paged")) return command;

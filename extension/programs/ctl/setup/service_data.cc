@@ -8,6 +8,7 @@
 #include <cstring>
 
 #include "codec/base/io/node_files.h"
+#include "codec/base/io/node_names.h"
 #include "codec/base/io/posix_io.h"
 #include "extension/programs/common/installed_files.h"
 #include "extension/programs/common/rollback_journal.h"
@@ -71,7 +72,7 @@ std::vector<std::string> ServiceData::files_in_scope() const {
   std::error_code failure;
   for (fs::recursive_directory_iterator each(directory(), failure), end; !failure && each != end;
        each.increment(failure)) {
-    if (!has_subdirectories_ || each->path().filename().string().starts_with("dqlite-node"))
+    if (!has_subdirectories_ || each->path().filename().string().starts_with(base::kNodeDirectoryName))
       each.disable_recursion_pending();
 
     std::error_code ignored;
@@ -96,7 +97,7 @@ std::vector<std::string> ServiceData::databases() const {
 
 bool ServiceData::has_cluster_data() const {
   int ignored = 0;
-  return std::ranges::any_of(base::names_in(node_directory() + "/dqlite-node", ignored),
+  return std::ranges::any_of(base::names_in(base::node_directory_in(node_directory()), ignored),
                              [](const std::string& name) { return name.starts_with("db-"); });
 }
 
@@ -169,7 +170,7 @@ Status ServiceData::restore_databases(const std::string& suffix) const {
 }
 
 Result<std::string> ServiceData::rename_node_directory() const {
-  const std::string node = node_directory() + "/dqlite-node";
+  const std::string node = base::node_directory_in(node_directory());
   int number = 1;
   while (path_exists(numbered(node + ".old", number))) number++;
 

@@ -6,6 +6,7 @@
 
 #include "codec/base/io/database_path.h"
 #include "codec/base/io/node_files.h"
+#include "codec/base/io/node_names.h"
 #include "codec/key_choice.h"
 #include "extension/programs/common/command_line.h"
 #include "extension/programs/ctl/setup/trial.h"
@@ -51,7 +52,8 @@ Result<RunOptions> read_service_options(Words words, const std::string& working_
 // Without these, the setup would create a second key, and would not know the archive.
 RunOptions stored_options(const std::string& directory) {
   RunOptions options;
-  for (const std::string& line : parts_of(base::read_note(directory + "/dqlite-node/parameters"), "\n")) {
+  for (const std::string& line :
+       parts_of(base::read_note(base::node_file_in(directory, base::kParametersFile)), "\n")) {
     const bool is_key = line.starts_with("tls=") && line != "tls=off";
     if (is_key || line.starts_with("archive=")) options.add_word(line);
     if (line == std::string(codec::kWithoutKey) + "=" + codec::kWithoutKeyByChoice && !options.has("tls"))

@@ -6,6 +6,7 @@
 
 #include "codec/base/io/database_path.h"
 #include "codec/base/io/node_files.h"
+#include "codec/base/io/node_names.h"
 #include "codec/base/text/quoting.h"
 #include "codec/file_store.h"
 #include "extension/programs/ctl/setup/node_unit.h"
@@ -209,7 +210,7 @@ Status Undo::retire_node_directory() {
   const std::string lock = setup_.options.lock_name();
   const std::string store = codec::file_store_name(lock);
   const bool has_store = setup_.options.is_on("files") && base::has_sqlite_header(directory + "/" + store);
-  const bool has_files_aside = base::inode_at(directory + codec::kFilesAsideDirectory) != 0;
+  const bool has_files_aside = base::inode_at(directory + base::kFilesAsideDirectory) != 0;
 
   // The node has followed the cluster even while the service was stopped, but the files have not.
   const Result<bool> is_current =

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "codec/base/io/node_names.h"
 #include "codec/base/text/quoting.h"
 #include "vfs/options/path_values.h"
 
@@ -21,7 +22,7 @@ std::string without_final_slashes(std::string path) {
 }
 
 bool is_reserved_name(std::string_view name) {
-  return name == "dqlite-node" || name.starts_with("dqlite-node.") || name.starts_with(kTemporaryPrefix);
+  return name.substr(0, name.find('.')) == base::kNodeDirectoryName || name.starts_with(kTemporaryPrefix);
 }
 
 }  // namespace
@@ -81,7 +82,7 @@ Status Selection::add_root(const std::string& typed, const std::string& database
     return {Code::kInvalid, "it is not a directory; name the directory that contains it"};
 
   const std::string resolved = with_final_slash(vfs::without_links(path));
-  if (resolved.find("/dqlite-node/") != std::string::npos)
+  if (base::is_in_node_directory(resolved))
     return {Code::kInvalid, "that directory belongs to the node; name the application's directories"};
 
   for (const Root& other : roots_) {

@@ -9,6 +9,7 @@
 #include <cerrno>
 
 #include "codec/base/io/node_files.h"
+#include "codec/base/io/node_names.h"
 #include "codec/fields.h"
 #include "extension/programs/run/files/holder_process.h"
 #include "extension/programs/run/files/status_file.h"
@@ -29,7 +30,7 @@ Status FilesKeeper::lock_directory() {
   if (lock_.is_open()) return Status::ok();
 
   // The node's directory decides who may enter. Its node may run as another user, who must read the status.
-  const std::string directory = task_.directory + codec::kFilesStateDirectory;
+  const std::string directory = task_.directory + base::kFilesStateDirectory;
   DQLITE_TRY(Directory::open(parent_prefix(directory)));
   FileInfo node{};
   if (::stat(parent_prefix(directory).c_str(), &node) != 0 ||

@@ -8,6 +8,7 @@
 
 #include "codec/base/io/database_path.h"
 #include "codec/base/io/node_files.h"
+#include "codec/base/io/node_names.h"
 #include "codec/base/text/quoting.h"
 #include "codec/fields.h"
 #include "extension/programs/common/installed_files.h"
@@ -223,7 +224,7 @@ Result<Plan> Session::update_files(Comparison comparison, const std::set<std::st
                               .shared_prefixes = shared_prefixes,
                               .command_options = command_options()};
   Mirror mirror(*tree_, store_, applied_,
-                {task_.directory + codec::kFilesAsideDirectory, task_.deleted_files().path(), settings});
+                {task_.directory + base::kFilesAsideDirectory, task_.deleted_files().path(), settings});
   Result<Plan> done = mirror.update(comparison, [&](const Plan& plan) {
     announce(plan);
     if (before_long_work && is_long_work(plan)) before_long_work();

@@ -5,6 +5,7 @@
 #include <optional>
 #include <string>
 
+#include "codec/base/io/node_names.h"
 #include "codec/file_store.h"
 #include "extension/programs/files/waiter/mirror.h"
 
@@ -35,10 +36,10 @@ struct FilesTask {
   }
   // Fails if a link of the node's user would lead root's writes elsewhere.
   [[nodiscard]] Result<Directory> open_state_directory() const {
-    return Directory::open(directory + codec::kFilesStateDirectory);
+    return Directory::open(directory + base::kFilesStateDirectory);
   }
   [[nodiscard]] DeletedFiles deleted_files() const {
-    return DeletedFiles(directory + codec::kFilesDeletedDirectory);
+    return DeletedFiles(directory + base::kFilesDeletedDirectory);
   }
 };
 

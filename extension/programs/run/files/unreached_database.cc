@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "codec/base/io/node_files.h"
+#include "codec/base/io/node_names.h"
 #include "codec/base/io/posix_io.h"
 #include "vfs/options/path_values.h"
 
@@ -17,7 +18,7 @@ constexpr const char* kUnreachedEnding = ".unreached";
 
 std::string store_of_unreached_database(const std::string& node_directory, const std::string& database) {
   int ignored = 0;
-  const std::string state = node_directory + codec::kFilesStateDirectory + "/";
+  const std::string state = node_directory + base::kFilesStateDirectory + "/";
   for (const std::string& name : base::names_in(state, ignored)) {
     if (name.ends_with(kUnreachedEnding) &&
         base::read_note(state + name) == vfs::without_links(database).string())
