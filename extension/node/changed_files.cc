@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <functional>
 
+#include "codec/base/text/lists.h"
 #include "codec/command.h"
 #include "extension/node/health/node_condition.h"
 #include "raft/node.h"
@@ -92,7 +93,7 @@ Result<std::string> take_changed_files(vfs::DatabaseDirectory& databases, const 
     Status taken = vfs::take_changed_file(databases.files(), paths.directory, paths.node_directory, file,
                                           log->last.index + 1, std::max<raft::Term>(log->last.term, 1));
     if (!taken) return taken;
-    names += (names.empty() ? "" : ", ") + file.path;
+    base::append_item(names, file.path);
   }
   return "plain SQLite wrote to " + names +
          " while the node was down; the changes were adopted because this node is the only member";

@@ -4,6 +4,8 @@
 #include <sstream>
 #include <utility>
 
+#include "codec/base/text/lists.h"
+
 namespace dqlite::extension {
 namespace {
 
@@ -65,8 +67,7 @@ void MemberVersions::save(const raft::NodeStatus& status, ParameterWriter& write
   {
     const MutexLock lock(mutex_);
     observe(status, Clock::now());
-    for (const uint64_t instance : upgraded_)
-      current += (current.empty() ? "" : " ") + std::to_string(instance);
+    for (const uint64_t instance : upgraded_) base::append_item(current, std::to_string(instance), " ");
   }
 
   if (current != saved_ && writer.store(kUpgradedMembersParameter, current).is_ok()) saved_ = current;

@@ -4,6 +4,7 @@
 #include <map>
 #include <string_view>
 
+#include "codec/base/text/lists.h"
 #include "codec/checksum.h"
 #include "codec/fields.h"
 
@@ -133,7 +134,7 @@ DataComparison compare_data(const std::vector<MachineData>& machines) {
     if (!differ) continue;
 
     if (result.differing.size() < kMaxNamedConflicts)
-      result.conflict += (result.differing.empty() ? "" : ", ") + describe_conflict(files);
+      base::append_item(result.conflict, describe_conflict(files));
     result.differing.emplace(name);
   }
 

@@ -4,6 +4,8 @@
 #include <map>
 #include <utility>
 
+#include "codec/base/text/lists.h"
+
 namespace dqlite::raft {
 
 namespace {
@@ -11,10 +13,6 @@ namespace {
 using net::FoundingCode;
 using net::FoundingWish;
 using Kind = Founding::Sighting::Kind;
-
-void add_to(std::string& all, const std::string& one) {
-  all += (all.empty() ? "" : ", ") + one;
-}
 
 uint64_t digest_of(const SharedSummary& summary) {
   return summary == nullptr ? DataSummary::kUnknown : summary->digest();
@@ -27,8 +25,7 @@ void Founding::set_list(std::vector<std::string> addresses, size_t least, bool c
   counts_standbys_ = counts_standbys;
   if (addresses == addresses_) return;
   addresses_ = std::move(addresses);
-  list_.clear();
-  for (const std::string& position : addresses_) list_ += (list_.empty() ? "" : ",") + position;
+  list_ = base::join(addresses_, ",");
   // Answers from other addresses no longer count, and promises that were asked for with another list are not
   // enough.
   stage_ = Stage::kIdentifying;
@@ -231,8 +228,8 @@ std::string Founding::missing_machines() const {
   std::string silent;
   std::string older;
   for (size_t position = 0; position < addresses_.size(); position++) {
-    if (sightings_[position].kind == Kind::kSilent) add_to(silent, name(position));
-    if (sightings_[position].kind == Kind::kOlder) add_to(older, addresses_[position]);
+    if (sightings_[position].kind == Kind::kSilent) base::append_item(silent, name(position));
+    if (sightings_[position].kind == Kind::kOlder) base::append_item(older, addresses_[position]);
   }
   if (!silent.empty())
     return "waiting for " + silent + ": the cluster is created when all nodes in join= are reachable" +
@@ -336,7 +333,7 @@ Founding::Step Founding::promises_counted() {
   for (size_t position : asked_) {
     const Sighting& seen = sightings_[position];
     if (seen.kind != Kind::kNew || seen.reply.code != FoundingCode::kPromised)
-      add_to(refused, name(position));
+      base::append_item(refused, name(position));
   }
   if (!refused.empty())
     return wait({"waiting for " + refused + " to agree that this node creates the cluster"});

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
 #include "raft/net/address.h"
 
@@ -9,12 +10,6 @@ namespace dqlite::raft {
 namespace {
 
 constexpr size_t kMaxClaimants = 16;  // limited, because anybody can send a hello
-
-std::string listed(const std::vector<std::string>& addresses, const char* between) {
-  std::string all;
-  for (const std::string& address : addresses) all += (all.empty() ? "" : between) + address;
-  return all;
-}
 
 constexpr int kSearchIntervalMs = 500;
 constexpr uint64_t kListedNodesIntervalMs = 1000;
@@ -37,7 +32,7 @@ void AddressClaims::heard(const net::Hello& hello, uint64_t now_ms) {
 
 std::string AddressClaims::claim(const std::string& own_address) const {
   return "address conflict: cluster " + cluster_.text() + " has a member at " + own_address +
-         ", and tries to reach it from " + listed(claimants_, " and ");
+         ", and tries to reach it from " + base::join(claimants_, " and ");
 }
 
 std::string AddressClaims::refusal(const std::string& own_address, bool has_data) const {
@@ -45,7 +40,7 @@ std::string AddressClaims::refusal(const std::string& own_address, bool has_data
       "SELECT dqlite_remove(" + base::sql_literal(own_address) + ") on " + claimants_.front();
   return claim(own_address) + ", but this node is new. If the member's disk was lost, " +
          (has_data ? "or only its dqlite-node directory, move the database file away and " : "") +
-         "open the database with join=" + own_address + "," + listed(claimants_, ",") +
+         "open the database with join=" + own_address + "," + base::join(claimants_, ",") +
          "; the node then rejoins and receives all data as soon as the cluster has a leader. "
          "To create a separate cluster here, run " +
          remove + " first";
@@ -56,12 +51,12 @@ std::string AddressClaims::warning(const std::string& own_address) const {
          ", but this node belongs to another cluster. If this node replaced that member by "
          "mistake, data written here is missing from that cluster; save the data, move this "
          "node's directory away, and open the database with join=" +
-         own_address + "," + listed(claimants_, ",") + ". Otherwise, run SELECT dqlite_remove(" +
+         own_address + "," + base::join(claimants_, ",") + ". Otherwise, run SELECT dqlite_remove(" +
          base::sql_literal(own_address) + ") on " + claimants_.front();
 }
 
 std::string AddressClaims::warning_of_recovered(const std::string& own_address) const {
-  return "the former cluster is still running at " + listed(claimants_, " and ") +
+  return "the former cluster is still running at " + base::join(claimants_, " and ") +
          ": this node left it through dqlite_recover('force'), and receives nothing that is written there; stop each of "
          "those nodes, move its directory away, and let it join " +
          own_address;

@@ -4,6 +4,7 @@
 #include <map>
 #include <optional>
 
+#include "codec/base/text/lists.h"
 #include "raft/log/node_files.h"
 #include "raft/log/record.h"
 #include "raft/log/segment.h"
@@ -85,7 +86,7 @@ Result<bool> StateFile::load() {
     } else if (!is_file_damage(content.status())) {
       return content.status();
     } else {
-      reasons += (reasons.empty() ? "" : "; ") + content.status().message();
+      base::append_item(reasons, content.status().message(), "; ");
     }
   }
   if (!contents[0] && !contents[1]) {

@@ -2,6 +2,7 @@
 
 #include <string_view>
 
+#include "codec/base/text/lists.h"
 #include "raft/membership/peer_links.h"
 #include "raft/net/peer_version.h"
 
@@ -296,7 +297,7 @@ Status MembershipHandler::check_majority_without(NodeId id) const {
     if (core_.is_in_contact(member.id)) {
       living++;
     } else {
-      silent += (silent.empty() ? "" : ", ") + text(member);
+      base::append_item(silent, text(member));
     }
   }
   if (voters == 0 || living > voters / 2) return Status::ok();

@@ -8,6 +8,8 @@
 #include <array>
 #include <cstring>
 
+#include "codec/base/text/lists.h"
+
 namespace dqlite::raft::net {
 namespace {
 
@@ -194,9 +196,7 @@ bool has_only_ipv6(const std::vector<Address>& addresses) {
 }
 
 std::string text(const std::vector<Address>& addresses) {
-  std::string all;
-  for (const Address& address : addresses) all += (all.empty() ? "" : ",") + address.text();
-  return all;
+  return base::join(addresses, ",", &Address::text);
 }
 
 }  // namespace dqlite::raft::net

@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "codec/base/io/descriptor_table.h"
+#include "codec/base/text/lists.h"
 #include "codec/base/threads/worker.h"
 #include "raft/net/address.h"
 
@@ -114,8 +115,7 @@ Result<std::string> only_network_host(uint16_t port) {
     std::erase_if(likely,
                   [name = default_interface()](const InterfaceAddress& each) { return each.name != name; });
   if (likely.size() == 1) return likely.front().host;
-  std::string hosts;
-  for (const InterfaceAddress& each : all) hosts += (hosts.empty() ? "" : ", ") + each.host;
+  const std::string hosts = base::join(all, ", ", &InterfaceAddress::host);
   return Status(Code::kInvalid,
                 "cannot choose an address to advertise: this machine has " +
                     (all.empty() ? "no IPv4 network address" : "the addresses " + hosts) +

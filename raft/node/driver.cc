@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "codec/base/log/event_log.h"
+#include "codec/base/text/lists.h"
 #include "raft/bootstrap/local_data.h"
 #include "raft/core/configuration.h"
 #include "raft/net/peer_version.h"
@@ -265,7 +266,7 @@ void Driver::refresh_details() {
   if (member_) member_->fill(status);
   describe_links(status);
   const std::string claimed = discovery_.warning();
-  if (!claimed.empty()) status.warning += (status.warning.empty() ? "" : "; ") + claimed;
+  if (!claimed.empty()) base::append_item(status.warning, claimed, "; ");
   parts_.shared.messages_sent.store(transport_.messages_sent());
   parts_.shared.set_details(status);
   reporter_.observe(status);

@@ -5,6 +5,7 @@
 #include <chrono>
 #include <utility>
 
+#include "codec/base/text/lists.h"
 #include "raft/membership/peer_links.h"
 #include "raft/node.h"
 #include "raft/node/member_runtime.h"
@@ -382,7 +383,7 @@ std::string MemberRuntime::own_trouble() const {
   // The log of a removed node is expected to lack the cluster's newer entries.
   for (const std::string& trouble : {corruption_, log_read_failure_, space_.trouble(), receiver_.trouble(),
                                      removed_ ? "" : peer_records_.trouble()}) {
-    if (!trouble.empty()) all += (all.empty() ? "" : "; ") + trouble;
+    if (!trouble.empty()) base::append_item(all, trouble, "; ");
   }
   return all;
 }

@@ -8,6 +8,7 @@
 #include <type_traits>
 
 #include "codec/base/clock.h"
+#include "codec/base/text/lists.h"
 #include "codec/base/threads/thread.h"
 #include "raft/bootstrap/founding_client.h"
 #include "raft/loop/completion.h"
@@ -559,7 +560,7 @@ NodeStatus RealNode::recent_status() const {
   // The warning gets both: what is wrong with the log, and what else is in the way just now.
   const std::string warning =
       status.node_state == NodeState::kRemoved ? refusal_of_removed().message() : shared_.warning();
-  if (!warning.empty()) status.warning += (status.warning.empty() ? "" : "; ") + warning;
+  if (!warning.empty()) base::append_item(status.warning, warning, "; ");
   const Status reason = shared_.ended();
   if (!reason.is_ok()) status.fault = reason.message();
   return status;

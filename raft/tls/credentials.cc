@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <filesystem>
 
+#include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
 #include "raft/tls/certificates.h"
 
@@ -91,8 +92,7 @@ std::string printable(std::string text) {
 }
 
 std::string listed(const std::vector<std::string>& names) {
-  std::string all;
-  for (const std::string& name : names) all += (all.empty() ? "" : ", ") + name;
+  const std::string all = base::join(names);
   return all.empty() ? "no DNS name" : printable(all);
 }
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "codec/base/text/lists.h"
 #include "extension/node/health/node_condition.h"
 #include "raft/net/mtu_probes.h"
 
@@ -234,7 +235,7 @@ void advise_on_archive(const HealthFacts& facts, AdviceList& all) {
   for (const MemberStatus& each : status.members) {
     if (each.has_archive == true) is_archived = true;
     if (each.has_archive == false && !raft::is_replica(each.member, each.replica))
-      lacking += (lacking.empty() ? "" : ", ") + each.member.address;
+      base::append_item(lacking, each.member.address);
   }
   if (!takes_part(status) || !is_archived || lacking.empty()) return;
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "codec/base/text/lists.h"
 #include "extension/node/health/node_condition.h"
 
 namespace dqlite::extension {
@@ -32,7 +33,7 @@ std::string quorum_obstacle(const raft::NodeStatus& status, raft::NodeId lost) {
 
     const std::string cause = voter_obstacle(status, each);
     if (cause.empty()) survivors++;
-    if (!cause.empty()) causes += (causes.empty() ? "" : ", and ") + cause;
+    if (!cause.empty()) base::append_item(causes, cause, ", and ");
   }
 
   if (2 * survivors > voters) return "";

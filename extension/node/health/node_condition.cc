@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "codec/base/text/lists.h"
 #include "codec/base/text/megabytes.h"
 #include "raft/net/mtu_probes.h"
 
@@ -115,7 +116,7 @@ std::string machines_to_start(const raft::NodeStatus& status) {
       continue;
 
     std::string& list = may_know_voters && each.member.role != raft::MemberRole::kVoter ? standbys : first;
-    list += (list.empty() ? "" : ", ") + each.member.address;
+    base::append_item(list, each.member.address);
   }
 
   if (first.empty() || standbys.empty()) return first + standbys;
@@ -223,9 +224,7 @@ std::vector<std::string> abridged(std::vector<std::string> messages) {
 }
 
 std::string joined(const std::vector<std::string>& messages) {
-  std::string all;
-  for (const std::string& message : messages) all += (all.empty() ? "" : "; ") + message;
-  return all;
+  return base::join(messages, "; ");
 }
 
 }  // namespace dqlite::extension

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
 #include "codec/base/text/url_secrets.h"
 #include "vfs/options/settings.h"
@@ -26,8 +27,7 @@ Status unknown_option(const std::string& option, const CommandSyntax& syntax) {
   std::string list;
   for (const auto& names : {syntax.options, syntax.flags}) {
     for (const std::string_view name : names) {
-      if (list.find(option_text(name) + ",") == std::string::npos)
-        list += (list.empty() ? "" : ", ") + option_text(name);
+      if (list.find(option_text(name) + ",") == std::string::npos) base::append_item(list, option_text(name));
     }
   }
   return {Code::kInvalid, "unknown option " + option + "; the options are " + list};

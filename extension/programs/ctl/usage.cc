@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "codec/base/io/database_path.h"
+#include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
 #include "extension/programs/ctl/terminal/wording.h"
 
@@ -76,7 +77,7 @@ constexpr std::pair<std::string_view, std::string_view> kOtherSubcommands[] = {
 };
 
 bool is_among(const std::string& word, std::string_view words) {
-  return std::ranges::count(parts_of(words, " "), word) != 0;
+  return std::ranges::count(base::parts_of(words, " "), word) != 0;
 }
 
 bool takes(const Subcommand& subcommand, const Option& option) {
@@ -216,13 +217,13 @@ Status check_usage(const Subcommand& subcommand, const launcher::CommandLine& li
   DQLITE_TRY(check_options(subcommand, line));
   std::string mistake;
   if (arguments.size() < subcommand.least_arguments) {
-    const std::string missing = parts_of(subcommand.arguments, " ")[arguments.size()];
+    const std::string missing = base::parts_of(subcommand.arguments, " ")[arguments.size()];
     mistake = (line.flags.contains("all") ? "DIRECTORY" : missing) + " is missing";
   } else if (arguments.size() > subcommand.most_arguments) {
     mistake = "'" + arguments[subcommand.most_arguments] + "' is one too many; " +
               advice_for_extra(subcommand, line, arguments);
   } else if (subcommand.least_arguments > 0 && vfs::trimmed(arguments[0]).empty()) {
-    mistake = parts_of(subcommand.arguments, " ")[0] + " is empty";
+    mistake = base::parts_of(subcommand.arguments, " ")[0] + " is empty";
   }
   if (mistake.empty()) return Status::ok();
   return {Code::kInvalid, "wrong number of arguments: " + mistake + kNextLine + usage_of(subcommand)};

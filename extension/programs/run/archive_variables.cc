@@ -8,6 +8,7 @@
 #include <filesystem>
 #include <fstream>
 
+#include "codec/base/text/lists.h"
 #include "extension/archive/settings/settings.h"
 #include "extension/archive/settings/variable_names.h"
 #include "extension/programs/common/secret_variables.h"
@@ -126,7 +127,7 @@ void save_bucket_variables(BucketNeeds needs) {
     if (value == nullptr || *value == 0 || (gives_credentials(name) && needs != BucketNeeds::kSecrets))
       continue;
 
-    if (is_bucket_secret(name, value)) secrets += (secrets.empty() ? "" : " ") + std::string(name);
+    if (is_bucket_secret(name, value)) base::append_item(secrets, name, " ");
     ::setenv(saved_name_of(name).c_str(), value, 1);
   }
   ::setenv(kSecretsVariable, secrets.c_str(), 1);

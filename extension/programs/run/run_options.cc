@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include "codec/base/io/database_path.h"
+#include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
 #include "extension/archive/settings/settings.h"
 #include "extension/programs/common/command_line.h"
@@ -45,8 +46,7 @@ std::string advice_on_option(const std::string& typed, const CommandSyntax& synt
   if (distance(meant) > std::min<size_t>(2, name.size() / 3)) meant = vfs::nearest_parameter(name);
   std::string list;
   for (const std::string_view each : names) {
-    if (list.find(option_text(each) + ",") == std::string::npos)
-      list += (list.empty() ? "" : ", ") + option_text(each);
+    if (list.find(option_text(each) + ",") == std::string::npos) base::append_item(list, option_text(each));
   }
   return meant.empty() ? "the options are " + list : "did you mean " + option_text(meant) + "?";
 }
@@ -151,7 +151,7 @@ std::string tidy_addresses(std::string typed) {
   for (std::string word; words >> word;) {
     if (const size_t scheme = word.find("://"); scheme != word.npos)
       word.erase(0, scheme + std::strlen("://"));
-    list += (list.empty() ? "" : ",") + word.substr(0, word.find('/'));
+    base::append_item(list, word.substr(0, word.find('/')), ",");
   }
   return list;
 }
@@ -227,7 +227,7 @@ Status set_variables(const CommandLine& line, const vfs::Settings& inherited, Op
   for (const auto& [name, value] : line.values) {
     if (std::ranges::count(vfs::kParameterNames, name) == 0) continue;
     options.variables.emplace(vfs::variable_of(name), value);
-    given += (given.empty() ? "" : " ") + option_text(name);
+    base::append_item(given, option_text(name), " ");
   }
   options.variables.emplace("DQLITE_RUN_OPTIONS", given);
   if (line.flags.contains("subdirectories")) options.variables.emplace("DQLITE_SUBDIRECTORIES", "1");

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "codec/base/text/lists.h"
 #include "codec/cluster_lock.h"
 #include "codec/fields.h"
 #include "codec/file_store.h"
@@ -223,8 +224,7 @@ Result<LockView> choose_lock(std::vector<LockView> locks, const std::string& nam
   if (name.empty() && locks.size() == 1) return locks.front();
   if (const LockView named = codec::lock_named(locks, name); named.fence.is_set()) return named;
 
-  std::string names;
-  for (const LockView& lock : locks) names += (names.empty() ? "" : ", ") + lock.name;
+  const std::string names = base::join(locks, ", ", &LockView::name);
   const std::string cause = name.empty() ? "several locks are held" : "nobody holds the lock '" + name + "'";
   return Status(Code::kRefused, "switchover refused: " + cause + "; name one of these locks: " + names);
 }
@@ -329,7 +329,7 @@ SqlRow lock_row(const raft::LockStatus& lock) {
 
   std::string waiting_on;
   for (const LockView::Waiter& waiter : view.waiters) {
-    if (waiter.is_ready) waiting_on += (waiting_on.empty() ? "" : ",") + waiter.address;
+    if (waiter.is_ready) base::append_item(waiting_on, waiter.address, ",");
   }
   return {view.name,
           number_if(is_held, view.member),

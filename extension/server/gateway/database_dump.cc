@@ -13,6 +13,7 @@
 
 #include "codec/base/io/descriptor_table.h"
 #include "codec/base/io/node_names.h"
+#include "codec/base/text/lists.h"
 #include "extension/node/file_stores.h"
 #include "vfs/database/backup.h"
 #include "vfs/file/changed_file.h"
@@ -127,8 +128,7 @@ Status refuse_unwritten(const std::string& directory, const std::string& name) {
   std::set<std::string> names;
   for (const vfs::KnownFile& file : *files) names.insert(file.record.name);
   names.erase(name);
-  std::string list;
-  for (const std::string& each : names) list += (list.empty() ? "" : ", ") + each;
+  const std::string list = base::join(names);
   return {Code::kNotFound,
           refusal + (list.empty() ? "; the node has no other databases" : "; the node has " + list)};
 }

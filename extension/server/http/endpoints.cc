@@ -5,6 +5,7 @@
 #include <string_view>
 #include <utility>
 
+#include "codec/base/text/lists.h"
 #include "codec/base/text/utf8.h"
 #include "extension/node/health/node_condition.h"
 #include "extension/node/json_text.h"
@@ -62,15 +63,11 @@ std::string json_value(const SqlValue& value) {
   return json;
 }
 
-void add_item(std::string& items, const char* separator, const std::string& item) {
-  items += (items.empty() ? "" : separator) + item;
-}
-
 std::string json_member(const raft::MemberStatus& member) {
   const SqlRow row = cluster_row(member);
   std::string fields;
   for (size_t i = 0; i < row.size(); i++)
-    add_item(fields, ", ", json_value(std::string(kClusterColumns[i])) + ": " + json_value(row[i]));
+    base::append_item(fields, json_value(std::string(kClusterColumns[i])) + ": " + json_value(row[i]));
   return "{" + fields + "}";
 }
 
@@ -169,14 +166,14 @@ Response status_json(LocalNode& node, const raft::NodeStatus& status, const Heal
   std::string databases;
   for (const SqlRow& row : status_rows(node, status, health)) {
     if (text_at(row, 0) == "database") {
-      add_item(databases, ", ", json_value(row[1]));
+      base::append_item(databases, json_value(row[1]));
     } else {
       values += "    " + json_value(row[0]) + ": " + json_value(row[1]) + ",\n";
     }
   }
   std::string members;
   for (const raft::MemberStatus& member : status.members)
-    add_item(members, ",", "\n    " + json_member(member));
+    base::append_item(members, "\n    " + json_member(member), ",");
   SqlRows locks;
   for (const raft::LockStatus& lock : status.locks) locks.push_back(lock_row(lock));
   return {200,

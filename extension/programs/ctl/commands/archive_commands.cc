@@ -4,6 +4,7 @@
 #include <iostream>
 #include <limits>
 
+#include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
 #include "extension/archive/settings/utc_time.h"
 #include "extension/programs/ctl/subcommand.h"
@@ -20,7 +21,7 @@ constexpr vfs::Unit kRowUnits[] = {{"", 1}};
 // An archive has a folder for each cluster, which is named after its ID (extension/archive/format.h).
 Status check_archive_root(const std::string& archive) {
   constexpr size_t kIdDigits = 32;
-  const std::vector<std::string> parts = parts_of(archive, "/");
+  const std::vector<std::string> parts = base::parts_of(archive, "/");
   for (size_t i = parts.size() - std::min<size_t>(parts.size(), 2); i < parts.size(); i++) {
     if (parts[i].size() != kIdDigits || parts[i].find_first_not_of("0123456789abcdef") != std::string::npos)
       continue;

@@ -9,6 +9,7 @@
 
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/posix_io.h"
+#include "codec/base/text/lists.h"
 #include "codec/file_store.h"
 #include "codec/unprotected_path_text.h"
 #include "extension/programs/files/store/marks.h"
@@ -121,7 +122,7 @@ Status accept_losses(const Invocation& invocation, const std::string& lock) {
     if (own.empty()) return no_mark_failure(typed, stored);
 
     keys.merge(own);
-    names += (names.empty() ? "" : ", ") + typed;
+    base::append_item(names, typed);
   }
 
   DQLITE_TRY(

@@ -6,6 +6,7 @@
 
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
+#include "codec/base/text/lists.h"
 #include "extension/node/advice/advice.h"
 #include "extension/node/json_text.h"
 #include "extension/programs/ctl/setup/service_check.h"
@@ -233,8 +234,7 @@ Status print_warnings(const Invocation& invocation, const Table& health) {
       add(problem.empty() ? address + " is not responding" : problem, address);
   }
   for (const Warning& warning : warnings) {
-    std::string members;
-    for (const std::string& member : warning.members) members += (members.empty() ? "" : ", ") + member;
+    const std::string members = base::join(warning.members);
     const bool needs_members = !members.empty() && !warning.text.starts_with(members + " ") &&
                                warning.text.find(" run on " + members + ": ") == std::string::npos;
     std::cout << "warning: " << one_line((needs_members ? members + ": " : "") + warning.text) << "\n";

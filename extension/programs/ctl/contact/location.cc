@@ -4,6 +4,7 @@
 
 #include "codec/base/io/database_path.h"
 #include "codec/base/io/node_names.h"
+#include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
 #include "codec/base/text/url_secrets.h"
 #include "codec/separate_node.h"
@@ -68,10 +69,10 @@ Status check_addresses(const std::string& typed) {
             refusal + ": it is a URI; did you mean --database " + shell_word(path_in_uri(typed)) + "?"};
   if (typed.find("://") == std::string::npos) return Status::ok();
   std::string plain;
-  for (const std::string& item : parts_of(typed, kListSeparators)) {
+  for (const std::string& item : base::parts_of(typed, kListSeparators)) {
     const std::string url = base::without_credentials(item);
     const std::string rest = url.find("://") == std::string::npos ? url : url.substr(url.find("://") + 3);
-    plain += (plain.empty() ? "" : ",") + rest.substr(0, rest.find_first_of("/?"));
+    base::append_item(plain, rest.substr(0, rest.find_first_of("/?")), ",");
   }
   return {Code::kInvalid, refusal +
                               ": it is a URL, and the port must be that of --listen; did you mean --node " +
@@ -83,11 +84,11 @@ Result<Location> remote_location(const std::string& typed, const std::string& tl
   DQLITE_TRY(check_addresses(typed));
   size_t slash = typed.find('/');
   while (slash != std::string::npos && typed.substr(slash, 2) == "/,") slash = typed.find('/', slash + 1);
-  Location location{.addresses = parts_of(typed.substr(0, slash), std::string(kListSeparators) + "/")};
+  Location location{.addresses = base::parts_of(typed.substr(0, slash), std::string(kListSeparators) + "/")};
   if (location.addresses.empty())
     return Status(Code::kInvalid, "'" + typed + "' is not an address; expected HOST:PORT or HOST:PORT/NAME");
-  for (const std::string& part : parts_of(slash == std::string::npos ? "" : typed.substr(slash), "/"))
-    location.database += (location.database.empty() ? "" : "/") + part;
+  if (slash != std::string::npos)
+    location.database = base::join(base::parts_of(typed.substr(slash), "/"), "/");
   const Result<std::string> key = tls.empty() ? std::string() : vfs::key_path_of(tls);
   if (!key) return key.status().in("--tls");
   location.key = *key;

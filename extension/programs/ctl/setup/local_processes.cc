@@ -17,6 +17,7 @@
 
 #include "codec/base/io/node_names.h"
 #include "codec/base/io/posix_io.h"
+#include "codec/base/text/lists.h"
 #include "extension/programs/common/kernel_sockets.h"
 #include "extension/programs/ctl/setup/setup_files.h"
 #include "extension/programs/ctl/terminal/wording.h"
@@ -42,7 +43,7 @@ std::string link_target(const std::string& path) {
 // Of the four IDs in a line, the last one decides on access to files.
 void read_process_status(const std::string& directory, LocalProcess& process) {
   Credentials& credentials = process.credentials;
-  for (const std::string& line : parts_of(read_text_file(directory + "/status").value_or(""), "\n")) {
+  for (const std::string& line : base::parts_of(read_text_file(directory + "/status").value_or(""), "\n")) {
     std::istringstream values(line.substr(line.find(':') + 1));
     if (line.starts_with("Name:")) std::getline(values >> std::ws, process.name);
     for (uint32_t id = 0; values >> id;) {
@@ -85,7 +86,7 @@ bool LocalProcess::is_program_of(const std::string& unit) const {
 }
 
 std::string LocalProcess::service() const {
-  for (const std::string& part : parts_of(control_groups, "/\n")) {
+  for (const std::string& part : base::parts_of(control_groups, "/\n")) {
     if (part.ends_with(".service") && !part.starts_with("user@")) return part;
   }
   return "";
@@ -121,7 +122,7 @@ bool LocalProcess::uses_node(const std::string& directory) const {
 std::chrono::seconds LocalProcess::age() const {
   constexpr size_t kStartTimeField = 19;  // after the name
   const std::string text = read_text_file("/proc/" + id + "/stat").value_or(")");
-  const std::vector<std::string> fields = parts_of(text.substr(text.rfind(')') + 1), " ");
+  const std::vector<std::string> fields = base::parts_of(text.substr(text.rfind(')') + 1), " ");
   if (fields.size() <= kStartTimeField) return {};
 
   timespec now{};

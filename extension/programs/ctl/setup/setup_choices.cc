@@ -39,9 +39,8 @@ bool has_forward_choice(const RunOptions& options) {
 }
 
 std::string forward_example(const std::vector<std::string>& ports) {
-  std::string example;
-  for (const std::string& port : ports) example += (example.empty() ? "" : " ") + ("--forward PORT:" + port);
-  return example.empty() ? "--forward PORT:PROGRAM_PORT" : example;
+  if (ports.empty()) return "--forward PORT:PROGRAM_PORT";
+  return base::join(ports, " ", [](const std::string& port) { return "--forward PORT:" + port; });
 }
 
 Choice files_choice(const RunOptions& options, const std::vector<std::string>& ports) {
@@ -124,7 +123,7 @@ Result<RunOptions> ask_for(const Choice& choice) {
 
   // A directory may have spaces in its name.
   RunOptions::Words words;
-  for (const std::string& value : parts_of(answer, choice.name == "files" ? "" : ", "))
+  for (const std::string& value : base::parts_of(answer, choice.name == "files" ? "" : ", "))
     words.push_back("--" + choice.name + "=" + value);
   DQLITE_TRY_VALUE(const SetupRequest answered, read_setup_request(words));
   return answered.options;

@@ -269,8 +269,7 @@ void ServiceSetup::show_token() const {
   std::cerr
       << (plan_.begins_cluster ? "On each other machine" : "To add or replace a machine")
       << ", run 'sudo dqlite-ctl setup --token', and paste this line. Keep it secret, because it gives access to all data.\n\n";
-  std::string units;
-  for (const std::string& unit : setup_.units()) units += (units.empty() ? "" : " ") + unit;
+  const std::string units = base::join(setup_.units(), " ");
   const std::string token =
       encode_token({units, setup_.first_machine, setup_.options.shared().words(), plan_.key, setup_.layout});
   std::cout << (request_.wants_json ? json_object({{"token"}, {{{Cell::Type::kText, token}}}}, 0) : token)

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <functional>
 
+#include "codec/base/text/lists.h"
 #include "codec/base/text/utf8.h"
 #include "codec/cluster_lock.h"
 #include "extension/programs/common/node_place.h"
@@ -135,7 +136,7 @@ Result<std::string> unit_named(const std::string& word) {
 
 Status add_unset_names(const std::string& list, SetupRequest& request) {
   const launcher::CommandSyntax syntax = setup_syntax();
-  for (std::string name : parts_of(list, ", ")) {
+  for (std::string name : base::parts_of(list, ", ")) {
     name.erase(0, name.find_first_not_of('-'));
     std::ranges::replace(name, '-', '_');
     const bool is_known = is_one_of(name, syntax.options) || is_one_of(name, syntax.flags);
@@ -269,7 +270,7 @@ RunOptions::Words RunOptions::erased() const {
 
 std::vector<launcher::HostAndPort> RunOptions::machines() const {
   std::vector<launcher::HostAndPort> addresses;
-  for (const std::string& item : parts_of(value("join"), ", "))
+  for (const std::string& item : base::parts_of(value("join"), ", "))
     addresses.push_back(launcher::host_with_port(item, raft::net::kDefaultPort));
   return addresses;
 }

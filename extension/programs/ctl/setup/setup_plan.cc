@@ -143,7 +143,7 @@ Status Planner::run() {
 
 // A unit whose database has a node of a setup already becomes a further unit of that setup.
 Status Planner::choose_units() {
-  std::vector<std::string> names = token_ ? parts_of(token_->units, " ") : std::vector<std::string>();
+  std::vector<std::string> names = token_ ? base::parts_of(token_->units, " ") : std::vector<std::string>();
   for (const std::string& typed : request_.units) {
     DQLITE_TRY_VALUE(const Service named, load_service(typed));
     if (token_ && std::ranges::count(names, named.name) == 0 && typed == request_.units.front())

@@ -12,6 +12,7 @@
 #include <cstring>
 #include <filesystem>
 
+#include "codec/base/text/lists.h"
 #include "extension/programs/ctl/setup/setup_files.h"
 #include "extension/programs/ctl/terminal/table.h"
 #include "extension/programs/ctl/terminal/wording.h"
@@ -143,7 +144,7 @@ std::map<std::string, std::string> unit_properties(const std::string& unit) {
   const Result<std::string> shown = systemctl({"show", "--all"}, {unit});
   if (!shown.is_ok()) return properties;
 
-  for (const std::string& line : parts_of(*shown, "\n")) {
+  for (const std::string& line : base::parts_of(*shown, "\n")) {
     const size_t equals = line.find('=');
     if (equals != std::string::npos) properties.emplace(line.substr(0, equals), line.substr(equals + 1));
   }
@@ -164,7 +165,8 @@ std::string journal_lines(const std::string& unit) {
 
 std::string as_error_lines(const std::string& output) {
   std::string lines;
-  for (const std::string& line : parts_of(output, "\n")) lines.append(1, kNextLine).append("  ").append(line);
+  for (const std::string& line : base::parts_of(output, "\n"))
+    lines.append(1, kNextLine).append("  ").append(line);
   return lines;
 }
 

@@ -7,6 +7,7 @@
 #include "codec/base/io/database_path.h"
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
+#include "codec/base/text/lists.h"
 #include "codec/key_choice.h"
 #include "extension/programs/common/command_line.h"
 #include "extension/programs/ctl/setup/trial.h"
@@ -53,7 +54,7 @@ Result<RunOptions> read_service_options(Words words, const std::string& working_
 RunOptions stored_options(const std::string& directory) {
   RunOptions options;
   for (const std::string& line :
-       parts_of(base::read_note(base::node_file_in(directory, base::kParametersFile)), "\n")) {
+       base::parts_of(base::read_note(base::node_file_in(directory, base::kParametersFile)), "\n")) {
     const bool is_key = line.starts_with("tls=") && line != "tls=off";
     if (is_key || line.starts_with("archive=")) options.add_word(line);
     if (line == std::string(codec::kWithoutKey) + "=" + codec::kWithoutKeyByChoice && !options.has("tls"))

@@ -9,6 +9,7 @@
 #include <cstring>
 #include <fstream>
 
+#include "codec/base/text/lists.h"
 #include "extension/programs/ctl/setup/local_processes.h"
 #include "extension/programs/ctl/setup/setup_files.h"
 #include "extension/programs/ctl/setup/systemd.h"
@@ -247,7 +248,7 @@ Result<std::vector<std::string>> try_files(const Setup& setup, const Service& se
   constexpr std::string_view kOrigin = "dqlite-run: ";
   constexpr std::string_view kWarning = "warning: ";
   std::vector<std::string> warnings;
-  for (std::string line : parts_of(output, "\n")) {
+  for (std::string line : base::parts_of(output, "\n")) {
     if (!line.starts_with(kOrigin)) continue;
 
     line.erase(0, kOrigin.size());
@@ -287,7 +288,7 @@ Result<ExpandedCommand> expand_as_service(const Service& service, const std::str
       command_value({"/bin/sh", "-c", R"(printf '%s\n' "$PWD" "$@" --; env)", "sh"}) + arguments;
   DQLITE_TRY_VALUE(const std::string output, run_as_service(service, {command}, {}));
 
-  const std::vector<std::string> lines = parts_of(output, "\n");
+  const std::vector<std::string> lines = base::parts_of(output, "\n");
   const auto end = std::ranges::find(lines, "--");
   if (end == lines.begin() || end == lines.end())
     return Status(Code::kRefused,

@@ -8,6 +8,8 @@
 #include <map>
 #include <utility>
 
+#include "codec/base/text/lists.h"
+
 namespace dqlite::ctl {
 namespace {
 
@@ -142,9 +144,7 @@ std::string quote_unit_word(std::string_view text) {
 }
 
 std::string joined_unit_words(const std::vector<std::string>& words) {
-  std::string text;
-  for (const std::string& word : words) text += (text.empty() ? "" : " ") + quote_unit_word(word);
-  return text;
+  return base::join(words, " ", quote_unit_word);
 }
 
 std::string with_doubled(std::string_view text, char special) {

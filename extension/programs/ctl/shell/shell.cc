@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
 #include "codec/base/text/sql_words.h"
 #include "extension/programs/ctl/shell/shell_session.h"
@@ -145,7 +146,7 @@ class Shell {
 
   void handle_line(const std::string& line) {
     if (typed_.empty()) {
-      const std::vector<std::string> words = parts_of(line, " \t\r\n;");
+      const std::vector<std::string> words = base::parts_of(line, " \t\r\n;");
       const bool is_bare_command =
           words.size() == 1 && (words[0] == "help" || words[0] == "quit" || words[0] == "exit");
       if (is_bare_command) return handle_command("." + words[0], line);

@@ -165,14 +165,6 @@ std::string listed(const std::vector<std::string>& names, std::string_view conju
   return text;
 }
 
-std::vector<std::string> parts_of(std::string_view text, std::string_view separators) {
-  std::vector<std::string> parts;
-  for (size_t at = 0; (at = text.find_first_not_of(separators, at)) != std::string_view::npos;) {
-    at += parts.emplace_back(text.substr(at, text.find_first_of(separators, at) - at)).size();
-  }
-  return parts;
-}
-
 bool announces_refusal(std::string_view plan) {
   return plan.starts_with(kRefusedPlan);
 }

@@ -16,8 +16,6 @@ std::string mistyped_name(const std::string& typed, const std::vector<std::strin
 std::string suggestion(const std::string& typed, const std::vector<std::string>& names);
 // Returns "A, B and C", with the given last conjunction. A long list is cut off.
 std::string listed(const std::vector<std::string>& names, std::string_view conjunction);
-// Splits `text` at each of the `separators`, and omits empty parts.
-std::vector<std::string> parts_of(std::string_view text, std::string_view separators);
 
 // True if the plan of dqlite_recover() says that the recovery would be refused. A node reports that only as text.
 bool announces_refusal(std::string_view plan);

@@ -8,6 +8,7 @@
 #include <array>
 
 #include "codec/base/system/large_blocks.h"
+#include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
 #include "codec/fields.h"
 #include "codec/unprotected_path_text.h"
@@ -214,7 +215,7 @@ class Holder {
     if (!paths.empty())
       print_problem(LOG_WARNING,
                     "warning: the run has ended, and unprotected data is left behind on this machine: " +
-                        some_of(paths, kMaxNamedPaths));
+                        base::name_list(paths, kMaxNamedPaths));
   }
 
   // An upgraded node hides its key from an older launcher, but only within its own directory.
@@ -326,7 +327,7 @@ class Holder {
   [[nodiscard]] std::string notice() const {
     const std::vector<std::string> paths = recorder_.delayed_paths();
     if (!paths.empty())
-      return "changes of large open files may not be stored yet: " + some_of(paths, kMaxNamedPaths);
+      return "changes of large open files may not be stored yet: " + base::name_list(paths, kMaxNamedPaths);
 
     const std::vector<std::string> slow = recorder_.databases().with_rollback_journal();
     return slow.empty() ? "" : rollback_journal_text(session_.tree().path_of(slow.front()));

@@ -9,6 +9,7 @@
 #include "codec/base/io/database_path.h"
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
+#include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
 #include "codec/fields.h"
 #include "extension/programs/common/installed_files.h"
@@ -57,13 +58,6 @@ Status selection_differs(const std::string& own, const std::string& stored, cons
 }
 
 }  // namespace
-
-std::string some_of(const std::vector<std::string>& paths, size_t max_count) {
-  std::string text;
-  for (size_t i = 0; i < std::min(paths.size(), max_count); i++) text += (i == 0 ? "" : ", ") + paths[i];
-  if (paths.size() > max_count) text += " and " + std::to_string(paths.size() - max_count) + " more";
-  return text;
-}
 
 std::string FilesTask::database_directory() const {
   const std::string path = vfs::without_links(database);
@@ -197,7 +191,7 @@ Status Session::await_current() const {
 std::string Session::paths_text(const std::vector<std::string>& keys) const {
   std::vector<std::string> paths(keys.size());
   std::ranges::transform(keys, paths.begin(), std::bind_front(&Tree::path_of, &*tree_));
-  return some_of(paths, kMaxLoggedPaths);
+  return base::name_list(paths, kMaxLoggedPaths);
 }
 
 void Session::announce(const Plan& plan) const {

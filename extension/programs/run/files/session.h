@@ -167,7 +167,4 @@ class Session {
   std::optional<Tree> tree_;  // always set
 };
 
-// Returns a text such as "a, b, c and 2 more".
-std::string some_of(const std::vector<std::string>& paths, size_t max_count);
-
 }  // namespace dqlite::launcher::files
