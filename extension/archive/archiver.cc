@@ -31,7 +31,7 @@ Result<std::unique_ptr<ObjectStore>> open_for_writing(const std::string& locatio
     if (objects->settings().given.contains(name)) continue;
     return Status(
         Code::kInvalid,
-        vfs::variable_of(std::string(kSettingPrefix) + name) +
+        codec::variable_of(std::string(kSettingPrefix) + name) +
             " is not set, although the node was started with it before; set it for every program that may run the node");
   }
   return objects;

@@ -4,8 +4,8 @@
 #include <cstdlib>
 
 #include "codec/command.h"
+#include "codec/options/parameters.h"
 #include "extension/archive/entry_reader.h"
-#include "vfs/options/parameter_names.h"
 
 namespace dqlite::extension::archive {
 namespace {
@@ -64,7 +64,7 @@ Result<Planner::Moment> Planner::parse_moment(std::string text, UtcTime now) {
   text.erase(text.find_last_not_of(" \t\r\n") + 1);
   text.erase(0, text.find_first_not_of(" \t"));
   if (const std::optional<UtcTime> time = parse_time(text)) return Moment{time};
-  text = vfs::lower_case(text);
+  text = codec::lower_case(text);
   if (text == "latest") return Moment{};
   if (const std::optional<std::chrono::seconds> age = parse_age(text)) return Moment{now - *age};
   const size_t slash = text.find('/');

@@ -5,10 +5,10 @@
 
 #include "codec/base/log/check_evidence.h"
 #include "codec/base/log/log_queue.h"
+#include "codec/options/parameters.h"
 #include "codec/page.h"
 #include "extension/archive/base_writer.h"
 #include "extension/archive/expiry.h"
-#include "vfs/options/parameter_names.h"
 
 namespace dqlite::extension::archive {
 namespace {
@@ -135,7 +135,7 @@ Result<bool> maintain(ObjectStore& objects, const Lineage& planned, const Replay
 Result<Start> start_from_archive(ObjectStore& objects, const StartRequest& request, ReplayOptions options) {
   const Cancel is_cancelled = options.is_cancelled;
   const bool is_chosen = request.at != "latest";
-  if (const auto age = parse_age(vfs::lower_case(request.at)); age && !request.is_read_only) {
+  if (const auto age = parse_age(codec::lower_case(request.at)); age && !request.is_read_only) {
     return Status(Code::kRefused,
                   "an age would discard transactions at each start; give the time instead, which is '" +
                       time_text(request.now - *age) + "'");

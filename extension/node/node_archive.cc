@@ -31,7 +31,7 @@ std::vector<std::string> required_archive_settings(const RememberedParameters& r
 }  // namespace
 
 void remember_archive(const std::string& location, RememberedParameters& remembered) {
-  const vfs::Settings variables = vfs::environment_variables();
+  const codec::Settings variables = vfs::environment_variables();
   const bool is_same = location == remembered.value(kArchiveParameter);
   for (const char* variable : kGuardedVariables) {
     if (!is_same) remembered.set(variable, "");

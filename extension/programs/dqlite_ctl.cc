@@ -7,12 +7,12 @@
 
 #include "codec/base/text/key_text.h"
 #include "codec/base/text/utf8.h"
+#include "codec/options/amounts.h"
 #include "extension/programs/ctl/setup/setup_command.h"
 #include "extension/programs/ctl/subcommand.h"
 #include "extension/programs/ctl/terminal/terminal.h"
 #include "extension/programs/ctl/terminal/wording.h"
 #include "extension/programs/ctl/usage.h"
-#include "vfs/options/amounts.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -25,7 +25,7 @@ constexpr int kLongestTimeoutMs = 3600000;  // as for the URI parameter
 Result<std::optional<int>> read_timeout(const launcher::CommandLine& line) {
   const auto typed = line.values.find("timeout");
   if (typed == line.values.end()) return std::optional<int>();
-  const std::optional<int> ms = vfs::amount_of(typed->second, 1, kLongestTimeoutMs, vfs::kTimeUnits);
+  const std::optional<int> ms = codec::amount_of(typed->second, 1, kLongestTimeoutMs, codec::kTimeUnits);
   const bool lacks_unit = typed->second.find_first_not_of("0123456789") == std::string::npos;
   if (ms && !lacks_unit) return ms;
   return Status(Code::kInvalid,
@@ -39,8 +39,8 @@ Result<Location> location_for(const Subcommand& subcommand, const launcher::Comm
   if (line.values.contains("backup")) return Location{};
   if (subcommand.node == Subcommand::Node::kArchive || line.values.contains("at") ||
       line.values.contains("archive"))
-    return read_archive_location(line, vfs::settings_in(environ));
-  Result<Location> location = read_location(line, vfs::settings_in(environ));
+    return read_archive_location(line, codec::settings_in(environ));
+  Result<Location> location = read_location(line, codec::settings_in(environ));
   if (!location || location->is_local() || subcommand.node == Subcommand::Node::kAny) return location;
   return Status(Code::kInvalid,
                 "'" + std::string(subcommand.name) + (line.values.contains("client") ? " --client" : "") +

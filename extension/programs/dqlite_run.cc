@@ -21,6 +21,9 @@
 #include "codec/base/io/standard_streams.h"
 #include "codec/base/status.h"
 #include "codec/base/text/utf8.h"
+#include "codec/options/parameters.h"
+#include "codec/options/path_values.h"
+#include "codec/options/settings.h"
 #include "extension/programs/common/installed_files.h"
 #include "extension/programs/files/local/unprotected.h"
 #include "extension/programs/run/archive_variables.h"
@@ -39,9 +42,6 @@
 #include "extension/programs/run/supervisor/supervisor.h"
 #include "extension/programs/run/unit/run_follower.h"
 #include "extension/programs/run/unit/unit_program.h"
-#include "vfs/options/parameter_names.h"
-#include "vfs/options/path_values.h"
-#include "vfs/options/settings.h"
 
 namespace {
 
@@ -182,7 +182,7 @@ std::string database_to_serve(const Options& options) {
 // An archive needs a process that outlives the program, which a signal or _exit() may end at any time.
 Status start_node_processes(const Options& options, const std::string& extension, Reach reach) {
   const bool may_host =
-      !vfs::means_off(vfs::lower_case(vfs::settings_in(environ)["may_host"])) && reach != kUnreachable;
+      !codec::means_off(codec::lower_case(codec::settings_in(environ)["may_host"])) && reach != kUnreachable;
   const bool serves = options.serves || (may_host && must_host_for_secrets());
 
   // A node process imports by itself, so that the node does not restart before the program.
@@ -192,7 +192,7 @@ Status start_node_processes(const Options& options, const std::string& extension
   if (!serves && !archives) return Status::ok();
 
   const std::string directory = node_directory_of(options);
-  const bool joins = !vfs::settings_in(environ)["join"].empty();
+  const bool joins = !codec::settings_in(environ)["join"].empty();
   const launcher::NodeTask task{.database = database_to_serve(options),
                                 .directory = directory,
                                 .extension = extension,
@@ -230,7 +230,7 @@ int become_with_preload(const Options& options, const std::string& library, bool
   if (!accepts_preload) return become(options);
 
   if (const Status set = preload(library); !set) return fail(1, set.message());
-  ::setenv("DQLITE_WATCHED", vfs::without_links(options.database).c_str(), 1);
+  ::setenv("DQLITE_WATCHED", codec::without_links(options.database).c_str(), 1);
   return become(options);
 }
 
@@ -304,7 +304,7 @@ int run_single(const Options& options, const std::string& extension, const std::
              extension,
              std::chrono::milliseconds(options.single->takeover_ms),
              paging,
-             vfs::means_on(vfs::lower_case(variable("DQLITE_SUBDIRECTORIES"))),
+             codec::means_on(codec::lower_case(variable("DQLITE_SUBDIRECTORIES"))),
              options.accepted_losses};
   }
 
@@ -318,10 +318,10 @@ int run_single(const Options& options, const std::string& extension, const std::
 
 // Variables with untidy names get their exact ones, since shells do not pass the others on.
 void export_settings(const Options& options, const std::string& extension) {
-  const vfs::Settings inherited = vfs::settings_in(environ);
-  for (const std::string_view name : vfs::kParameterNames) {
+  const codec::Settings inherited = codec::settings_in(environ);
+  for (const std::string_view name : codec::kParameterNames) {
     if (const auto found = inherited.find(std::string(name)); found != inherited.end())
-      ::setenv(vfs::variable_of(name).c_str(), found->second.c_str(), 0);
+      ::setenv(codec::variable_of(name).c_str(), found->second.c_str(), 0);
   }
   for (const auto& [name, value] : options.variables) {
     if (value != base::kKeyInVariable) ::setenv(name.c_str(), value.c_str(), 1);
@@ -373,7 +373,7 @@ int check(const Options& options) {
   if (!options.unit && !launcher::print_open_plan(*extension, !options.program.empty())) return refused;
   if (options.files && !options.program.empty()) {
     const std::string paged_database =
-        paging == Paging::kOff ? "" : vfs::without_links(options.database).string();
+        paging == Paging::kOff ? "" : codec::without_links(options.database).string();
     const Result<std::vector<std::string>> warnings = launcher::files::check_directories(
         *options.files, {node_directory_of(options), paged_database, options.accepted_losses});
     if (!warnings.is_ok()) return fail(refused, warnings.status().message());
@@ -390,7 +390,7 @@ int check(const Options& options) {
 }
 
 int run(const std::vector<std::string>& words) {
-  const Result<Options> options = launcher::read_options(words, vfs::settings_in(environ));
+  const Result<Options> options = launcher::read_options(words, codec::settings_in(environ));
   if (!options) return fail(kUsage, options.status().message());
   if (options->wants_help) return std::cout << kHelp, 0;
   if (options->wants_version) return std::cout << "dqlite-run " DQLITE_VERSION "\n", 0;

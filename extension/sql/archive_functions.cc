@@ -15,6 +15,7 @@
 #include "codec/base/text/lists.h"
 #include "codec/command.h"
 #include "codec/file_store.h"
+#include "codec/options/path_values.h"
 #include "extension/archive/drill.h"
 #include "extension/archive/expiry.h"
 #include "extension/archive/history/history_reader.h"
@@ -28,7 +29,6 @@
 #include "extension/sql/read_only_table.h"
 #include "extension/sql/tables.h"
 #include "vfs/file/backup_file.h"
-#include "vfs/options/path_values.h"
 #include "vfs/sqlite/error_codes.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
@@ -56,7 +56,7 @@ Result<OpenedArchive> open_location(const std::string& location, std::string_vie
 }
 
 Result<OpenedArchive> open_given_archive(const std::string& typed) {
-  const Result<std::string> location = vfs::archive_location_of(typed);
+  const Result<std::string> location = codec::archive_location_of(typed);
   if (location && !location->empty()) return open_location(*location);
   return Status(Code::kInvalid,
                 "invalid archive: expected a directory, a file of settings, or s3://bucket/prefix");
@@ -460,7 +460,7 @@ Result<std::string> prune_archive(sqlite3* handle, std::span<sqlite3_value*> arg
   std::vector<archive::ListedObject> expired;
   if (cluster) {
     DQLITE_TRY_VALUE(
-        expired, archive::objects_of_closed(planner.lineage(), plan.line.tip(), vfs::lower_case(*cluster)));
+        expired, archive::objects_of_closed(planner.lineage(), plan.line.tip(), codec::lower_case(*cluster)));
   } else if (const std::optional<std::chrono::milliseconds> keep = objects.settings().keep) {
     retention.oldest_kept = asker.now - *keep;
     expired = archive::expired_objects(planner.lineage(), retention);

@@ -7,6 +7,7 @@
 
 #include "codec/base/log/log_queue.h"
 #include "codec/base/text/utf8.h"
+#include "codec/options/path_values.h"
 #include "extension/node/file_import.h"
 #include "extension/node/json_text.h"
 #include "extension/server/admin/import_commands.h"
@@ -15,7 +16,6 @@
 #include "extension/sql/interrupt_probe.h"
 #include "extension/sql/start_wait.h"
 #include "vfs/options/environment.h"
-#include "vfs/options/path_values.h"
 #include "vfs/os/launcher.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
@@ -108,7 +108,7 @@ Status import_selected_files(const std::string& directory) {
 }  // namespace
 
 Status import_at_start(const std::string& directory) {
-  const base::Path node = vfs::locate_with_environment(vfs::resolved_path(directory) / vfs::kNodeOnly);
+  const base::Path node = vfs::locate_with_environment(codec::resolved_path(directory) / vfs::kNodeOnly);
   const bool was_member = is_stored_member(node.directory);
 
   Status imported = import_selected_files(node.directory);

@@ -4,8 +4,8 @@
 
 #include "codec/base/fork.h"
 #include "codec/base/threads/mutex.h"
+#include "codec/options/path_values.h"
 #include "extension/server/admin/node_commands.h"
-#include "vfs/options/path_values.h"
 
 namespace dqlite::extension {
 namespace {
@@ -53,8 +53,8 @@ Result<std::string> make_client_key(const ConnectionNode& node, const SqlRow& ar
   const bool only_reads = arguments.size() > 2;
   // Such a name comes from arguments in the wrong order.
   const bool is_name =
-      !name.empty() && name.find('/') == std::string::npos && vfs::lower_case(name) != "read";
-  if (path.empty() || !is_name || (only_reads && vfs::lower_case(text_at(arguments, 2)) != "read")) {
+      !name.empty() && name.find('/') == std::string::npos && codec::lower_case(name) != "read";
+  if (path.empty() || !is_name || (only_reads && codec::lower_case(text_at(arguments, 2)) != "read")) {
     return Status(
         Code::kInvalid,
         "invalid arguments to dqlite_client_key(): expected the path of a new file, a client name and, "
@@ -90,7 +90,7 @@ Result<Security> take_security(sqlite3* handle, std::string& location) {
     const Result<ConnectionNode> node = node_of_connection(handle);
     return node && (node->local() != nullptr || !node->is_stopped()) ? security_of(*node) : Security{};
   }
-  const Result<std::string> path = vfs::key_path_of(location.substr(at + kParameter.size()));
+  const Result<std::string> path = codec::key_path_of(location.substr(at + kParameter.size()));
   location.erase(at);
   return path ? read_security(*path, false) : path.status().in("invalid ?tls= in the address");
 }

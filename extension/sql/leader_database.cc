@@ -8,6 +8,7 @@
 #include <thread>
 #include <utility>
 
+#include "codec/options/parameters.h"
 #include "extension/server/admin/leader_commands.h"
 #include "extension/server/admin/lock_commands.h"
 #include "extension/server/gateway/client_socket.h"
@@ -17,7 +18,6 @@
 #include "extension/sql/ctl_functions.h"
 #include "extension/sql/key_functions.h"
 #include "vfs/options/environment.h"
-#include "vfs/options/parameter_names.h"
 #include "vfs/sqlite/error_codes.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 

@@ -11,12 +11,12 @@
 #include <thread>
 
 #include "codec/base/io/node_names.h"
+#include "codec/options/settings.h"
 #include "extension/server/admin/import_commands.h"
 #include "extension/server/process/signal_watch.h"
 #include "extension/sql/connection_node.h"
 #include "raft/log/identity.h"
 #include "vfs/options/environment.h"
-#include "vfs/options/settings.h"
 #include "vfs/os/launcher.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 #include "vfs/sqlite/start_wait.h"
@@ -116,7 +116,7 @@ bool is_stored_member(const std::string& directory) {
 
 Status await_first_readiness(const std::string& directory, bool was_member,
                              const std::optional<std::string>& served) {
-  const std::string join = vfs::settings_in(environ)["join"];
+  const std::string join = codec::settings_in(environ)["join"];
   if (join.empty()) return Status::ok();
 
   const int64_t machines = std::ranges::count(join, ',') + 1;

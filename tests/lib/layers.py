@@ -15,7 +15,7 @@ import sys
 
 FOLDERS = {
     "codec": ("codec/base", "codec/base/text", "codec/base/threads", "codec/base/io", "codec/base/system", "codec/base/net",
-              "codec/base/log", "codec", "codec/node"),
+              "codec/base/log", "codec", "codec/options", "codec/node"),
     "raft": ("raft/core", "raft/log", "raft/tls", "raft/net", "raft", "raft/loop", "raft/recovery", "raft/pipeline",
              "raft/membership", "raft/locks", "raft/bootstrap", "raft/node"),
     "vfs": ("vfs/os", "vfs/pages", "vfs/file", "vfs/lock", "vfs/database", "vfs/commit", "vfs/replica", "vfs/link", "vfs/access",
@@ -56,13 +56,6 @@ HEADERS_FOR_PROGRAMS = {
     "extension/sql/script_foreign_keys.h",
     "extension/sql/start_wait.h",
     "raft/net/address.h",
-    "vfs/options/amounts.h",
-    "vfs/options/ctl_timeout.h",
-    "vfs/options/parameter_names.h",
-    "vfs/options/parameter_values.h",
-    "vfs/options/path_values.h",
-    "vfs/options/settings.h",
-    "vfs/options/similar_names.h",
 }
 
 

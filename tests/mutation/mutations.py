@@ -526,7 +526,7 @@ mutation("a constraint error from a lost row is returned", "vfs/sqlite/connectio
 mutation("a process is killed although it runs a node", "vfs/sqlite/connection.cc", "return prepare_kill();", "return true;",
          process_test="test_a_guest_that_hosts_another_node_is_not_killed")
 mutation("a program is killed although the node of its launcher ends with it", "vfs/sqlite/sqlite_vfs.cc",
-         "!environment_variables().contains(kLauncherNodeSetting) && ", "",
+         "!environment_variables().contains(codec::kLauncherNodeSetting) && ", "",
          process_test="test_a_program_is_not_killed_if_the_node_of_its_launcher_would_end")
 mutation("a guest continues with an ID that was never stored", "vfs/sqlite/unchecked_commit.cc", "  if (ends_process) kill_own_process();\n", "",
          process_test="test_a_guest_is_killed_in_its_reset")

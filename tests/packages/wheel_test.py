@@ -92,7 +92,7 @@ except ValueError as error: print(error)
         self.assertIn("null byte", said)
 
     def test_connect_hands_on_each_parameter_and_says_why_it_is_refused(self):
-        table = (REPOSITORY / "vfs/options/parameter_names.h").read_text().partition("kParameterNames")[2].partition(";")[0]
+        table = (REPOSITORY / "codec/options/parameters.h").read_text().partition("kParameterNames")[2].partition(";")[0]
         names = re.findall(r'"(\w+)"', table)
         names.remove("timeout")  # is that of sqlite3.connect()
         names = [name for name in names if name not in ("failure_domain", "url", "log")]  # have no wrong value

@@ -90,7 +90,7 @@ def from_the_sources():
 
 def parameters():
     """The names that an open takes from its URI."""
-    text = (REPOSITORY / "vfs/options/parameter_names.h").read_text()
+    text = (REPOSITORY / "codec/options/parameters.h").read_text()
     return set(re.findall(r'"(\w+)"', re.search(r"kParameterNames = \{(.*?)\};", text, re.S)[1]))
 
 

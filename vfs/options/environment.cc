@@ -13,10 +13,10 @@
 
 #include "codec/base/log/event_log.h"
 #include "codec/base/net/file_barrier.h"
+#include "codec/options/parameters.h"
+#include "codec/options/path_values.h"
+#include "codec/options/similar_names.h"
 #include "vfs/options/open_request.h"
-#include "vfs/options/parameter_names.h"
-#include "vfs/options/path_values.h"
-#include "vfs/options/similar_names.h"
 
 namespace dqlite::vfs {
 namespace {
@@ -24,7 +24,7 @@ namespace {
 struct Environment {
   std::string typed_database;
   std::string database;  // absolute; its links are followed at each open, since they may be made later
-  Settings variables;
+  codec::Settings variables;
   std::unique_ptr<base::FileBarrier> files;  // null without --files
 
   bool operator==(const Environment& other) const {
@@ -38,7 +38,7 @@ std::atomic<const Environment*> known_environment{nullptr};
 
 Environment present_environment() {
   Environment found;
-  found.variables = settings_in(environ);
+  found.variables = codec::settings_in(environ);
   if (auto database = found.variables.extract("database"))
     found.typed_database = std::move(database.mapped());
   if (const auto socket = found.variables.find("run_files"); socket != found.variables.end())
@@ -53,10 +53,11 @@ Environment present_environment() {
 }
 
 // With a misspelt DQLITE_DATABASE nothing would be replicated. Longer names may be the application's own.
-Status check_spelling(const Settings& variables) {
+Status check_spelling(const codec::Settings& variables) {
   for (const auto& [name, value] : variables) {
-    if (name.starts_with("database") || edit_distance(name, "database") > 2) continue;
-    return {Code::kInvalid, "unknown variable " + variable_of(name) + "; did you mean DQLITE_DATABASE?"};
+    if (name.starts_with("database") || codec::edit_distance(name, "database") > 2) continue;
+    return {Code::kInvalid,
+            "unknown variable " + codec::variable_of(name) + "; did you mean DQLITE_DATABASE?"};
   }
   return Status::ok();
 }
@@ -66,7 +67,7 @@ Status check_late_archive_key(const Environment& present) {
   const auto keyless = present.variables.find("run_keyless");
   const auto key = present.variables.find("archive_key");
   if (keyless == present.variables.end() || keyless->second != present.typed_database) return Status::ok();
-  if (key == present.variables.end() || lower_case(key->second) == "none") return Status::ok();
+  if (key == present.variables.end() || codec::lower_case(key->second) == "none") return Status::ok();
   return {
       Code::kRefused,
       "DQLITE_ARCHIVE_KEY would encrypt nothing: dqlite-run has started the node without that variable; set it "
@@ -75,7 +76,7 @@ Status check_late_archive_key(const Environment& present) {
 
 Status check_same_database(const Environment& known, const Environment& present) {
   if (present.database.empty() || present.typed_database == known.typed_database ||
-      without_links(present.database) == without_links(known.database)) {
+      codec::without_links(present.database) == codec::without_links(known.database)) {
     return Status::ok();
   }
   return {Code::kRefused,
@@ -89,14 +90,14 @@ bool is_same_directory(const std::filesystem::path& wanted, const std::string& d
   if (directory == wanted.native()) return true;
   std::error_code missing;
   return std::filesystem::equivalent(directory, wanted, missing) ||
-         (missing && without_links(directory + "/").parent_path() == wanted);
+         (missing && codec::without_links(directory + "/").parent_path() == wanted);
 }
 
 bool wants_subdirectories() {
   if (!environment_names_databases()) return false;
-  const Settings& variables = known_environment.load()->variables;
+  const codec::Settings& variables = known_environment.load()->variables;
   const auto found = variables.find("subdirectories");
-  return found != variables.end() && means_on(lower_case(found->second));
+  return found != variables.end() && codec::means_on(codec::lower_case(found->second));
 }
 
 // Like named_database(), but its directories may be links. That is enough for is_same_directory(), and usually takes one
@@ -143,13 +144,13 @@ Status read_environment() {
   }
   // An invalid destination fails the opens.
   const auto log = present->variables.find("log");
-  if (log != present->variables.end() && !base::is_logging() && mistake_in_log(log->second).empty())
-    base::set_event_destination(log_destination_of(log->second));
+  if (log != present->variables.end() && !base::is_logging() && codec::mistake_in_log(log->second).empty())
+    base::set_event_destination(codec::log_destination_of(log->second));
   if (names_database) {
-    const Result<std::string> path = absolute_database_path(present->typed_database);
+    const Result<std::string> path = codec::absolute_database_path(present->typed_database);
     if (!path) return path.status().in("DQLITE_DATABASE");
     // The program may still make a directory that is missing. Until then plain_files.h refuses other databases.
-    const Status directory = check_directory_of(without_links(*path));
+    const Status directory = codec::check_directory_of(codec::without_links(*path));
     if (!directory && directory.code() != Code::kNotFound) return directory.in("DQLITE_DATABASE");
     present->database = *path;
     DQLITE_TRY(check_late_archive_key(*present));
@@ -172,7 +173,7 @@ bool environment_names_databases() {
 
 std::filesystem::path given_database() {
   if (!environment_names_databases()) return {};
-  return without_links(known_environment.load()->database);
+  return codec::without_links(known_environment.load()->database);
 }
 
 std::filesystem::path named_database() {
@@ -185,11 +186,12 @@ bool environment_names(const std::string& path) {
   const std::filesystem::path wanted = unresolved_database();
   const base::Path file = base::split_path(path);
   // The program may take its path from the same env file, with the same carriage return at its end.
-  if (wanted.has_filename() && clean_value(wanted.filename().native()) != clean_value(file.name))
+  if (wanted.has_filename() &&
+      codec::clean_value(wanted.filename().native()) != codec::clean_value(file.name))
     return false;
   if (is_same_directory(wanted.parent_path(), file.directory)) return true;
   return !wanted.has_filename() && (wants_subdirectories() || base::includes_subdirectories(wanted)) &&
-         !split_below(wanted.parent_path(), normal_path(path)).directory.empty();
+         !split_below(wanted.parent_path(), codec::normal_path(path)).directory.empty();
 }
 
 base::Path locate_with_environment(const std::string& path) {
@@ -199,16 +201,16 @@ base::Path locate_with_environment(const std::string& path) {
   return below.directory.empty() ? located : below;
 }
 
-Settings environment_variables() {
+codec::Settings environment_variables() {
   const Environment* known = known_environment.load();
-  return known != nullptr ? known->variables : Settings();
+  return known != nullptr ? known->variables : codec::Settings();
 }
 
-Settings environment_of(const std::string& directory) {
+codec::Settings environment_of(const std::string& directory) {
   const Environment* known = known_environment.load();
   if (known == nullptr) return {};
   const bool is_meant = known->database.empty() || is_named_node(directory);
-  return is_meant ? known->variables : Settings();
+  return is_meant ? known->variables : codec::Settings();
 }
 
 codec::Fence fence_of(const std::string& directory) {
@@ -242,7 +244,7 @@ std::string source_of(std::string_view name, bool is_variable) {
   const bool is_option = known != nullptr && known->variables.contains("run_options") &&
                          (known->variables.at("run_options") + " ").find(option + " ") != std::string::npos;
   return is_option ? " on the command line (" + option + ")"
-                   : " in the environment (" + variable_of(name) + ")";
+                   : " in the environment (" + codec::variable_of(name) + ")";
 }
 
 }  // namespace dqlite::vfs

@@ -17,7 +17,7 @@
 #include "codec/base/io/database_path.h"
 #include "codec/base/status.h"
 #include "codec/fence.h"
-#include "vfs/options/settings.h"
+#include "codec/options/settings.h"
 
 namespace dqlite::vfs {
 
@@ -36,9 +36,9 @@ bool environment_names(const std::string& path);
 // Like locate_database, but DQLITE_SUBDIRECTORIES counts even before the node exists.
 base::Path locate_with_environment(const std::string& path);
 // Returns all variables DQLITE_* but DQLITE_DATABASE.
-Settings environment_variables();
+codec::Settings environment_variables();
 // Returns the variables that count for the node of `directory`.
-Settings environment_of(const std::string& directory);
+codec::Settings environment_of(const std::string& directory);
 // Returns the fence that this process has for the node of `directory`, if any. dqlite-run --single gives it to its program as
 // DQLITE_RUN_FENCE=EPOCH:CLAIM:DIRECTORY/.
 codec::Fence fence_of(const std::string& directory);

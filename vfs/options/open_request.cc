@@ -7,9 +7,9 @@
 #include "codec/base/log/event_log.h"
 #include "codec/base/text/url_secrets.h"
 #include "codec/command.h"
+#include "codec/options/parameters.h"
+#include "codec/options/path_values.h"
 #include "vfs/options/environment.h"
-#include "vfs/options/parameter_names.h"
-#include "vfs/options/path_values.h"
 #include "vfs/options/uri_parameters.h"
 #include "vfs/os/sqlite_api.h"
 
@@ -17,7 +17,7 @@ namespace dqlite::vfs {
 namespace {
 
 // `path_of` is key_path_of or archive_location_of.
-Status read_path(const UriParameters& uri, const std::string& name, decltype(key_path_of)* path_of,
+Status read_path(const UriParameters& uri, const std::string& name, decltype(codec::key_path_of)* path_of,
                  std::optional<std::string>& out) {
   const std::optional<std::string> typed = uri.find(name);
   if (!typed) return Status::ok();
@@ -36,7 +36,7 @@ void read_addresses(const UriParameters& uri, OpenParameters& out) {
   out.http = uri.find("http");
 
   const std::string http = uri.keyword("http").value_or("");
-  if (means_on(http) || means_off(http)) out.http = means_on(http) ? "on" : "off";
+  if (codec::means_on(http) || codec::means_off(http)) out.http = codec::means_on(http) ? "on" : "off";
 }
 
 Status read_archive(const UriParameters& uri, OpenParameters& out) {
@@ -44,8 +44,8 @@ Status read_archive(const UriParameters& uri, OpenParameters& out) {
   const bool is_keyword = word == "latest" || word == "required" || word == "none";
   out.restore = is_keyword ? word : uri.find("restore");
 
-  DQLITE_TRY(read_path(uri, "restore_from", archive_location_of, out.restore_from));
-  return read_path(uri, "archive", archive_location_of, out.archive);
+  DQLITE_TRY(read_path(uri, "restore_from", codec::archive_location_of, out.restore_from));
+  return read_path(uri, "archive", codec::archive_location_of, out.archive);
 }
 
 Status read_node(const UriParameters& uri, OpenParameters& out) {
@@ -68,7 +68,7 @@ Status read_node(const UriParameters& uri, OpenParameters& out) {
   out.plaintext = uri.boolean("plaintext");
 
   DQLITE_TRY(read_archive(uri, out));
-  return read_path(uri, "tls", key_path_of, out.tls);
+  return read_path(uri, "tls", codec::key_path_of, out.tls);
 }
 
 Status read_parameters(const UriParameters& uri, OpenRequest& out) {
@@ -109,7 +109,7 @@ Status check_name(const std::string& name) {
 }
 
 void add_environment(const base::Path& path, bool node_runs, UriParameters& uri) {
-  Settings variables = environment_of(path.directory);
+  codec::Settings variables = environment_of(path.directory);
   std::erase_if(variables, [&](const auto& variable) {
     // A node that runs may have these from the URI of an earlier open, which comes first.
     const std::string& name = variable.first;
@@ -123,7 +123,7 @@ void add_environment(const base::Path& path, bool node_runs, UriParameters& uri)
 
 bool is_mistaken_uri(const char* file_name) {
   struct stat found {};
-  return has_uri_query(file_name) && (::stat(file_name, &found) != 0 || found.st_size == 0);
+  return codec::has_uri_query(file_name) && (::stat(file_name, &found) != 0 || found.st_size == 0);
 }
 
 Status mistaken_uri(const char* file_name) {
@@ -163,8 +163,8 @@ Result<OpenRequest> read_open_request(const char* file_name, const base::Path& p
   request.fence = fence_of(path.directory);
   UriParameters uri(file_name);
   // The log comes first, so that it gets the refusal of this very open.
-  if (const auto log = uri.find("log"); log && mistake_in_log(*log).empty())
-    base::set_event_destination(log_destination_of(*log));
+  if (const auto log = uri.find("log"); log && codec::mistake_in_log(*log).empty())
+    base::set_event_destination(codec::log_destination_of(*log));
   add_environment(path, node_runs, uri);
   request.variables = uri.variables();
   ParameterMistake mistake = uri.find_mistake();

@@ -4,10 +4,10 @@
 #include <array>
 #include <cstring>
 
+#include "codec/options/parameter_values.h"
+#include "codec/options/parameters.h"
+#include "codec/options/similar_names.h"
 #include "vfs/options/environment.h"
-#include "vfs/options/parameter_names.h"
-#include "vfs/options/parameter_values.h"
-#include "vfs/options/similar_names.h"
 #include "vfs/os/sqlite_api.h"
 
 namespace dqlite::vfs {
@@ -23,7 +23,7 @@ bool is_essential_parameter(std::string_view name) {
 }
 
 bool is_known(std::string_view name) {
-  return std::ranges::count(kParameterNames, name) != 0;
+  return std::ranges::count(codec::kParameterNames, name) != 0;
 }
 
 // The next two functions take a value in lower case.
@@ -38,21 +38,21 @@ bool resembles_address(std::string_view word) {
 // Tells a misspelled `listen`, `join` or `tls` from a parameter of the application, such as `json=1`,
 // `login=ann` or `ssl=false`.
 bool is_severe_typo(std::string_view name, std::string_view meant, const std::string& value) {
-  const std::string word = lower_case(value);
-  if (!is_essential_parameter(meant) || word.empty() || means_off(word)) return false;
+  const std::string word = codec::lower_case(value);
+  if (!is_essential_parameter(meant) || word.empty() || codec::means_off(word)) return false;
   if (meant == "tls") return true;
   // An address ends with a port or is numeric. A host name alone looks like any other word.
   const bool is_address = resembles_address(word) && word.find_first_of("@/") == std::string::npos &&
                           word.find_last_of("0123456789]") == word.size() - 1;
-  const bool is_typo =
-      edit_distance(without_entity(name), meant) <= 1 && std::ranges::count(kWordsNearEssential, name) == 0;
-  return is_address || (is_typo && !means_on(word));
+  const bool is_typo = codec::edit_distance(codec::without_entity(name), meant) <= 1 &&
+                       std::ranges::count(kWordsNearEssential, name) == 0;
+  return is_address || (is_typo && !codec::means_on(word));
 }
 
 // Returns the essential parameter that a wrong separator has made part of `text`: `_fk=1;join=db1`. Empty if
 // there is none.
 std::string_view swallowed_parameter(const std::string& text) {
-  const std::string word = lower_case(text);
+  const std::string word = codec::lower_case(text);
   for (const std::string_view name : kEssentialNames) {
     for (const char separator : {';', '?', ',', ' '}) {
       if (word.find(separator + std::string(name) + "=") != std::string::npos) return name;
@@ -74,13 +74,13 @@ UriParameters::UriParameters(const char* file_name) {
     seen.emplace_back(key);
 
     // The manual's spelling comes first, because another one, such as `Timeout`, may be a driver's.
-    const std::string name = lower_case(std::string(trimmed(key)));
+    const std::string name = codec::lower_case(std::string(codec::trimmed(key)));
     const auto place = name == key ? parameters_.begin() + exact_names++ : parameters_.end();
-    parameters_.insert(place, {name, clean_value(value == nullptr ? "" : value)});
+    parameters_.insert(place, {name, codec::clean_value(value == nullptr ? "" : value)});
   }
 }
 
-void UriParameters::add(const Settings& variables) {
+void UriParameters::add(const codec::Settings& variables) {
   for (const auto& [name, value] : variables) {
     // Only a similar name is noticed, below: many programs have variables that begin with DQLITE_.
     if (find(name)) continue;
@@ -109,42 +109,44 @@ Status UriParameters::check_value(const Parameter& parameter) const {
   const auto& [name, value] = parameter;
   if (!is_known(name)) {
     // With only a warning, nothing would be archived. A word without a slash may be the application's, as in `archived=1`.
-    const bool is_archive = value.find('/') != std::string::npos && nearest_parameter(name) == "archive";
+    const bool is_archive =
+        value.find('/') != std::string::npos && codec::nearest_parameter(name) == "archive";
     if (is_archive && !find("archive")) return {Code::kInvalid, unknown_name(name, "archive")};
     return Status::ok();
   }
 
   // With `commit_timeout`, a `timeout` is the driver's, which may have another form.
   if (name == "timeout" && find("commit_timeout")) return Status::ok();
-  if (value.empty() && may_be_empty(name)) return Status::ok();
+  if (value.empty() && codec::may_be_empty(name)) return Status::ok();
   if (value.empty()) return invalid(name, "", " is empty; set a value or omit the parameter");
 
-  const std::string mistake = mistake_in_value(name, value);
+  const std::string mistake = codec::mistake_in_value(name, value);
   if (mistake.empty()) return Status::ok();
-  return invalid(name, name == "url" ? "" : value, ": " + mistake + kRenameAdvice);
+  return invalid(name, name == "url" ? "" : value, ": " + mistake + codec::kRenameAdvice);
 }
 
 std::optional<int> UriParameters::amount(std::string_view name) const {
   const std::optional<std::string> typed = find(name);
   if (!typed) return std::nullopt;
-  return numeric_parameter(name)->amount(*typed);
+  return codec::numeric_parameter(name)->amount(*typed);
 }
 
 std::optional<bool> UriParameters::boolean(std::string_view name) const {
   const std::optional<std::string> word = keyword(name);
   if (!word) return std::nullopt;
-  return means_on(*word);
+  return codec::means_on(*word);
 }
 
 std::optional<std::string> UriParameters::keyword(std::string_view name) const {
   const std::optional<std::string> typed = find(name);
   if (!typed) return std::nullopt;
-  return lower_case(*typed);
+  return codec::lower_case(*typed);
 }
 
 std::string UriParameters::unknown_name(const std::string& name, std::string_view meant) const {
   if (variables_.contains(name))
-    return "unknown variable " + variable_of(name) + "; did you mean " + variable_of(meant) + "?";
+    return "unknown variable " + codec::variable_of(name) + "; did you mean " + codec::variable_of(meant) +
+           "?";
   return "unknown parameter '" + name + "'; did you mean '" + std::string(meant) + "'?";
 }
 
@@ -166,13 +168,13 @@ ParameterMistake UriParameters::parameter_error_of(const Parameter& parameter) c
   if (is_variable && (name.starts_with("run_") || name == "extension" || name == "watched")) return {};
 
   const std::string_view swallowed = is_variable ? "" : swallowed_parameter(typed);
-  if (!swallowed.empty() && !find(swallowed) && without_entity(name) != swallowed) {
+  if (!swallowed.empty() && !find(swallowed) && codec::without_entity(name) != swallowed) {
     // A URL may have a query of its own.
     return {"'" + typed + "' is parsed as one parameter; put & before " + std::string(swallowed) + "=",
             name != "url"};
   }
   if (!is_known(name)) {
-    const std::string_view meant = nearest_parameter(name);
+    const std::string_view meant = codec::nearest_parameter(name);
     if (meant.empty()) return {};
     return {unknown_name(name, meant), is_severe_typo(name, meant, parameter.value)};
   }
@@ -185,10 +187,11 @@ ParameterMistake UriParameters::parameter_error_of(const Parameter& parameter) c
 
 std::string UriParameters::sign_of_lost_vfs() const {
   for (const Parameter& parameter : parameters_) {
-    const std::string_view name = without_entity(parameter.name);
+    const std::string_view name = codec::without_entity(parameter.name);
     const std::string typed = parameter.name + "=" + parameter.value;
-    const std::string word = lower_case(typed);
-    const bool is_misspelled = edit_distance(name, "vfs") <= 2 && lower_case(parameter.value) == "dqlite";
+    const std::string word = codec::lower_case(typed);
+    const bool is_misspelled =
+        codec::edit_distance(name, "vfs") <= 2 && codec::lower_case(parameter.value) == "dqlite";
     const bool is_inside = word.find("vfs=dqlite") != std::string::npos || word.starts_with("vfs:dqlite");
     if (is_misspelled || is_inside) return "SQLite does not find vfs=dqlite in its URI";
     for (const std::string_view meant : {name, swallowed_parameter(typed)}) {

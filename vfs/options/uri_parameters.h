@@ -14,7 +14,7 @@
 #include <vector>
 
 #include "codec/base/status.h"
-#include "vfs/options/settings.h"
+#include "codec/options/settings.h"
 
 namespace dqlite::vfs {
 
@@ -31,7 +31,7 @@ class UriParameters {
   explicit UriParameters(const char* file_name);
 
   // Adds what the environment says of parameters that the URI does not have.
-  void add(const Settings& variables);
+  void add(const codec::Settings& variables);
   // The names of the parameters that `add` has added.
   [[nodiscard]] const std::set<std::string>& variables() const { return variables_; }
   // Returns kInvalid, with the message "<name>=<value> in the URI<problem>" or its form for a variable.

@@ -20,8 +20,8 @@
 #include <memory>
 #include <thread>
 
+#include "codec/options/parameters.h"
 #include "vfs/options/open_request.h"
-#include "vfs/options/parameter_names.h"
 #include "vfs/sqlite/commit_group.h"
 #include "vfs/sqlite/joining_schema.h"
 #include "vfs/sqlite/open_mark.h"
@@ -38,7 +38,7 @@ struct ConnectionOptions {
   uint32_t page_size = 0;     // wanted for a database without pages; 0: SQLite chooses
   bool linearizable = false;  // a transaction sees all that was committed anywhere before it began
   uint64_t max_transaction_mb =
-      kDefaultTransactionMb;  // limit for the pages that a transaction changes in this database
+      codec::kDefaultTransactionMb;  // limit for the pages that a transaction changes in this database
   uint64_t renumber_after = kRenumberAfter;
   uint32_t idle_ms = 0;  // idle timeout of a write transaction on a follower; 0: that of the host
   int write_timeout_ms =

@@ -17,8 +17,8 @@
 #include "codec/base/io/node_names.h"
 #include "codec/base/log/log_queue.h"
 #include "codec/base/threads/mutex.h"
+#include "codec/options/path_values.h"
 #include "vfs/options/environment.h"
-#include "vfs/options/path_values.h"
 #include "vfs/os/launcher.h"
 #include "vfs/os/sqlite_api.h"
 #include "vfs/replica/database_directory.h"
@@ -86,7 +86,7 @@ void note_replicated_open(const char* path) {
 }
 
 Status check_plain_open(const char* path, bool is_writable) {
-  Status directory = check_directory_of(named_database());
+  Status directory = codec::check_directory_of(named_database());
   if (directory) return directory;
   const bool has_node = base::inode_at(node_directory_for(path)) != 0;
   // A program may remove the directory when it is done with the database, as tests do.

@@ -12,10 +12,10 @@
 #include "codec/base/threads/memory_retry.h"
 #include "codec/cluster_lock.h"
 #include "codec/command.h"
+#include "codec/options/parameters.h"
+#include "codec/options/path_values.h"
 #include "vfs/options/environment.h"
 #include "vfs/options/open_request.h"
-#include "vfs/options/parameter_names.h"
-#include "vfs/options/path_values.h"
 #include "vfs/options/uri_parameters.h"
 #include "vfs/os/launcher.h"
 #include "vfs/sqlite/cipher_vfs.h"
@@ -462,12 +462,12 @@ int sleep_for(sqlite3_vfs*, int duration_us) {
 
 // Refuses a link that leads out of a node's directory to where no node is: an open would begin another cluster there.
 Status check_link(const std::string& name, const std::string& target) {
-  if (name == target || normal_path(name) == target) return Status::ok();
+  if (name == target || codec::normal_path(name) == target) return Status::ok();
 
   // The target is examined last. Both paths may lead to one directory, in which another process is creating the node.
   const std::string directory = base::split_path(name).directory;
   const bool is_next_to_node = base::has_node(directory);
-  const base::Path meant = locate_with_environment(normal_path(name));
+  const base::Path meant = locate_with_environment(codec::normal_path(name));
   const base::Path reached = locate_with_environment(target);
   if (codec::is_in_subdirectory(reached.name) || base::has_node(reached.directory)) return Status::ok();
 
@@ -521,7 +521,7 @@ Result<OpenedNode> open_node(const std::string& directory) {
   const std::unique_ptr<const char, decltype(free_name)> name(
       sqlite3_create_filename(path.c_str(), "", "", 0, nullptr));
   if (name == nullptr) throw std::bad_alloc();
-  const base::Path located{locate_with_environment(resolved_path(directory) / kNodeOnly).directory,
+  const base::Path located{locate_with_environment(codec::resolved_path(directory) / kNodeOnly).directory,
                            std::string(kNodeOnly)};
   DQLITE_TRY_VALUE(const OpenRequest request,
                    read_open_request(name.get(), located, node_provider->runs(located.directory)));
@@ -530,7 +530,7 @@ Result<OpenedNode> open_node(const std::string& directory) {
 }
 
 bool prepare_kill() {
-  return !environment_variables().contains(kLauncherNodeSetting) && node_provider->prepare_kill();
+  return !environment_variables().contains(codec::kLauncherNodeSetting) && node_provider->prepare_kill();
 }
 
 bool is_replicated_here(const char* path) {

@@ -16,12 +16,12 @@
 #include "codec/checksum.h"
 #include "codec/command.h"
 #include "codec/node/paged_databases.h"
+#include "codec/options/parameters.h"
 #include "codec/page.h"
 #include "vfs/file/file_header.h"
 #include "vfs/file/move_aside.h"
 #include "vfs/options/environment.h"
 #include "vfs/options/open_request.h"
-#include "vfs/options/parameter_names.h"
 #include "vfs/replica/stray_files.h"
 
 namespace dqlite::vfs {
@@ -43,14 +43,14 @@ bool ends_with_any(std::string_view name, const auto& endings) {
 }
 
 bool is_named_like_database(const std::string& name) {
-  return ends_with_any(lower_case(name), kDatabaseEndings);
+  return ends_with_any(codec::lower_case(name), kDatabaseEndings);
 }
 
 // True for app.db~, app.db.bak and app.db.aside-1, but not for acme.partners or acme.old.db.
 bool is_named_like_copy(const std::string& name) {
   if (is_named_like_database(name)) return false;
 
-  const std::string file = lower_case(base::split_path(name).name);
+  const std::string file = codec::lower_case(base::split_path(name).name);
   for (size_t dot = file.find('.'); dot != std::string::npos; dot = file.find('.', dot + 1)) {
     const size_t end = file.find_first_not_of("abcdefghijklmnopqrstuvwxyz", dot + 1);
     if (std::ranges::count(kCopyExtensions, file.substr(dot + 1, end - dot - 1)) != 0) return true;
@@ -262,7 +262,7 @@ std::string unreplicated_text(const std::vector<UnreplicatedFile>& files) {
 }
 
 bool is_import_ordered(const std::string& directory) {
-  return means_on(lower_case(environment_of(directory)["import"]));
+  return codec::means_on(codec::lower_case(environment_of(directory)["import"]));
 }
 
 void note_plain_file(const std::string& path) {

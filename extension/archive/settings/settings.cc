@@ -5,10 +5,10 @@
 #include <climits>
 #include <filesystem>
 
+#include "codec/options/amounts.h"
+#include "codec/options/settings.h"
+#include "codec/options/similar_names.h"
 #include "extension/archive/settings/variable_names.h"
-#include "vfs/options/amounts.h"
-#include "vfs/options/settings.h"
-#include "vfs/options/similar_names.h"
 
 namespace dqlite::extension::archive {
 namespace {
@@ -17,8 +17,8 @@ constexpr size_t kArchiveKeyBytes = 32;
 constexpr int kLeastEveryMs = 10;
 constexpr int kMostEveryMs = 86400000;
 // In seconds. There is no "m": six months that are read as six minutes would delete the archive.
-constexpr vfs::Unit kKeepUnits[] = {{"s", 1},     {"sec", 1},     {"min", 60},     {"h", 3600},
-                                    {"d", 86400}, {"day", 86400}, {"days", 86400}, {"w", 604800}};
+constexpr codec::Unit kKeepUnits[] = {{"s", 1},     {"sec", 1},     {"min", 60},     {"h", 3600},
+                                      {"d", 86400}, {"day", 86400}, {"days", 86400}, {"w", 604800}};
 
 struct TextSetting {
   std::string_view name;
@@ -47,13 +47,13 @@ Result<std::string> setting_value(std::string_view typed) {
   const bool is_quoted = first != std::string_view::npos && (typed[first] == '"' || typed[first] == '\'');
   const size_t from = is_quoted ? typed.find(typed[first], first + 1) : 0;
   if (from == std::string_view::npos) return bad_setting("a quote is not closed");
-  return vfs::clean_value(typed.substr(0, std::min(typed.find(" #", from), typed.find("\t#", from))));
+  return codec::clean_value(typed.substr(0, std::min(typed.find(" #", from), typed.find("\t#", from))));
 }
 
 Status add_archive_key(const std::string& value, Settings& settings) {
   if (settings.given.insert("key").second) settings.keys.clear();
   Bytes& key = settings.keys.emplace_back();
-  if (vfs::lower_case(value) == "none") return Status::ok();
+  if (codec::lower_case(value) == "none") return Status::ok();
   if (value.empty())
     return bad_setting(
         "key= is empty; give a key from openssl rand -hex 32, as KEY,none if the archive has unencrypted objects, "
@@ -68,43 +68,44 @@ Status add_archive_key(const std::string& value, Settings& settings) {
 
 Status set_every(const std::string& value, Settings& settings) {
   const std::optional<int> ms =
-      vfs::amount_of(value, kLeastEveryMs, kMostEveryMs, std::span(vfs::kTimeUnits).subspan(1));
+      codec::amount_of(value, kLeastEveryMs, kMostEveryMs, std::span(codec::kTimeUnits).subspan(1));
   if (!ms) return bad_setting("every= must be from 10ms to 1d, with its unit, such as 10s");
   settings.every = std::chrono::milliseconds(*ms);
   return Status::ok();
 }
 
 Status set_exit_wait(const std::string& value, Settings& settings) {
-  const std::optional<int> ms = vfs::amount_of(value, 0, kMostEveryMs, std::span(vfs::kTimeUnits).subspan(1));
+  const std::optional<int> ms =
+      codec::amount_of(value, 0, kMostEveryMs, std::span(codec::kTimeUnits).subspan(1));
   if (!ms) return bad_setting("exit_wait= must be from 0s to 1d, with its unit, such as 10s");
   settings.exit_wait = std::chrono::milliseconds(*ms);
   return Status::ok();
 }
 
 Status set_overlap(const std::string& value, Settings& settings) {
-  settings.prefers_successor = vfs::lower_case(value) == "successor";
-  if (settings.prefers_successor || vfs::lower_case(value) == "refuse") return Status::ok();
+  settings.prefers_successor = codec::lower_case(value) == "successor";
+  if (settings.prefers_successor || codec::lower_case(value) == "refuse") return Status::ok();
   return bad_setting("overlap= must be refuse or successor");
 }
 
 Status set_addressing_style(const std::string& value, Settings& settings) {
-  settings.addressing_style = vfs::lower_case(value);
+  settings.addressing_style = codec::lower_case(value);
   const std::string& style = settings.addressing_style;
   if (style == "auto" || style == "path" || style == "virtual") return Status::ok();
   return bad_setting("addressing_style= must be auto, path or virtual");
 }
 
 Status set_instance_role(const std::string& value, Settings& settings) {
-  settings.allows_instance_role = vfs::means_on(vfs::lower_case(value));
-  if (settings.allows_instance_role || vfs::means_off(vfs::lower_case(value))) return Status::ok();
+  settings.allows_instance_role = codec::means_on(codec::lower_case(value));
+  if (settings.allows_instance_role || codec::means_off(codec::lower_case(value))) return Status::ok();
   return bad_setting("instance_role= must be on or off");
 }
 
 Status set_keep(const std::string& value, Settings& settings) {
   settings.keep.reset();
-  if (const std::optional<int> seconds = vfs::amount_of(value, 1, INT_MAX, kKeepUnits))
+  if (const std::optional<int> seconds = codec::amount_of(value, 1, INT_MAX, kKeepUnits))
     settings.keep = std::chrono::seconds(*seconds);
-  if (settings.keep || vfs::lower_case(value) == "forever") return Status::ok();
+  if (settings.keep || codec::lower_case(value) == "forever") return Status::ok();
   return bad_setting("keep= must be forever, or a whole number with the unit s, min, h, d or w, such as 7d");
 }
 
@@ -113,7 +114,7 @@ Status apply_setting(std::string name, const std::string& value, Settings& setti
   if (name == "key") return add_archive_key(value, settings);
   const auto* text =
       std::find_if(std::begin(kTextSettings), std::end(kTextSettings), [&](const TextSetting& each) {
-        return !name.empty() && (name == each.name || name == vfs::lower_case(each.variable));
+        return !name.empty() && (name == each.name || name == codec::lower_case(each.variable));
       });
   if (text != std::end(kTextSettings)) name = text->name;
   if (!given.insert(name).second) return bad_setting(name + "= is given twice; remove one");
@@ -139,14 +140,15 @@ Status read_setting(std::string_view line, Settings& settings) {
   if (equals == std::string_view::npos || equals == 0) return bad_setting("expected name=value");
 
   DQLITE_TRY_VALUE(const std::string value, setting_value(line.substr(equals + 1)));
-  return apply_setting(vfs::lower_case(std::string(vfs::trimmed(line.substr(0, equals)))), value, settings);
+  return apply_setting(codec::lower_case(std::string(codec::trimmed(line.substr(0, equals)))), value,
+                       settings);
 }
 
 // A variable cannot be repeated, so its keys are separated by commas.
 Status add_archive_keys(std::string_view list, Settings& settings) {
   do {
     const std::string_view key = list.substr(0, list.find(','));
-    DQLITE_TRY(add_archive_key(vfs::clean_value(key), settings));
+    DQLITE_TRY(add_archive_key(codec::clean_value(key), settings));
     list.remove_prefix(std::min(key.size() + 1, list.size()));
   } while (!list.empty());
   return Status::ok();
@@ -156,7 +158,7 @@ Status add_archive_keys(std::string_view list, Settings& settings) {
 bool resembles_key_variable(const std::string& name) {
   constexpr std::string_view kKeyVariable = "archive_key";
   if (is_setting_variable(name)) return false;
-  return name.starts_with(kKeyVariable) || vfs::edit_distance(name, kKeyVariable) <= 2;
+  return name.starts_with(kKeyVariable) || codec::edit_distance(name, kKeyVariable) <= 2;
 }
 
 }  // namespace
@@ -167,7 +169,7 @@ Result<Settings> parse_settings(std::string_view text, const std::string& folder
   Settings settings;
   for (int number = 1; !text.empty(); number++) {
     const size_t end = std::min(text.find_first_of("\r\n"), text.size());
-    const std::string_view line = vfs::trimmed(text.substr(0, end));
+    const std::string_view line = codec::trimmed(text.substr(0, end));
     text.remove_prefix(std::min(text.size(), end + (text.substr(end).starts_with("\r\n") ? 2 : 1)));
     if (line.empty() || line.starts_with('#') || line.starts_with(';')) continue;
     if (Status read = read_setting(line, settings); !read) return read.in("line " + std::to_string(number));
@@ -175,12 +177,12 @@ Result<Settings> parse_settings(std::string_view text, const std::string& folder
   if (settings.store.empty())
     return bad_setting("store= is missing; give a directory or the URL of a bucket");
   for (std::string* path : {&settings.store, &settings.ca}) {
-    if (!path->empty() && !is_url(*path)) *path = std::filesystem::path(folder) / vfs::with_home(*path);
+    if (!path->empty() && !is_url(*path)) *path = std::filesystem::path(folder) / codec::with_home(*path);
   }
   return settings;
 }
 
-Status add_variables(const vfs::Settings& variables, Settings& settings) {
+Status add_variables(const codec::Settings& variables, Settings& settings) {
   std::set<std::string> ignored = settings.given;
   if (!settings.endpoint.empty()) ignored.insert("endpoint");  // under the name of its AWS_ variable
   // The file has chosen the account. Only the secret of its id= may come from a variable.
@@ -194,17 +196,17 @@ Status add_variables(const vfs::Settings& variables, Settings& settings) {
 
     const Status applied =
         name == "key" ? add_archive_keys(value, settings) : apply_setting(name, value, settings);
-    DQLITE_TRY(applied.in(vfs::variable_of(variable)));
+    DQLITE_TRY(applied.in(codec::variable_of(variable)));
   }
-  settings.ca = vfs::with_home(settings.ca);
+  settings.ca = codec::with_home(settings.ca);
   return Status::ok();
 }
 
-Status check_variables(const vfs::Settings& variables) {
+Status check_variables(const codec::Settings& variables) {
   for (const auto& [name, value] : variables) {
     if (!resembles_key_variable(name) || variables.contains("archive_key")) continue;
     return bad_setting(
-        "unknown variable " + vfs::variable_of(name) +
+        "unknown variable " + codec::variable_of(name) +
         " would encrypt nothing; put the key into DQLITE_ARCHIVE_KEY, as KEY,none if the archive has "
         "unencrypted objects, or remove the variable");
   }

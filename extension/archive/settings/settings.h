@@ -75,7 +75,7 @@ struct Settings {
 
 // Reads the text of a file of settings. Relative paths begin at `folder`.
 Result<Settings> parse_settings(std::string_view text, const std::string& folder);
-// Takes the settings that are not given yet from DQLITE_ARCHIVE_*. `variables` are vfs::Settings.
+// Takes the settings that are not given yet from DQLITE_ARCHIVE_*. `variables` are codec::Settings.
 Status add_variables(const std::map<std::string, std::string>& variables, Settings& settings);
 // Fails if one of DQLITE_ARCHIVE_* is invalid, or is a misspelled DQLITE_ARCHIVE_KEY. Called only if an archive is set.
 Status check_variables(const std::map<std::string, std::string>& variables);

@@ -4,16 +4,16 @@
 #include <cstdio>
 #include <limits>
 
-#include "vfs/options/amounts.h"
+#include "codec/options/amounts.h"
 
 namespace dqlite::extension::archive {
 namespace {
 
-constexpr vfs::Unit kAgeUnits[] = {{"s", 1},        {"sec", 1},       {"secs", 1},      {"second", 1},
-                                   {"seconds", 1},  {"m", 60},        {"min", 60},      {"mins", 60},
-                                   {"minute", 60},  {"minutes", 60},  {"h", 3600},      {"hour", 3600},
-                                   {"hours", 3600}, {"d", 86400},     {"day", 86400},   {"days", 86400},
-                                   {"w", 604800},   {"week", 604800}, {"weeks", 604800}};
+constexpr codec::Unit kAgeUnits[] = {{"s", 1},        {"sec", 1},       {"secs", 1},      {"second", 1},
+                                     {"seconds", 1},  {"m", 60},        {"min", 60},      {"mins", 60},
+                                     {"minute", 60},  {"minutes", 60},  {"h", 3600},      {"hour", 3600},
+                                     {"hours", 3600}, {"d", 86400},     {"day", 86400},   {"days", 86400},
+                                     {"w", 604800},   {"week", 604800}, {"weeks", 604800}};
 
 // Consumes a text from the front. After a mismatch `failed` stays set.
 struct TimeScanner {
@@ -102,7 +102,7 @@ std::optional<std::chrono::seconds> parse_age(std::string_view text) {
     const std::string_view amount =
         text.substr(0, text.find_first_of(kDecimalDigits, text.find_first_not_of(kDecimalDigits)));
     const std::optional<int> seconds =
-        vfs::amount_of(std::string(amount), 0, kOldestSeconds - age, kAgeUnits);
+        codec::amount_of(std::string(amount), 0, kOldestSeconds - age, kAgeUnits);
     if (!seconds) return std::nullopt;
     age += *seconds;
     text.remove_prefix(amount.size());

@@ -6,7 +6,7 @@
 
 namespace dqlite::extension::archive {
 
-// The names are those of vfs::Settings: "archive_key" stands for DQLITE_ARCHIVE_KEY.
+// The names are those of codec::Settings: "archive_key" stands for DQLITE_ARCHIVE_KEY.
 constexpr std::string_view kSettingPrefix = "archive_";
 // All settings but `store`, which is DQLITE_ARCHIVE itself.
 constexpr std::string_view kSettingNames[] = {

@@ -5,11 +5,11 @@
 #include <initializer_list>
 #include <utility>
 
+#include "codec/options/settings.h"
 #include "extension/archive/settings/variable_names.h"
 #include "extension/archive/store/store.h"
 #include "extension/archive/store/url.h"
 #include "extension/archive/store/whole_file.h"
-#include "vfs/options/settings.h"
 
 namespace dqlite::extension::archive {
 namespace {
@@ -55,14 +55,14 @@ class SettingsCompleter {
 
   [[nodiscard]] std::string variable(const char* name) const {
     const char* value = environment_(name);
-    return vfs::clean_value(value == nullptr ? "" : value);
+    return codec::clean_value(value == nullptr ? "" : value);
   }
   // Returns the variable, or else the profile's value.
   std::string value(const char* name, const char* in_profile) {
     return first_given({variable(name), profile_[in_profile]});
   }
   bool is_true(const char* name, const char* in_profile) {
-    return vfs::lower_case(value(name, in_profile)) == "true";
+    return codec::lower_case(value(name, in_profile)) == "true";
   }
   std::string endpoint(const char* name, const char* in_profile) {
     if (is_true("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "ignore_configured_endpoint_urls")) return "";
@@ -104,7 +104,7 @@ Status SettingsCompleter::run() {
   settings_.uses_fips = is_true("AWS_USE_FIPS_ENDPOINT", "use_fips_endpoint");
   settings_.uses_dual_stack = is_true("AWS_USE_DUALSTACK_ENDPOINT", "use_dualstack_endpoint");
   settings_.system_ca = variable("SSL_CERT_FILE");
-  settings_.added_ca = vfs::with_home(value("AWS_CA_BUNDLE", "ca_bundle"));
+  settings_.added_ca = codec::with_home(value("AWS_CA_BUNDLE", "ca_bundle"));
   settings_.proxy = first_given({variable("https_proxy"), variable("HTTPS_PROXY")});
   settings_.no_proxy = first_given({variable("no_proxy"), variable("NO_PROXY")});
   return has_key ? Status::ok() : find_credentials();
@@ -176,11 +176,11 @@ Status SettingsCompleter::use_container(const std::string& url) {
 }
 
 Status SettingsCompleter::use_instance_role() {
-  if (vfs::lower_case(variable("AWS_EC2_METADATA_DISABLED")) == "true")
+  if (codec::lower_case(variable("AWS_EC2_METADATA_DISABLED")) == "true")
     return {Code::kInvalid, "credentials are missing: AWS_EC2_METADATA_DISABLED forbids instance_role=on"};
   const std::string mode =
       value("AWS_EC2_METADATA_SERVICE_ENDPOINT_MODE", "ec2_metadata_service_endpoint_mode");
-  const char* usual = vfs::lower_case(mode) == "ipv6" ? "http://[fd00:ec2::254]" : "http://169.254.169.254";
+  const char* usual = codec::lower_case(mode) == "ipv6" ? "http://[fd00:ec2::254]" : "http://169.254.169.254";
   return use_server(
       Kind::kInstanceRole,
       first_given({value("AWS_EC2_METADATA_SERVICE_ENDPOINT", "ec2_metadata_service_endpoint"), usual}),
@@ -223,10 +223,10 @@ Status complete_settings(Settings& settings, const Environment& environment) {
   return SettingsCompleter(settings, environment).run();
 }
 
-Status complete_from_saved(Settings& settings, const vfs::Settings& variables,
+Status complete_from_saved(Settings& settings, const codec::Settings& variables,
                            const Environment& environment) {
   const auto saved = [&variables](const char* name) {
-    const auto found = variables.find(std::string(kSavedPrefix) + vfs::lower_case(name));
+    const auto found = variables.find(std::string(kSavedPrefix) + codec::lower_case(name));
     return found != variables.end() ? found->second.c_str() : nullptr;
   };
 
@@ -258,19 +258,19 @@ std::map<std::string, AwsSection> parse_aws_file(std::string_view text) {
   while (!text.empty()) {
     const std::string_view whole = text.substr(0, text.find_first_of("\r\n"));
     text.remove_prefix(std::min(whole.size() + 1, text.size()));
-    const std::string_view line = vfs::trimmed(whole.substr(
+    const std::string_view line = codec::trimmed(whole.substr(
         0, std::min({whole.find(" #"), whole.find("\t#"), whole.find(" ;"), whole.find("\t;")})));
     const size_t equals = line.find_first_of("=:");
     if (line.starts_with('[')) {
-      const std::string_view inside = vfs::trimmed(line.substr(1, line.find(']') - 1));
+      const std::string_view inside = codec::trimmed(line.substr(1, line.find(']') - 1));
       const size_t space = inside.find_first_of(" \t");
       header = inside.substr(0, space);
-      if (space != std::string_view::npos) header += " " + vfs::clean_value(inside.substr(space));
+      if (space != std::string_view::npos) header += " " + codec::clean_value(inside.substr(space));
       sections.try_emplace(header);
       parent.clear();
     } else if (equals != std::string_view::npos && !line.starts_with('#') && !line.starts_with(';')) {
-      const std::string name = vfs::lower_case(std::string(vfs::trimmed(line.substr(0, equals))));
-      const std::string value = vfs::clean_value(line.substr(equals + 1));
+      const std::string name = codec::lower_case(std::string(codec::trimmed(line.substr(0, equals))));
+      const std::string value = codec::clean_value(line.substr(equals + 1));
       const size_t indent = whole.find_first_not_of(" \t");
       const bool is_nested = !parent.empty() && indent > parent_indent;
       sections[header][is_nested ? parent + name : name] = value;

@@ -5,12 +5,12 @@
 #include <map>
 #include <utility>
 
+#include "codec/options/settings.h"
 #include "extension/archive/store/aws_environment.h"
 #include "extension/archive/store/http_client.h"
 #include "extension/archive/store/store.h"
 #include "extension/archive/store/url.h"
 #include "extension/archive/store/whole_file.h"
-#include "vfs/options/settings.h"
 
 namespace dqlite::extension::archive {
 namespace {
@@ -82,7 +82,7 @@ Result<std::string> identity_token(const CredentialSource& source) {
   if (source.token_file.empty()) return source.token;
   const Result<Bytes> text = read_regular_file(source.token_file, kMostCredentialBytes);
   if (!text) return Status(Code::kRefused, text.status().message());
-  return std::string(vfs::trimmed(as_text(*text)));
+  return std::string(codec::trimmed(as_text(*text)));
 }
 
 struct CredentialRequest {
@@ -121,10 +121,10 @@ Result<Credentials> fetch_instance_role(const Settings& settings, const Cancel& 
   const CredentialRequest begin{"PUT", "/latest/api/token", "x-aws-ec2-metadata-token-ttl-seconds", "60"};
   DQLITE_TRY_VALUE(const std::string session, ask_credential_server(settings, begin, "", is_cancelled));
   CredentialRequest read{"GET", "/latest/meta-data/iam/security-credentials/", "x-aws-ec2-metadata-token",
-                         std::string(vfs::trimmed(session))};
+                         std::string(codec::trimmed(session))};
   DQLITE_TRY_VALUE(const std::string roles,
                    ask_credential_server(settings, read, read.header_value, is_cancelled));
-  const std::string_view role = vfs::trimmed(roles);
+  const std::string_view role = codec::trimmed(roles);
   if (role.empty() || !is_header_word(role)) return Status(Code::kRefused, "the instance has no role");
   read.path += role;
   DQLITE_TRY_VALUE(const std::string json,

@@ -20,6 +20,7 @@
 #include "codec/base/io/descriptor_table.h"
 #include "codec/base/io/descriptors.h"
 #include "codec/base/net/socket_stream.h"
+#include "codec/options/settings.h"
 #include "extension/archive/store/store.h"
 #include "extension/archive/store/whole_file.h"
 #include "extension/client/host_connector.h"
@@ -27,7 +28,6 @@
 #include "raft/tls/pem_file.h"
 #include "raft/tls/symmetric.h"
 #include "vfs/link/held_descriptor.h"
-#include "vfs/options/settings.h"
 
 namespace dqlite::extension::archive {
 namespace {
@@ -107,7 +107,7 @@ Status ResponseParser::feed(ByteView bytes) {
       line_.push_back(c);
       continue;
     }
-    if (!read_line(vfs::trimmed(line_))) return {Code::kInvalid, "the server's response is not valid HTTP"};
+    if (!read_line(codec::trimmed(line_))) return {Code::kInvalid, "the server's response is not valid HTTP"};
     line_.clear();
   }
   if (!bytes.empty()) keeps_connection_ = false;
@@ -134,7 +134,7 @@ bool ResponseParser::read_line(std::string_view line) {
       begin_body();
       return true;
     case State::kChunkSize:
-      remaining_ = whole_number(vfs::trimmed(line.substr(0, line.find(';'))), 16);
+      remaining_ = whole_number(codec::trimmed(line.substr(0, line.find(';'))), 16);
       state_ = remaining_ == 0U ? State::kTrailers : State::kBody;
       return remaining_.has_value();
     case State::kChunkEnd:
@@ -149,10 +149,10 @@ bool ResponseParser::read_line(std::string_view line) {
 bool ResponseParser::read_header(std::string_view line) {
   const size_t colon = line.find(':');
   if (colon == std::string_view::npos) return false;
-  const std::string name = vfs::lower_case(std::string(line.substr(0, colon)));
-  const std::string value = vfs::lower_case(std::string(vfs::trimmed(line.substr(colon + 1))));
+  const std::string name = codec::lower_case(std::string(line.substr(0, colon)));
+  const std::string value = codec::lower_case(std::string(codec::trimmed(line.substr(colon + 1))));
   if (name == "connection" && value.find("close") != std::string::npos) keeps_connection_ = false;
-  if (name == "x-amz-bucket-region") response_.bucket_region = vfs::trimmed(line.substr(colon + 1));
+  if (name == "x-amz-bucket-region") response_.bucket_region = codec::trimmed(line.substr(colon + 1));
   if (name == "transfer-encoding") {
     is_chunked_ = true;
     return value == "chunked";

@@ -11,6 +11,8 @@
 
 #include "codec/archive_object.h"
 #include "codec/base/random.h"
+#include "codec/options/ctl_timeout.h"
+#include "codec/options/path_values.h"
 #include "extension/archive/settings/variable_names.h"
 #include "extension/archive/store/aws_environment.h"
 #include "extension/archive/store/directory_store.h"
@@ -18,9 +20,7 @@
 #include "extension/archive/store/store.h"
 #include "extension/archive/store/whole_file.h"
 #include "raft/tls/symmetric.h"
-#include "vfs/options/ctl_timeout.h"
 #include "vfs/options/environment.h"
-#include "vfs/options/path_values.h"
 
 namespace dqlite::extension::archive {
 namespace {
@@ -67,9 +67,9 @@ Result<Bytes> unpack_object(const std::vector<Bytes>& keys, const std::string& n
 }
 
 // True if dqlite-run has saved its variables for this archive. For other archives the program's own variables count.
-bool has_saved_variables(const std::string& location, vfs::Settings variables) {
+bool has_saved_variables(const std::string& location, codec::Settings variables) {
   const auto is_named_by = [&](const char* parameter) {
-    const Result<std::string> named = vfs::archive_location_of(variables[parameter]);
+    const Result<std::string> named = codec::archive_location_of(variables[parameter]);
     return named && *named == location;
   };
   return variables.contains(std::string(kSavedMarker)) &&
@@ -80,11 +80,11 @@ bool has_saved_variables(const std::string& location, vfs::Settings variables) {
 // does not end a long restore.
 S3Store::Times request_times(std::chrono::milliseconds retry_time) {
   S3Store::Times times{.retry_time = retry_time};
-  if (!vfs::kCtlTimeout) return times;
+  if (!codec::kCtlTimeout) return times;
 
-  if (vfs::kCtlTimeout->is_given) times.timeout = std::min(times.timeout, vfs::kCtlTimeout->duration);
-  times.limit = vfs::kCtlTimeout->duration;
-  times.always_limits = vfs::kCtlTimeout->is_given;
+  if (codec::kCtlTimeout->is_given) times.timeout = std::min(times.timeout, codec::kCtlTimeout->duration);
+  times.limit = codec::kCtlTimeout->duration;
+  times.always_limits = codec::kCtlTimeout->is_given;
   return times;
 }
 
@@ -107,7 +107,7 @@ Result<std::unique_ptr<ObjectStore>> ObjectStore::open(const std::string& locati
   const std::string context =
       is_file ? "invalid archive settings in " + location : "invalid archive settings";
   if (!settings) return settings.status().in(context);
-  const vfs::Settings variables = vfs::environment_variables();
+  const codec::Settings variables = vfs::environment_variables();
   DQLITE_TRY(add_variables(variables, *settings).in("invalid archive settings"));
 
   Result<std::unique_ptr<Store>> store =

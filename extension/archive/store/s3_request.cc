@@ -11,9 +11,9 @@
 #include <utility>
 
 #include "codec/base/text/utf8.h"
+#include "codec/options/settings.h"
 #include "extension/archive/store/store.h"
 #include "raft/tls/symmetric.h"
-#include "vfs/options/settings.h"
 
 namespace dqlite::extension::archive {
 namespace {
@@ -142,7 +142,7 @@ Result<Bucket> bucket_of(const Settings& settings) {
                          "the store must be a directory, s3://bucket/prefix or https://host/bucket/prefix, "
                          "without credentials or parameters in the URL");
   Bucket bucket{.region = settings.region.empty() ? "us-east-1" : settings.region};
-  if (vfs::lower_case(bucket.region).find_first_not_of(std::string(kHostLabelLetters) + "_") !=
+  if (codec::lower_case(bucket.region).find_first_not_of(std::string(kHostLabelLetters) + "_") !=
       std::string::npos)
     return Status(Code::kInvalid, "region= or AWS_REGION must be a name such as eu-central-1");
   const bool names_server = !is_s3_url(settings.store);

@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <cstdint>
 
+#include "codec/options/settings.h"
 #include "extension/archive/store/store.h"
-#include "vfs/options/settings.h"
 
 namespace dqlite::extension::archive {
 namespace {
@@ -29,7 +29,7 @@ bool is_in_network(const std::string& host, const std::string& network) {
 }  // namespace
 
 Result<Url> parse_url(std::string_view text) {
-  const std::string scheme = vfs::lower_case(take_segment(text));
+  const std::string scheme = codec::lower_case(take_segment(text));
   const std::string authority = take_segment(text);
   const bool uses_tls = scheme == "https:";
   Result<raft::net::Address> server = raft::net::parse_address(authority);
@@ -67,7 +67,7 @@ Result<raft::net::Address> parse_proxy(std::string_view text, std::string& crede
   const Status invalid(Code::kRefused,
                        "HTTPS_PROXY must have the form http://[user:password@]host:port; correct it, or list "
                        "the server in NO_PROXY");
-  if (vfs::lower_case(std::string(text)).starts_with(kScheme)) text.remove_prefix(kScheme.size());
+  if (codec::lower_case(std::string(text)).starts_with(kScheme)) text.remove_prefix(kScheme.size());
   if (text.find("://") != std::string_view::npos) return invalid;
   if (const size_t at = text.rfind('@'); at != std::string_view::npos) {
     for (size_t i = 0; i < at; i++) {
@@ -85,10 +85,10 @@ Result<raft::net::Address> parse_proxy(std::string_view text, std::string& crede
 }
 
 bool bypasses_proxy(const raft::net::Address& server, std::string_view no_proxy) {
-  const std::string host = vfs::lower_case(server.host);
+  const std::string host = codec::lower_case(server.host);
   const std::string in_brackets = "[" + host + "]";
   while (!no_proxy.empty()) {
-    std::string entry = vfs::lower_case(std::string(no_proxy.substr(0, no_proxy.find_first_of(", "))));
+    std::string entry = codec::lower_case(std::string(no_proxy.substr(0, no_proxy.find_first_of(", "))));
     no_proxy.remove_prefix(std::min(entry.size() + 1, no_proxy.size()));
     if (entry == "*" || (entry.find('/') != std::string::npos && is_in_network(host, entry))) return true;
     entry.erase(0, entry.find_first_not_of("*."));

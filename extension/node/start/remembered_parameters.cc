@@ -10,11 +10,11 @@
 #include "codec/base/io/node_names.h"
 #include "codec/base/log/log_queue.h"
 #include "codec/key_choice.h"
+#include "codec/options/amounts.h"
+#include "codec/options/parameters.h"
 #include "raft/log/node_files.h"
 #include "raft/net/address.h"
 #include "raft/net/own_address.h"
-#include "vfs/options/amounts.h"
-#include "vfs/options/parameter_names.h"
 
 namespace dqlite::extension {
 namespace {
@@ -154,9 +154,10 @@ Status RememberedParameters::store() const {
 }
 
 int remembered_file_delay_ms(const RememberedParameters& remembered) {
-  const std::optional<int> delay_ms = vfs::amount_of(remembered.value("file_delay"), vfs::kDefaultFileDelayMs,
-                                                     vfs::kHighestFileDelayMs, vfs::kTimeUnits);
-  return delay_ms.value_or(vfs::kDefaultFileDelayMs);
+  const std::optional<int> delay_ms =
+      codec::amount_of(remembered.value("file_delay"), codec::kDefaultFileDelayMs, codec::kHighestFileDelayMs,
+                       codec::kTimeUnits);
+  return delay_ms.value_or(codec::kDefaultFileDelayMs);
 }
 
 std::string file_delay_mismatch(const vfs::OpenParameters& parameters, int running_ms) {

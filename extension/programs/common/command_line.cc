@@ -5,7 +5,7 @@
 #include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
 #include "codec/base/text/url_secrets.h"
-#include "vfs/options/settings.h"
+#include "codec/options/settings.h"
 
 namespace dqlite::launcher {
 namespace {
@@ -52,7 +52,7 @@ Status add_value(const std::string& option, const std::string& value, const Comm
 // A word may begin with a hyphen if it is `-` alone, or has white space where an option has its name, as an SQL comment
 // does.
 bool is_word(const std::string& argument) {
-  const std::string_view name = vfs::trimmed(std::string_view(argument).substr(0, argument.find('=')));
+  const std::string_view name = codec::trimmed(std::string_view(argument).substr(0, argument.find('=')));
   return !argument.starts_with('-') || name == "-" || name.find_first_of(" \n") != std::string_view::npos;
 }
 
@@ -83,7 +83,7 @@ Result<CommandLine> read_command_line(const std::vector<std::string>& arguments,
       line.words.push_back(*next++);
       continue;
     }
-    const std::string argument(vfs::trimmed(*next++));
+    const std::string argument(codec::trimmed(*next++));
     line.last_option = name_of(argument);
     if (argument == "--") break;
     line.wants_help = argument == "--help" || argument == "-h";
@@ -93,7 +93,7 @@ Result<CommandLine> read_command_line(const std::vector<std::string>& arguments,
     const bool has_value = equals != std::string::npos;
     const std::string option = argument.substr(0, equals);
     const bool is_switched =
-        has_value || (next != arguments.end() && (vfs::means_on(*next) || vfs::means_off(*next)));
+        has_value || (next != arguments.end() && (codec::means_on(*next) || codec::means_off(*next)));
     if (contains(syntax.flags, name_of(option)) &&
         !(is_switched && contains(syntax.options, name_of(option)))) {
       if (has_value) return Status(Code::kInvalid, option + " takes no value");
@@ -104,7 +104,7 @@ Result<CommandLine> read_command_line(const std::vector<std::string>& arguments,
     if (!has_value && (next == arguments.end() || next->starts_with("--")))
       return Status(Code::kInvalid, option + " requires a value");
     const std::string value = has_value ? argument.substr(equals + 1) : *next++;
-    DQLITE_TRY(add_value(option, vfs::clean_value(value), syntax, line));
+    DQLITE_TRY(add_value(option, codec::clean_value(value), syntax, line));
   }
   line.words.insert(line.words.end(), next, arguments.end());
   return line;

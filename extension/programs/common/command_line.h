@@ -1,7 +1,7 @@
 // Splits the arguments of dqlite-run and dqlite-ctl into options and other words.
 //
 // An option is `--name value` or `--name=value`. Hyphens and underscores in a name are interchangeable. Values are
-// cleaned like URI parameters (vfs/options/settings.h). Everything after `--` is a word.
+// cleaned like URI parameters (codec/options/settings.h). Everything after `--` is a word.
 #pragma once
 
 #include <functional>

@@ -10,8 +10,8 @@
 #include "codec/base/io/node_names.h"
 #include "codec/base/text/quoting.h"
 #include "codec/file_store.h"
-#include "vfs/options/path_values.h"
-#include "vfs/options/settings.h"
+#include "codec/options/path_values.h"
+#include "codec/options/settings.h"
 
 namespace dqlite::launcher {
 namespace {
@@ -42,7 +42,7 @@ Result<std::string> node_directory_path(const std::string& typed) {
   if (typed.empty())
     return Status(Code::kInvalid, invalid + "expected a directory, such as /var/lib/dqlite/app");
 
-  std::string path = vfs::resolved_path(vfs::with_home(typed)).lexically_normal();
+  std::string path = codec::resolved_path(codec::with_home(typed)).lexically_normal();
   if (path.size() > 1 && path.ends_with('/')) path.pop_back();
 
   std::error_code ignored;

@@ -5,9 +5,9 @@
 
 #include "codec/base/text/quoting.h"
 #include "codec/base/text/utf8.h"
+#include "codec/options/settings.h"
 #include "extension/programs/ctl/terminal/standard_streams.h"
 #include "extension/programs/ctl/terminal/terminal.h"
-#include "vfs/options/settings.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -313,7 +313,7 @@ std::span<const Subcommand> subcommands() {
 
 Result<std::string> new_file_path(const std::string& typed, const std::string& what,
                                   const std::string& example) {
-  const std::filesystem::path path = vfs::with_home(typed);
+  const std::filesystem::path path = codec::with_home(typed);
   const std::string refusal = "cannot write " + what + " to ";
   if (typed == "-")
     return Status(Code::kRefused, refusal + "standard output; name a new file, such as " + example);
@@ -344,7 +344,7 @@ Status confirm(bool is_confirmed, const std::string& question) {
   const Result<std::string> typed = read_input_line();
   if (!typed || !typed->ends_with('\n')) std::cerr << "\n";
 
-  const std::string answer = typed ? vfs::lower_case(vfs::clean_value(*typed)) : "";
+  const std::string answer = typed ? codec::lower_case(codec::clean_value(*typed)) : "";
   if (stop_signal() == 0 && (answer == "y" || answer == "yes")) return Status::ok();
   return {Code::kRefused, "not confirmed; the command was cancelled"};
 }

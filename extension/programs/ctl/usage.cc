@@ -122,7 +122,7 @@ std::string usage_of(const Subcommand& subcommand) {
 // `subcommand` is null if the command line has none.
 std::string advice_for_option(const std::string& typed, const Subcommand* subcommand) {
   const std::string word =
-      vfs::lower_case(typed.substr(std::min(typed.find_first_not_of('-'), typed.size())));
+      codec::lower_case(typed.substr(std::min(typed.find_first_not_of('-'), typed.size())));
   std::vector<std::string> names = {"help", "version"};
   std::vector<std::string> forms;
   std::string meant = word == "v" ? "version" : word == "?" ? "help" : "";
@@ -195,7 +195,7 @@ Result<launcher::CommandLine> read_arguments(const std::vector<std::string>& arg
 }
 
 Result<const Subcommand*> find_subcommand(const std::string& typed) {
-  const std::string word = vfs::lower_case(vfs::clean_value(typed));
+  const std::string word = codec::lower_case(codec::clean_value(typed));
   std::vector<std::string> names = {"help"};
   for (const Subcommand& each : subcommands()) {
     if (each.name == word) return &each;
@@ -222,7 +222,7 @@ Status check_usage(const Subcommand& subcommand, const launcher::CommandLine& li
   } else if (arguments.size() > subcommand.most_arguments) {
     mistake = "'" + arguments[subcommand.most_arguments] + "' is one too many; " +
               advice_for_extra(subcommand, line, arguments);
-  } else if (subcommand.least_arguments > 0 && vfs::trimmed(arguments[0]).empty()) {
+  } else if (subcommand.least_arguments > 0 && codec::trimmed(arguments[0]).empty()) {
     mistake = base::parts_of(subcommand.arguments, " ")[0] + " is empty";
   }
   if (mistake.empty()) return Status::ok();

@@ -9,13 +9,13 @@
 #include <fstream>
 
 #include "codec/base/text/lists.h"
+#include "codec/options/parameters.h"
+#include "codec/options/path_values.h"
+#include "codec/options/settings.h"
 #include "extension/archive/settings/settings.h"
 #include "extension/archive/settings/variable_names.h"
 #include "extension/programs/common/secret_variables.h"
 #include "extension/programs/run/supervisor/process_setup.h"
-#include "vfs/options/parameter_names.h"
-#include "vfs/options/path_values.h"
-#include "vfs/options/settings.h"
 
 namespace dqlite::launcher {
 namespace {
@@ -28,7 +28,7 @@ constexpr int kSettingsTimeoutMs = 2000;
 // What an archive takes from the variables of a bucket. Each value includes the one before it.
 enum class BucketNeeds : uint8_t { kNothing, kServer, kSecrets };
 
-BucketNeeds read_needs(const std::string& location, const vfs::Settings& variables) {
+BucketNeeds read_needs(const std::string& location, const codec::Settings& variables) {
   Result<archive::Settings> settings = archive::Settings{.store = location};
   if (std::error_code ignored; std::filesystem::is_regular_file(location, ignored)) {
     std::string text(archive::kMostSettingsBytes, '\0');
@@ -43,8 +43,8 @@ BucketNeeds read_needs(const std::string& location, const vfs::Settings& variabl
 }
 
 // A child process reads the location, because it may be on a mount that hangs, and a member must start without its archive.
-BucketNeeds needs_of_archive(const std::string& typed, const vfs::Settings& variables) {
-  const Result<std::string> location = vfs::archive_location_of(typed);
+BucketNeeds needs_of_archive(const std::string& typed, const codec::Settings& variables) {
+  const Result<std::string> location = codec::archive_location_of(typed);
   if (!location.is_ok() || location->empty()) return BucketNeeds::kNothing;
   if (archive::is_url(*location)) return read_needs(*location, variables);
 
@@ -104,7 +104,7 @@ constexpr const char* kBucketVariables[] = {"AWS_ACCESS_KEY_ID",
                                             "no_proxy"};
 
 std::string saved_name_of(const char* name) {
-  return vfs::variable_of(std::string(archive::kSavedPrefix) + name);
+  return codec::variable_of(std::string(archive::kSavedPrefix) + name);
 }
 
 // A container's agent gives the credentials to whoever knows its URI.
@@ -113,7 +113,7 @@ bool gives_credentials(std::string_view name) {
 }
 
 bool is_bucket_secret(const std::string& name, std::string_view value) {
-  if (vfs::lower_case(name) == "https_proxy") return value.find('@') != std::string_view::npos;
+  if (codec::lower_case(name) == "https_proxy") return value.find('@') != std::string_view::npos;
   return name == "AWS_SESSION_TOKEN" || (gives_credentials(name) && !name.ends_with("_FILE"));
 }
 
@@ -131,23 +131,23 @@ void save_bucket_variables(BucketNeeds needs) {
     ::setenv(saved_name_of(name).c_str(), value, 1);
   }
   ::setenv(kSecretsVariable, secrets.c_str(), 1);
-  ::setenv(vfs::variable_of(archive::kSavedMarker).c_str(), "1", 1);
+  ::setenv(codec::variable_of(archive::kSavedMarker).c_str(), "1", 1);
 }
 
 }  // namespace
 
 std::vector<std::string> export_archive_variables() {
-  vfs::Settings settings = vfs::settings_in(environ);
+  codec::Settings settings = codec::settings_in(environ);
   if (settings.contains("archive_ca"))  // the program may change its directory
-    settings["archive_ca"] = std::filesystem::absolute(vfs::with_home(settings["archive_ca"]));
+    settings["archive_ca"] = std::filesystem::absolute(codec::with_home(settings["archive_ca"]));
 
   std::vector<std::string> warnings;
   for (const auto& [name, value] : settings) {
     if (archive::is_setting_variable(name)) {
-      ::setenv(vfs::variable_of(name).c_str(), value.c_str(), 1);
+      ::setenv(codec::variable_of(name).c_str(), value.c_str(), 1);
     } else if (name.starts_with(archive::kSettingPrefix)) {
       warnings.push_back(
-          "unknown variable " + vfs::variable_of(name) +
+          "unknown variable " + codec::variable_of(name) +
           " is ignored; the store is DQLITE_ARCHIVE, and docs/archive-stores.md lists the other settings");
     }
   }

@@ -8,13 +8,13 @@
 #include <csignal>
 #include <cstdlib>
 
+#include "codec/options/parameters.h"
+#include "codec/options/path_values.h"
+#include "codec/options/settings.h"
 #include "extension/programs/common/installed_files.h"
 #include "extension/programs/run/messages.h"
 #include "extension/programs/run/node_calls.h"
 #include "extension/programs/run/supervisor/process_setup.h"
-#include "vfs/options/parameter_names.h"
-#include "vfs/options/path_values.h"
-#include "vfs/options/settings.h"
 
 namespace dqlite::launcher {
 namespace {
@@ -54,7 +54,7 @@ bool await_import(pid_t child, const sigset_t& signals) {
 }  // namespace
 
 bool wants_import() {
-  return vfs::means_on(vfs::lower_case(vfs::settings_in(environ)["import"]));
+  return codec::means_on(codec::lower_case(codec::settings_in(environ)["import"]));
 }
 
 void note_import_done() {
@@ -65,7 +65,7 @@ void maybe_import(void* library, const std::string& database) {
   if (!wants_import()) return;
 
   const auto open = reinterpret_cast<int (*)(const char*, void**)>(::dlsym(library, "sqlite3_open"));
-  const std::string directory = vfs::without_links(database).parent_path();
+  const std::string directory = codec::without_links(database).parent_path();
   void* handle = nullptr;
   const bool is_done =
       open(":memory:", &handle) == 0 && start_directory(library, handle, directory, "import");

@@ -6,11 +6,11 @@
 #include <csignal>
 #include <cstdlib>
 
+#include "codec/options/settings.h"
 #include "extension/programs/run/check.h"
 #include "extension/programs/run/messages.h"
 #include "extension/programs/run/node_calls.h"
 #include "extension/programs/run/supervisor/process_setup.h"
-#include "vfs/options/settings.h"
 
 namespace dqlite::launcher {
 namespace {
@@ -59,7 +59,7 @@ Status restore_first(const std::string& directory, const std::string& extension)
 }
 
 void note_archive_compared(const std::string& directory) {
-  const vfs::Settings settings = vfs::settings_in(environ);
+  const codec::Settings settings = codec::settings_in(environ);
   if (settings.contains("restore") || settings.contains("restore_from"))
     ::setenv("DQLITE_RUN_COMPARED", directory.c_str(), 1);
 }

@@ -8,11 +8,11 @@
 
 #include "codec/base/io/node_names.h"
 #include "codec/base/text/quoting.h"
+#include "codec/options/parameters.h"
+#include "codec/options/path_values.h"
+#include "codec/options/settings.h"
 #include "extension/programs/common/installed_files.h"
 #include "extension/programs/run/messages.h"
-#include "vfs/options/parameter_names.h"
-#include "vfs/options/path_values.h"
-#include "vfs/options/settings.h"
 
 namespace dqlite::launcher {
 
@@ -51,8 +51,8 @@ Status start_briefly(const std::string& directory, const std::string& extension,
 
 Result<void*> load_with_only(const std::string& extension, std::initializer_list<std::string_view> kept) {
   base::save_key_in_variable();
-  for (const std::string_view name : vfs::kParameterNames) {
-    if (std::ranges::count(kept, name) == 0) ::setenv(vfs::variable_of(name).c_str(), "", 1);
+  for (const std::string_view name : codec::kParameterNames) {
+    if (std::ranges::count(kept, name) == 0) ::setenv(codec::variable_of(name).c_str(), "", 1);
   }
   ::setenv("DQLITE_CLIENTS", "0", 1);
   silence_node_warnings();  // the program prints them
@@ -68,8 +68,8 @@ Status start_loaded(void* library, const std::string& directory, const std::stri
 }
 
 bool names_archive(const char* parameter) {
-  const std::string location = vfs::settings_in(environ)[parameter];
-  return !location.empty() && !vfs::means_off(vfs::lower_case(location));
+  const std::string location = codec::settings_in(environ)[parameter];
+  return !location.empty() && !codec::means_off(codec::lower_case(location));
 }
 
 }  // namespace dqlite::launcher

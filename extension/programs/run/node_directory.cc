@@ -12,15 +12,15 @@
 #include "codec/base/io/standard_streams.h"
 #include "codec/base/text/quoting.h"
 #include "codec/cluster_lock.h"
+#include "codec/options/path_values.h"
 #include "codec/separate_node.h"
 #include "extension/programs/common/node_place.h"
-#include "vfs/options/path_values.h"
 
 namespace dqlite::launcher {
 namespace {
 
 bool is_within(const std::string& path, const std::string& directory) {
-  return (path + "/").starts_with(vfs::without_links(directory + "/").native());
+  return (path + "/").starts_with(codec::without_links(directory + "/").native());
 }
 
 // Within --files, the program could still reach the node. Above the database, the node would change the keys of the files.
@@ -28,7 +28,7 @@ Status check_apart_from_files(const Options& options) {
   const std::string& directory = options.node_directory;
   std::vector<std::string> others{database_directory_of(options)};
   if (options.files) {
-    for (const files::Root& root : options.files->roots()) others.push_back(vfs::without_links(root.path));
+    for (const files::Root& root : options.files->roots()) others.push_back(codec::without_links(root.path));
   }
 
   for (const std::string& other : others) {

@@ -21,6 +21,8 @@
 #include "codec/base/io/node_names.h"
 #include "codec/base/text/utf8.h"
 #include "codec/file_store.h"
+#include "codec/options/path_values.h"
+#include "codec/options/settings.h"
 #include "extension/programs/common/installed_files.h"
 #include "extension/programs/common/own_address.h"
 #include "extension/programs/run/check.h"
@@ -30,8 +32,6 @@
 #include "extension/programs/run/supervisor/process_setup.h"
 #include "extension/programs/run/supervisor/service_program.h"
 #include "extension/sql/claim_function.h"
-#include "vfs/options/path_values.h"
-#include "vfs/options/settings.h"
 
 namespace dqlite::launcher {
 namespace {
@@ -68,7 +68,7 @@ int watch_ending_signals() {
 // no program to make that write. dqlite_found() would not ask whether another cluster misses this node.
 bool found_if_new(void* library, void* handle) {
   const auto state = run_sql(library, handle, "SELECT value FROM dqlite_status WHERE name = 'state'");
-  if (state != "new" || vfs::settings_in(environ).contains("join")) return true;
+  if (state != "new" || codec::settings_in(environ).contains("join")) return true;
   return run_sql(library, handle, "BEGIN IMMEDIATE; COMMIT").has_value();
 }
 
@@ -93,7 +93,7 @@ void open_database(void* library, const std::string& database, NodeUse use,
   const bool was_member = awaits_readiness && loaded_planner()->is_member();
 
   const auto open = reinterpret_cast<int (*)(const char*, void**)>(::dlsym(library, "sqlite3_open"));
-  const std::filesystem::path path = vfs::without_links(database);
+  const std::filesystem::path path = codec::without_links(database);
   const bool founds = use == NodeUse::kAlone;
   // A program under --single may take a missing file as the sign of its first start. Only a launcher may create the store of --files.
   const bool is_store = codec::is_file_store(path.filename().native());
@@ -136,8 +136,8 @@ bool may_program_precede_open(const std::string& database) {
   if (names_archive("archive") || names_archive("restore_from") || wants_import()) return false;
 
   // The program's open of an existing file would wait too, and an interpreter handles no signal meanwhile.
-  const bool joins = !vfs::settings_in(environ)["join"].empty();
-  return !joins || !vfs::without_links(database).has_filename() || !awaits_adoption();
+  const bool joins = !codec::settings_in(environ)["join"].empty();
+  return !joins || !codec::without_links(database).has_filename() || !awaits_adoption();
 }
 
 Status serve(const std::string& database, const std::string& extension, NodeUse use, int until,
@@ -153,7 +153,7 @@ Status serve(const std::string& database, const std::string& extension, NodeUse 
   const Deadline quick_end = Clock::now() + kQuickOpenTime;
   pollfd watched[] = {{until, POLLIN, 0}, {open->done, POLLIN, 0}};
   while (::poll(watched, 2, watches_files ? kFilePollMs : -1) <= 0) {
-    if (!watches_files || Clock::now() < quick_end || !has_created_files(vfs::without_links(database)))
+    if (!watches_files || Clock::now() < quick_end || !has_created_files(codec::without_links(database)))
       continue;
     watches_files = false;
     report(NodeProgress::kWaiting);
@@ -170,9 +170,9 @@ Status serve(const std::string& database, const std::string& extension, NodeUse 
 // The address of a VPN may arrive after network-online.target. If the node failed, the units that wait for it would start and fail too.
 // Returns false if `until` becomes readable first.
 bool await_own_address(const char* parameter, int until) {
-  const std::string typed = vfs::settings_in(environ)[parameter];
+  const std::string typed = codec::settings_in(environ)[parameter];
   const std::string host = host_with_port(typed, 0).host;
-  if (host.empty() || vfs::is_switch_word(vfs::lower_case(typed)) || is_own_host(host)) return true;
+  if (host.empty() || codec::is_switch_word(codec::lower_case(typed)) || is_own_host(host)) return true;
 
   const std::string wait =
       "waiting for the address " + host + " of --" + parameter + ", which this machine does not have";
@@ -191,7 +191,7 @@ Status run_node(const std::string& database, const std::string& extension) {
   const int until = watch_ending_signals();
   // At a first start, or in a shell, a missing address is more likely a mistake.
   const bool may_wait = is_started_as_service() &&
-                        base::has_node(base::locate_database(vfs::without_links(database)).directory);
+                        base::has_node(base::locate_database(codec::without_links(database)).directory);
   if (may_wait && !(await_own_address("listen", until) && await_own_address("http", until)))
     return Status::ok();
 

@@ -8,10 +8,10 @@
 #include "codec/base/io/database_path.h"
 #include "codec/cluster_lock.h"
 #include "codec/node/paged_databases.h"
+#include "codec/options/path_values.h"
 #include "extension/programs/common/rollback_journal.h"
 #include "extension/programs/run/files/unreached_database.h"
 #include "extension/programs/run/first_import.h"
-#include "vfs/options/path_values.h"
 
 namespace dqlite::launcher {
 
@@ -47,7 +47,7 @@ Status check_paged_file(const Options& options) {
 }
 
 std::string export_node_database(const Options& options, Paging paging) {
-  const base::Path path = base::locate_database(vfs::without_links(options.database));
+  const base::Path path = base::locate_database(codec::without_links(options.database));
   const std::string directory = node_directory_of(options);
   std::string store;
   if (paging != Paging::kOff) {
@@ -67,7 +67,7 @@ std::string export_node_database(const Options& options, Paging paging) {
 }
 
 bool export_program_database(const Options& options, Paging paging) {
-  const base::Path path = base::locate_database(vfs::without_links(options.database));
+  const base::Path path = base::locate_database(codec::without_links(options.database));
   const bool is_plain = paging == Paging::kRequired ||
                         (paging == Paging::kPreferred &&
                          codec::read_paged_list(path.directory, options.single->name).contains(path.name));

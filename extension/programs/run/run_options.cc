@@ -9,15 +9,15 @@
 #include "codec/base/io/database_path.h"
 #include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
+#include "codec/options/parameter_values.h"
+#include "codec/options/parameters.h"
+#include "codec/options/path_values.h"
+#include "codec/options/similar_names.h"
 #include "extension/archive/settings/settings.h"
 #include "extension/programs/common/command_line.h"
 #include "extension/programs/common/node_place.h"
 #include "extension/programs/common/parameter_options.h"
 #include "extension/programs/files/tree/pattern_advice.h"
-#include "vfs/options/parameter_names.h"
-#include "vfs/options/parameter_values.h"
-#include "vfs/options/path_values.h"
-#include "vfs/options/similar_names.h"
 
 namespace dqlite::launcher {
 namespace {
@@ -29,7 +29,7 @@ using Words = std::vector<std::string>;
 // Returns the name of the option that `word` is, or is without its hyphens: `join` for `--join=db1` and `join=db1`.
 std::string option_name_in(const std::string& word, const CommandSyntax& syntax) {
   const size_t begin = std::min(word.find_first_not_of('-'), word.size());
-  std::string name = vfs::lower_case(word.substr(begin, word.find('=') - begin));
+  std::string name = codec::lower_case(word.substr(begin, word.find('=') - begin));
   if (name.starts_with("dqlite_")) name.erase(0, name.find('_') + 1);
   std::ranges::replace(name, '-', '_');
   return std::ranges::count(syntax.options, name) + std::ranges::count(syntax.flags, name) != 0 ? name : "";
@@ -38,12 +38,12 @@ std::string option_name_in(const std::string& word, const CommandSyntax& syntax)
 std::string advice_on_option(const std::string& typed, const CommandSyntax& syntax) {
   std::vector<std::string_view> names = syntax.options;
   names.insert(names.end(), syntax.flags.begin(), syntax.flags.end());
-  std::string name = vfs::lower_case(typed.substr(std::min(typed.find_first_not_of('-'), typed.size())));
+  std::string name = codec::lower_case(typed.substr(std::min(typed.find_first_not_of('-'), typed.size())));
   std::ranges::replace(name, '-', '_');
   if (name == "db" || name == "d") name = "database";
-  const auto distance = [&name](std::string_view known) { return vfs::edit_distance(name, known); };
+  const auto distance = [&name](std::string_view known) { return codec::edit_distance(name, known); };
   std::string_view meant = std::ranges::min(names, {}, distance);
-  if (distance(meant) > std::min<size_t>(2, name.size() / 3)) meant = vfs::nearest_parameter(name);
+  if (distance(meant) > std::min<size_t>(2, name.size() / 3)) meant = codec::nearest_parameter(name);
   std::string list;
   for (const std::string_view each : names) {
     if (list.find(option_text(each) + ",") == std::string::npos) base::append_item(list, option_text(each));
@@ -82,12 +82,12 @@ std::string advice_on_program(const Words& before, const Words& program, const C
 }
 
 // Without `--`, an option after the program may be meant for dqlite-run. Many programs have a --listen or a --tls of their own.
-void warn_of_late_options(const CommandSyntax& syntax, const vfs::Settings& inherited, Options& options) {
+void warn_of_late_options(const CommandSyntax& syntax, const codec::Settings& inherited, Options& options) {
   for (const std::string& word : options.program) {
     const std::string name = word.starts_with("--") ? option_name_in(word, syntax) : "";
     const bool is_late_single = name == "single" && !options.single;
     if (name != "listen" && name != "join" && name != "tls" && name != "archive" && !is_late_single) continue;
-    if (inherited.contains(name) || options.variables.contains(vfs::variable_of(name))) continue;
+    if (inherited.contains(name) || options.variables.contains(codec::variable_of(name))) continue;
     options.warnings.push_back(option_text(name) + " follows the program, so it is passed to " +
                                options.program[0] +
                                "; put the options of dqlite-run first, and -- before the program");
@@ -104,10 +104,10 @@ Status set_database(const std::string& typed, const char* origin, Options& optio
         Code::kInvalid,
         "no database was specified; name it before the program, as in: dqlite-run --database /path/to/app.db -- PROGRAM"};
   }
-  const Result<std::string> absolute = vfs::absolute_database_path(typed);
+  const Result<std::string> absolute = codec::absolute_database_path(typed);
   if (!absolute) return absolute.status().in(origin);
-  const std::filesystem::path path = vfs::without_links(*absolute);
-  if (Status usable = vfs::check_directory_of(path); !usable) return usable.in(origin);
+  const std::filesystem::path path = codec::without_links(*absolute);
+  if (Status usable = codec::check_directory_of(path); !usable) return usable.in(origin);
   options.database = *absolute;
   return Status::ok();
 }
@@ -115,29 +115,30 @@ Status set_database(const std::string& typed, const char* origin, Options& optio
 Status make_paths_absolute(Options& options) {
   // The program may change its directory before it opens the database.
   if (const auto tls = options.variables.find("DQLITE_TLS"); tls != options.variables.end()) {
-    const Result<std::string> path = vfs::key_path_of(tls->second);
+    const Result<std::string> path = codec::key_path_of(tls->second);
     if (!path) return path.status().in("--tls");
     if (!path->empty()) tls->second = *path;
   }
   for (const std::string_view name : {"archive", "restore_from"}) {
-    const auto archive = options.variables.find(vfs::variable_of(name));
+    const auto archive = options.variables.find(codec::variable_of(name));
     if (archive == options.variables.end()) continue;
-    const Result<std::string> location = vfs::archive_location_of(archive->second);
+    const Result<std::string> location = codec::archive_location_of(archive->second);
     if (!location) return location.status().in(option_text(name));
     if (!location->empty()) archive->second = *location;
   }
   return Status::ok();
 }
 
-void choose_log(const vfs::Settings& inherited, Options& options) {
+void choose_log(const codec::Settings& inherited, Options& options) {
   const bool is_option = options.variables.contains("DQLITE_LOG");
   if (!is_option && !inherited.contains("log")) return;
 
   const std::string typed = is_option ? options.variables["DQLITE_LOG"] : inherited.at("log");
-  const std::string destination = vfs::log_destination_of(typed);
+  const std::string destination = codec::log_destination_of(typed);
   if (is_option) options.variables["DQLITE_LOG"] = destination;
 
-  const Status directory = destination.starts_with('/') ? vfs::check_directory_of(destination) : Status::ok();
+  const Status directory =
+      destination.starts_with('/') ? codec::check_directory_of(destination) : Status::ok();
   if (!directory.is_ok())
     options.warnings.push_back((is_option ? "--log " : "DQLITE_LOG=") + typed + ": " + directory.message());
 }
@@ -168,14 +169,14 @@ Status check_address_option(const std::string& name, const std::string& value) {
 }
 
 Status check_variable(const std::string& name, const std::string& value) {
-  const std::string mistake = vfs::mistake_in_value(name, value);
+  const std::string mistake = codec::mistake_in_value(name, value);
   if (mistake.empty()) return Status::ok();
   return {Code::kInvalid,
-          "invalid " + vfs::variable_of(name) + " '" + value + "': " + mistake + vfs::kRenameAdvice};
+          "invalid " + codec::variable_of(name) + " '" + value + "': " + mistake + codec::kRenameAdvice};
 }
 
 // The program may not open its database for a long time, or may hide the error, so it is not started with an invalid value.
-Status check_values(const CommandLine& line, const vfs::Settings& inherited) {
+Status check_values(const CommandLine& line, const codec::Settings& inherited) {
   for (const auto& [name, value] : line.values) {
     DQLITE_TRY(check_parameter_option(name, value));
     DQLITE_TRY(check_address_option(name, value));
@@ -184,15 +185,15 @@ Status check_values(const CommandLine& line, const vfs::Settings& inherited) {
     if (!line.values.contains(name)) DQLITE_TRY(check_variable(name, value));
   }
 
-  const vfs::Settings& source = line.values.contains("archive") ? line.values : inherited;
+  const codec::Settings& source = line.values.contains("archive") ? line.values : inherited;
   const auto archive = source.find("archive");
-  if (archive == source.end() || vfs::means_off(vfs::lower_case(archive->second))) return Status::ok();
+  if (archive == source.end() || codec::means_off(codec::lower_case(archive->second))) return Status::ok();
   return extension::archive::check_variables(inherited);
 }
 
 // A database has the name of its file, so a machine without the link would open another, empty database.
 void warn_of_renaming_link(Options& options) {
-  const std::filesystem::path target = vfs::without_links(options.database);
+  const std::filesystem::path target = codec::without_links(options.database);
   const std::string name = std::filesystem::path(options.database).filename();
   if (!target.has_filename() || target.filename() == name) return;
 
@@ -203,7 +204,7 @@ void warn_of_renaming_link(Options& options) {
 }
 
 // These values are not refused, because the program may create the key, or add a parameter in its URI.
-void warn_of_values(const CommandLine& line, const vfs::Settings& inherited, Options& options) {
+void warn_of_values(const CommandLine& line, const codec::Settings& inherited, Options& options) {
   std::error_code failure;
   const std::string key = line.values.contains("tls") ? options.variables.at("DQLITE_TLS") : "";
   if (key.starts_with('/') && !std::filesystem::exists(key, failure) && !failure) {
@@ -220,13 +221,13 @@ void warn_of_values(const CommandLine& line, const vfs::Settings& inherited, Opt
 }
 
 // An option comes before the environment.
-Status set_variables(const CommandLine& line, const vfs::Settings& inherited, Options& options) {
+Status set_variables(const CommandLine& line, const codec::Settings& inherited, Options& options) {
   DQLITE_TRY(check_values(line, inherited));
 
   std::string given;  // see vfs::source_of
   for (const auto& [name, value] : line.values) {
-    if (std::ranges::count(vfs::kParameterNames, name) == 0) continue;
-    options.variables.emplace(vfs::variable_of(name), value);
+    if (std::ranges::count(codec::kParameterNames, name) == 0) continue;
+    options.variables.emplace(codec::variable_of(name), value);
     base::append_item(given, option_text(name), " ");
   }
   options.variables.emplace("DQLITE_RUN_OPTIONS", given);
@@ -240,11 +241,11 @@ Status set_variables(const CommandLine& line, const vfs::Settings& inherited, Op
 
 // Returns the path as the directory of --files names it. Links below that directory are not followed, because they are files of it.
 Result<std::string> accepted_loss_of(const std::string& typed, const files::Selection& selection) {
-  std::string path = vfs::normal_path(vfs::with_home(typed));
+  std::string path = codec::normal_path(codec::with_home(typed));
   if (path.ends_with('/')) path.pop_back();
 
   for (const files::Root& root : selection.roots()) {
-    for (const std::string& prefix : {root.path + "/", vfs::without_links(root.path + "/").string()}) {
+    for (const std::string& prefix : {root.path + "/", codec::without_links(root.path + "/").string()}) {
       if (!typed.empty() && path.starts_with(prefix)) return root.path + "/" + path.substr(prefix.size());
     }
   }
@@ -255,13 +256,13 @@ Result<std::string> accepted_loss_of(const std::string& typed, const files::Sele
 }
 
 // A stored archive or log would grow with each of its own changes, and a node's key would be replaced by the holder's.
-Status select_files(const vfs::Settings& inherited, Options& options) {
+Status select_files(const codec::Settings& inherited, Options& options) {
   const std::string directory = database_directory_of(options);
   DQLITE_TRY_VALUE(const files::Selection selection,
                    files::Selection::of(options.single->files, options.single->files_exclude, directory));
 
   for (const std::string name : {"archive", "log", "tls"}) {
-    const auto given = options.variables.find(vfs::variable_of(name));
+    const auto given = options.variables.find(codec::variable_of(name));
     std::string path = inherited.contains(name) ? inherited.at(name) : "";
     if (given != options.variables.end()) path = given->second;
     if (!path.starts_with('/') || !selection.contains_path(path)) continue;
@@ -281,7 +282,7 @@ Status select_files(const vfs::Settings& inherited, Options& options) {
   options.files = selection;
 
   const std::vector<ForwardRule>& forward = options.single->forward;
-  const std::filesystem::path file = vfs::without_links(options.database);
+  const std::filesystem::path file = codec::without_links(options.database);
   const auto is_selected = [&](const char* ending) {
     return selection.contains_path(file.string() + ending);
   };
@@ -316,7 +317,7 @@ Status read_unit_options(const CommandLine& line, Options& options) {
 }  // namespace
 
 std::string database_directory_of(const Options& options) {
-  return base::locate_database(vfs::without_links(options.database)).directory;
+  return base::locate_database(codec::without_links(options.database)).directory;
 }
 
 std::string node_directory_of(const Options& options) {
@@ -327,13 +328,13 @@ bool has_separate_node(const Options& options) {
   return node_directory_of(options) != database_directory_of(options);
 }
 
-Result<Options> read_options(const Words& arguments, vfs::Settings inherited) {
+Result<Options> read_options(const Words& arguments, codec::Settings inherited) {
   CommandSyntax syntax{
       .flags = {"serve", "check", "allow_unreplicated", "subdirectories", "import", "single", "unit"},
       .options = {"database", "node_directory"},
       .stops_at_first_word = true,
       .repeatable = {std::begin(kRepeatableOptionNames), std::end(kRepeatableOptionNames)}};
-  syntax.options.insert(syntax.options.end(), vfs::kParameterNames.begin(), vfs::kParameterNames.end());
+  syntax.options.insert(syntax.options.end(), codec::kParameterNames.begin(), codec::kParameterNames.end());
   syntax.flags.insert(syntax.flags.end(), std::begin(kSingleFlagNames), std::end(kSingleFlagNames));
   syntax.options.insert(syntax.options.end(), std::begin(kSingleOptionNames), std::end(kSingleOptionNames));
   syntax.options.insert(syntax.options.end(), {"if_active", "while_active"});
@@ -377,7 +378,7 @@ Result<Options> read_options(const Words& arguments, vfs::Settings inherited) {
     return options;
   }
   if (line.values.contains("node_directory") || inherited.contains("node_directory")) {
-    const vfs::Settings& source = line.values.contains("node_directory") ? line.values : inherited;
+    const codec::Settings& source = line.values.contains("node_directory") ? line.values : inherited;
     DQLITE_TRY_VALUE(options.node_directory, node_directory_path(source.at("node_directory")));
   }
   if (options.single && !options.single->files.empty()) DQLITE_TRY(select_files(inherited, options));

@@ -7,10 +7,10 @@
 #include <vector>
 
 #include "codec/base/status.h"
+#include "codec/options/settings.h"
 #include "extension/programs/files/tree/selection.h"
 #include "extension/programs/run/single/single_options.h"
 #include "extension/programs/run/unit/unit_description.h"
-#include "vfs/options/settings.h"
 
 namespace dqlite::launcher {
 
@@ -52,6 +52,6 @@ std::string node_directory_of(const Options& options);
 bool has_separate_node(const Options& options);
 
 // Reads `--name value` and `--name=value` up to `--` or the first word that is no option, which is the program.
-Result<Options> read_options(const std::vector<std::string>& arguments, vfs::Settings inherited);
+Result<Options> read_options(const std::vector<std::string>& arguments, codec::Settings inherited);
 
 }  // namespace dqlite::launcher

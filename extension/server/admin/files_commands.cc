@@ -6,8 +6,8 @@
 #include "codec/checksum.h"
 #include "codec/fields.h"
 #include "codec/node/paged_databases.h"
+#include "codec/options/path_values.h"
 #include "extension/node/file_stores.h"
-#include "vfs/options/path_values.h"
 
 namespace dqlite::extension {
 namespace {
@@ -50,9 +50,9 @@ std::vector<std::string> tls_paths(LocalNode& node) {
   const std::string path = node.settings().security.path();
   if (path.empty()) return {};
   if (std::error_code ignored; !std::filesystem::is_directory(path, ignored))
-    return {vfs::resolved_path(path)};
+    return {codec::resolved_path(path)};
 
-  return {vfs::resolved_path(path + "/tls.key"), vfs::resolved_path(path + "/tls.crt")};
+  return {codec::resolved_path(path + "/tls.key"), codec::resolved_path(path + "/tls.crt")};
 }
 
 // Returns the files that a launcher before 0.25 must take for databases, so that it neither stores nor deletes them.

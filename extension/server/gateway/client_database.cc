@@ -11,8 +11,8 @@
 #include "codec/base/clock.h"
 #include "codec/base/io/database_path.h"
 #include "codec/command.h"
+#include "codec/options/path_values.h"
 #include "extension/node/file_stores.h"
-#include "vfs/options/path_values.h"
 #include "vfs/sqlite/sqlite_handle.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
@@ -59,7 +59,7 @@ std::string mistake_in_name(const std::string& directory, const std::string& nam
   if (codec::is_in_subdirectory(name) && !base::includes_subdirectories(directory))
     return "expected a file name without a path, because the node does not have subdirectories=1";
   if (!codec::is_database_name(name)) return codec::kDatabaseNameRule;
-  const base::Path path = base::locate_database(vfs::without_links(directory + "/" + name));
+  const base::Path path = base::locate_database(codec::without_links(directory + "/" + name));
   if (path.directory == directory && codec::is_database_name(path.name)) return "";
   return "expected a file of this node, not a directory, a file of another node, or a symbolic link to another place";
 }
@@ -124,7 +124,7 @@ Failure ClientDatabase::open(const ClientRequest& request) {
     return ClientFailure{SQLITE_CANTOPEN,
                          "cannot open the database: the node's directory was deleted or moved"};
 
-  name_ = base::locate_database(vfs::without_links(directory_ + "/" + std::string(request.text))).name;
+  name_ = base::locate_database(codec::without_links(directory_ + "/" + std::string(request.text))).name;
   if (Failure failure = check_access()) return failure;
 
   const bool only_reads = socket_.rights() == raft::tls::Rights::kReader;

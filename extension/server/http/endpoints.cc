@@ -7,12 +7,12 @@
 
 #include "codec/base/text/lists.h"
 #include "codec/base/text/utf8.h"
+#include "codec/options/parameters.h"
 #include "extension/node/health/node_condition.h"
 #include "extension/node/json_text.h"
 #include "extension/server/admin/lock_commands.h"
 #include "extension/server/admin/table_rows.h"
 #include "extension/server/http/reports.h"
-#include "vfs/options/parameter_names.h"
 
 namespace dqlite::extension::http {
 namespace {
@@ -28,7 +28,7 @@ std::optional<uint64_t> parse_bytes(const std::string& text) {
   constexpr std::string_view kUnits[] = {"b", "kb", "mb", "gb", "tb"};
   uint64_t count = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), count);
-  const std::string unit = vfs::lower_case(std::string(end, text.data() + text.size()));
+  const std::string unit = codec::lower_case(std::string(end, text.data() + text.size()));
   const auto* found = unit.empty() ? kUnits : std::find(std::begin(kUnits), std::end(kUnits), unit);
   if (error != std::errc() || found == std::end(kUnits)) return std::nullopt;
   const auto shift = static_cast<unsigned>(10 * (found - kUnits));

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "vfs/options/parameter_names.h"
+#include "codec/options/parameters.h"
 
 namespace dqlite::extension::http {
 namespace {
@@ -65,8 +65,8 @@ std::optional<Request> parse_head(std::string_view input) {
   if (request.path.empty()) request.path = "/";
   request.query = target;
   while (!(line = take_line(input)).empty()) {
-    if (vfs::lower_case(std::string(take_until(line, ':'))) == "accept")
-      request.accept += vfs::lower_case(std::string(line));
+    if (codec::lower_case(std::string(take_until(line, ':'))) == "accept")
+      request.accept += codec::lower_case(std::string(line));
   }
   return request;
 }

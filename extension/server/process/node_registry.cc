@@ -27,6 +27,7 @@
 #include "codec/base/text/quoting.h"
 #include "codec/base/threads/memory_retry.h"
 #include "codec/base/threads/thread.h"
+#include "codec/options/ctl_timeout.h"
 #include "codec/separate_node.h"
 #include "extension/node/start/backoff.h"
 #include "extension/node/start/node_start.h"
@@ -38,7 +39,6 @@
 #include "raft/log/directory_lock.h"
 #include "raft/log/identity.h"
 #include "vfs/file/directory_tree.h"
-#include "vfs/options/ctl_timeout.h"
 #include "vfs/os/launcher.h"
 #include "vfs/replica/node_permissions.h"
 
@@ -210,7 +210,8 @@ Result<vfs::OpenedNode> NodeRegistry::open(const vfs::OpenRequest& request, bool
       brings_file_to_cluster(request))
     watch_interrupt();
 
-  const Deadline deadline = vfs::kCtlTimeout ? Clock::now() + vfs::kCtlTimeout->duration : Deadline::max();
+  const Deadline deadline =
+      codec::kCtlTimeout ? Clock::now() + codec::kCtlTimeout->duration : Deadline::max();
   std::set<std::string> reported;
   bool is_first_loss = true;  // the host may end before it has said that the open waits
   for (Backoff backoff;; backoff.pause(Deadline::max())) {
@@ -396,7 +397,7 @@ Result<NodeServer*> NodeRegistry::start(NodeEntry& entry, const vfs::OpenParamet
 
   // A node remembers its parameters, and the timeout of dqlite-ctl is not meant for the application.
   vfs::OpenParameters of_node = parameters;
-  if (vfs::kCtlTimeout) of_node.timeout_ms.reset();
+  if (codec::kCtlTimeout) of_node.timeout_ms.reset();
   DQLITE_TRY_VALUE(
       std::unique_ptr<NodeServer> started,
       NodeServer::open(entry.directory(), of_node, caller,

@@ -4,11 +4,11 @@
 
 #include "codec/base/io/node_names.h"
 #include "codec/command.h"
+#include "codec/options/ctl_timeout.h"
 #include "codec/sharing.h"
 #include "extension/node/node_archive.h"
 #include "extension/server/gateway/gateway.h"
 #include "extension/server/sharing/remote_call.h"
-#include "vfs/options/ctl_timeout.h"
 
 namespace dqlite::extension {
 namespace {
@@ -90,7 +90,7 @@ Result<HostSettings> open_at_host(vfs::GuestNode& guest, const vfs::OpenRequest&
   if (parameters.timeout_ms) call.timeout_ms.push_back(static_cast<uint32_t>(*parameters.timeout_ms));
   if (parameters.tls) call.tls.push_back(*parameters.tls);
   call.fence = request.fence;
-  call.only_attaches = vfs::kCtlTimeout && call.name == vfs::kNodeOnly ? 1 : 0;
+  call.only_attaches = codec::kCtlTimeout && call.name == vfs::kNodeOnly ? 1 : 0;
   call.is_read_only = request.is_read_only ? 1 : 0;
   call.is_standby = parameters.is_standby ? 1 : 0;
   if (parameters.remove_after_ms) call.remove_after_ms.push_back(*parameters.remove_after_ms);

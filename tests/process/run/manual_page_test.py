@@ -28,7 +28,7 @@ class DqliteRunPageTest(LaunchingTest):
     def setUp(self):
         super().setUp()
         # The reference lists these, and the page says that each is an option and a variable.
-        names = (REPOSITORY / "vfs" / "options" / "parameter_names.h").read_text().split("kParameterNames")[1].split(";")[0]
+        names = (REPOSITORY / "codec" / "options" / "parameters.h").read_text().split("kParameterNames")[1].split(";")[0]
         self.parameters = {"DQLITE_" + name.upper() for name in re.findall(r'"([a-z_]+)"', names)}
 
     def test_the_options_are_those_of_the_usage(self):

@@ -1,16 +1,17 @@
 // Variables and values as env files, YAML and Windows editors leave them.
-#include "vfs/options/settings.h"
+#include "codec/options/settings.h"
 
 #include <fstream>
 
+#include "codec/options/path_values.h"
 #include "tests/vfs/fixture.h"
-#include "vfs/options/path_values.h"
 
 using namespace dqlite;
 using namespace dqlite::vfs;
 
-TEST_GROUP(Settings){static Settings read(std::vector<const char*> variables){variables.push_back(nullptr);
-return settings_in(variables.data());
+TEST_GROUP(Settings){
+    static codec::Settings read(std::vector<const char*> variables){variables.push_back(nullptr);
+return codec::settings_in(variables.data());
 }
 }
 ;
@@ -18,16 +19,16 @@ return settings_in(variables.data());
 TEST(Settings, white_space_and_quotes_around_a_value_are_dropped) {
   for (const char* typed :
        {"a b", " a b\r\n", "\"a b\"\r", "' a b '", "\"'a b'\"", "\u201ca b\u201d", "\ufeffa b\u00a0"})
-    STRCMP_EQUAL("a b", clean_value(typed).c_str());
+    STRCMP_EQUAL("a b", codec::clean_value(typed).c_str());
   for (const char* typed : {"", "\"", "'a", "a'", "'a','b'", "it's"})
-    STRCMP_EQUAL(typed, clean_value(typed).c_str());
+    STRCMP_EQUAL(typed, codec::clean_value(typed).c_str());
 }
 
 TEST(Settings, a_variable_counts_as_an_env_file_has_it) {
   for (const char* variable :
        {"DQLITE_JOIN=db1\r", "\ufeffDQLITE_JOIN=db1", "DQLITE_JOIN = db1", "export DQLITE_JOIN='db1'",
         "dqlite_join=db1", "DQLITE_JOIN=\"db1\"  # the first machine"}) {
-    CHECK_TEXT((Settings{{"join", "db1"}}) == read({"PATH=/bin", variable}), variable);
+    CHECK_TEXT((codec::Settings{{"join", "db1"}}) == read({"PATH=/bin", variable}), variable);
   }
 }
 
@@ -38,15 +39,15 @@ TEST(Settings, an_empty_variable_counts_as_none) {
 
 TEST(Settings, a_log_value_that_is_not_meant_as_a_path_names_no_file) {
   for (const char* typed : {"debug", "INFO", "3", "json", "${LOG}", "udp://db1:514"})
-    STRCMP_CONTAINS("use stderr", mistake_in_log(typed).c_str());
-  STRCMP_CONTAINS("./none", mistake_in_log("none").c_str());
+    STRCMP_CONTAINS("use stderr", codec::mistake_in_log(typed).c_str());
+  STRCMP_CONTAINS("./none", codec::mistake_in_log("none").c_str());
   for (const char* typed : {"", "1", "0", "true", "stderr", "syslog", "./debug", "events", "/var/log/$a.log"})
-    STRCMP_EQUAL("", mistake_in_log(typed).c_str());
-  STRCMP_CONTAINS("/debug", log_destination_of("./debug").c_str());
+    STRCMP_EQUAL("", codec::mistake_in_log(typed).c_str());
+  STRCMP_CONTAINS("/debug", codec::log_destination_of("./debug").c_str());
 }
 
 TEST(Settings, the_exact_name_comes_first) {
-  CHECK((Settings{{"join", "db2"}}) ==
+  CHECK((codec::Settings{{"join", "db2"}}) ==
         read({"DQLITE_JOIN =db1", "DQLITE_JOIN=db2", "dqlite_url=a", "DQLITE_URL="}));
 }
 
@@ -68,7 +69,7 @@ TEST(Settings, a_database_that_is_no_path_is_refused_with_the_cause) {
                                    {"\"/app.db", "quote"},
                                    {"/app.db\nDQLITE_URL=a", "control character"}};
   for (const auto& [typed, cause] : causes)
-    STRCMP_CONTAINS(cause, absolute_database_path(typed).status().message().c_str());
+    STRCMP_CONTAINS(cause, codec::absolute_database_path(typed).status().message().c_str());
 }
 
 TEST(Settings, a_path_that_exists_is_taken_as_it_is) {
@@ -77,5 +78,5 @@ TEST(Settings, a_path_that_exists_is_taken_as_it_is) {
   std::filesystem::create_directory(odd);
   std::ofstream(odd + "/c #1.db").put('x');
   for (const std::string& typed : {odd, odd + "/new.db", odd + "/c #1.db"})
-    STRCMP_EQUAL(typed.c_str(), absolute_database_path(typed)->c_str());
+    STRCMP_EQUAL(typed.c_str(), codec::absolute_database_path(typed)->c_str());
 }

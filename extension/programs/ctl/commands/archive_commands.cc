@@ -6,17 +6,17 @@
 
 #include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
+#include "codec/options/amounts.h"
 #include "extension/archive/settings/utc_time.h"
 #include "extension/programs/ctl/subcommand.h"
 #include "extension/programs/ctl/terminal/terminal.h"
 #include "extension/programs/ctl/terminal/wording.h"
-#include "vfs/options/amounts.h"
 
 namespace dqlite::ctl {
 namespace {
 
 constexpr int kLargestAmount = std::numeric_limits<int>::max();
-constexpr vfs::Unit kRowUnits[] = {{"", 1}};
+constexpr codec::Unit kRowUnits[] = {{"", 1}};
 
 // An archive has a folder for each cluster, which is named after its ID (extension/archive/format.h).
 Status check_archive_root(const std::string& archive) {
@@ -74,7 +74,7 @@ Result<Table> query_archive(Target& target, Target::Database which, const std::s
 // Returns the time for an age such as 1h, and any other moment as it is.
 std::string resolved(const std::string& moment) {
   namespace archive = extension::archive;
-  const std::optional<std::chrono::seconds> age = archive::parse_age(vfs::lower_case(moment));
+  const std::optional<std::chrono::seconds> age = archive::parse_age(codec::lower_case(moment));
   return age ? archive::time_text(archive::utc_now() - *age) + " UTC" : moment;
 }
 
@@ -169,7 +169,7 @@ Status prune_archive(const Invocation& invocation) {
 
 Status run_archive(const Invocation& invocation) {
   const std::vector<std::string>& words = invocation.arguments;
-  const std::string action = words.empty() ? "check" : vfs::lower_case(words[0]);
+  const std::string action = words.empty() ? "check" : codec::lower_case(words[0]);
   const std::vector<std::string> actions = {"check", "list", "base", "prune", "choose"};
   if (std::ranges::count(actions, action) == 0)
     return {Code::kInvalid, "unknown action '" + one_line(words[0]) + "'; " +
@@ -190,13 +190,13 @@ Status run_archive(const Invocation& invocation) {
 }
 
 Status show_history(const Invocation& invocation) {
-  const std::string most = vfs::lower_case(invocation.option("most"));
+  const std::string most = codec::lower_case(invocation.option("most"));
   if (!most.empty() && most != "deleted" && most != "updated" && most != "inserted")
     return {Code::kInvalid,
             "invalid --most '" + most + "'; " + suggestion(most, {"deleted", "updated", "inserted"})};
   const std::string typed_limit =
       invocation.option("limit", most.empty() ? std::to_string(kLargestAmount) : "10");
-  const std::optional<int> limit = vfs::amount_of(typed_limit, 1, kLargestAmount, kRowUnits);
+  const std::optional<int> limit = codec::amount_of(typed_limit, 1, kLargestAmount, kRowUnits);
   if (!limit) return {Code::kInvalid, "invalid --limit '" + typed_limit + "': expected a number of rows"};
   DQLITE_TRY(invocation.target.check_not_paged());
   const std::string since = resolved(invocation.option("since", "1h"));
@@ -227,7 +227,7 @@ Result<Table> write_past_state(Target& target, const std::string& moment, const 
 }
 
 Status restore_moment(const Invocation& invocation) {
-  const std::string path = vfs::with_home(invocation.option("to"));
+  const std::string path = codec::with_home(invocation.option("to"));
   if (path.empty() || invocation.option("at").empty() || !invocation.arguments.empty())
     return {Code::kInvalid,
             "a restore from the archive writes a new file; give --at MOMENT and --to FILE, and no argument"};

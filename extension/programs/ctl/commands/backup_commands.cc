@@ -51,7 +51,7 @@ Status back_up_all(const Invocation& invocation) {
   if (!target.location().is_local())
     return {Code::kInvalid,
             "'backup --all' does not work with --node; run it on a machine of the cluster, with --database"};
-  const std::string path = vfs::with_home(invocation.arguments[0]);
+  const std::string path = codec::with_home(invocation.arguments[0]);
   if (path == "-" || path.find_first_not_of('/') == std::string::npos || path.starts_with("file:"))
     return {Code::kRefused, "cannot write the backup to '" + path +
                                 "': expected the path of a new directory, such as /backup/monday"};

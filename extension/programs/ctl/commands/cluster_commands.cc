@@ -42,7 +42,7 @@ Result<std::string> member_literal(const std::string& member) {
 }
 
 std::string typed_member(const Invocation& invocation) {
-  std::string member = vfs::clean_value(invocation.arguments[0]);
+  std::string member = codec::clean_value(invocation.arguments[0]);
   if (const size_t scheme = member.find("://"); scheme != std::string::npos) member.erase(0, scheme + 3);
   return looks_like_address(member) ? member.substr(0, member.find('/')) : member;
 }
@@ -174,9 +174,9 @@ Result<Table> change_member(Target& target, const std::string& function, const s
 Result<std::string> typed_role(const Invocation& invocation) {
   const std::vector<std::string> roles = {"voter", "standby", "spare"};
   const std::vector<std::string>& words = invocation.arguments;
-  std::string role = vfs::lower_case(vfs::clean_value(words[1]));
+  std::string role = codec::lower_case(codec::clean_value(words[1]));
   if (std::ranges::count(roles, role) != 0) return role;
-  const bool is_swapped = std::ranges::count(roles, vfs::lower_case(words[0])) != 0;
+  const bool is_swapped = std::ranges::count(roles, codec::lower_case(words[0])) != 0;
   return Status(Code::kInvalid, "unknown role '" + words[1] + "'; " +
                                     (is_swapped ? "the member comes first: did you mean 'role " +
                                                       base::shell_word(words[1]) + " " + words[0] + "'?"

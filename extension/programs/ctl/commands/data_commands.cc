@@ -106,7 +106,7 @@ Status create_key(const Invocation& invocation) {
   SqlConnection::Parameters parameters = {path};
   if (client != invocation.line.values.end()) {
     const std::string& name = client->second;
-    if (name.empty() || name.find('/') != std::string::npos || vfs::lower_case(name) == "read")
+    if (name.empty() || name.find('/') != std::string::npos || codec::lower_case(name) == "read")
       return {Code::kInvalid,
               "invalid --client '" + name + "': expected a name for the client, such as report"};
     DQLITE_TRY(invocation.target.reach_node());

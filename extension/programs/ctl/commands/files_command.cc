@@ -9,6 +9,7 @@
 #include "codec/base/io/database_path.h"
 #include "codec/base/io/node_files.h"
 #include "codec/file_store.h"
+#include "codec/options/path_values.h"
 #include "extension/archive/settings/utc_time.h"
 #include "extension/programs/ctl/commands/files_orders.h"
 #include "extension/programs/ctl/commands/local_files.h"
@@ -19,7 +20,6 @@
 #include "extension/programs/files/local/placement.h"
 #include "extension/programs/files/store/marks.h"
 #include "extension/programs/files/tree/selection.h"
-#include "vfs/options/path_values.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -38,7 +38,7 @@ Result<files::SqlDatabase> open_store(const Invocation& invocation, const std::s
                                       Staleness staleness, SpoolFile& spool) {
   Target& target = invocation.target;
   std::error_code ignored;
-  if (std::string backup = vfs::with_home(invocation.option("backup")); !backup.empty()) {
+  if (std::string backup = codec::with_home(invocation.option("backup")); !backup.empty()) {
     if (std::filesystem::is_directory(backup, ignored)) backup += "/" + name;
     if (!base::has_sqlite_header(backup)) return no_stored_files(backup);
     return files::SqlDatabase::open(backup, "vfs=unix&mode=ro&immutable=1");
@@ -135,7 +135,7 @@ Result<files::Directory> new_directory(const std::string& path) {
 }
 
 Status extract_entries(const Invocation& invocation, files::Store& store, const StoredEntries& entries) {
-  const std::string path = vfs::with_home(invocation.arguments[1]);
+  const std::string path = codec::with_home(invocation.arguments[1]);
   DQLITE_TRY_VALUE(const files::Directory directory, new_directory(path));
 
   uint64_t bytes = 0;
@@ -202,7 +202,7 @@ Status extract_database(const Invocation& invocation, const std::string& store_n
   const Location location = invocation.target.location();
   const auto is_chosen = [&location](const std::string& key) {
     const std::filesystem::path& origin = location.database_directory();
-    return vfs::without_links(origin / key) == origin / location.database;
+    return codec::without_links(origin / key) == origin / location.database;
   };
   const base::Path file = base::split_path(path);
   DQLITE_TRY_VALUE(const files::Directory directory, files::Directory::open(file.directory));

@@ -11,10 +11,10 @@
 #include "codec/base/io/posix_io.h"
 #include "codec/base/text/lists.h"
 #include "codec/file_store.h"
+#include "codec/options/path_values.h"
 #include "codec/unprotected_path_text.h"
 #include "extension/programs/files/store/marks.h"
 #include "extension/programs/files/tree/directory.h"
-#include "vfs/options/path_values.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -64,7 +64,7 @@ Status choose_despite_marks(const Invocation& invocation, const std::string& loc
 
 // Returns the keys of the marks at or below a path. Paths that are marked later need their own order. The path may also be given as in `files list`.
 std::set<std::string> keys_for(const std::string& typed, const files::Marks& marks) {
-  std::string path = vfs::normal_path(vfs::with_home(typed));
+  std::string path = codec::normal_path(codec::with_home(typed));
   path.erase(path.find_last_not_of('/') + 1);
 
   std::set<std::string> keys;

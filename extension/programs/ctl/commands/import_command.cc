@@ -4,10 +4,10 @@
 #include <iostream>
 
 #include "codec/base/io/database_path.h"
+#include "codec/options/path_values.h"
 #include "extension/node/advice/advice.h"
 #include "extension/programs/ctl/subcommand.h"
 #include "extension/programs/ctl/terminal/terminal.h"
-#include "vfs/options/path_values.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -16,7 +16,7 @@ namespace {
 Result<std::string> name_to_import(const Location& location, const std::string& typed) {
   std::error_code failure;
   std::filesystem::path path = std::filesystem::canonical(location.directory / typed, failure);
-  if (failure) path = std::filesystem::canonical(vfs::with_home(typed), failure);
+  if (failure) path = std::filesystem::canonical(codec::with_home(typed), failure);
   if (failure || !std::filesystem::is_regular_file(path, failure))
     return Status(Code::kNotFound,
                   "cannot import " + typed + ": there is no such file in " + location.directory.string());

@@ -323,7 +323,7 @@ Status restore(const Invocation& invocation) {
       invocation.line.values.contains("archive"))
     return {Code::kInvalid, "wrong number of arguments; give either FILE, or --at MOMENT and --to FILE"};
   Target& target = invocation.target;
-  const std::string path = vfs::with_home(invocation.arguments[0]);
+  const std::string path = codec::with_home(invocation.arguments[0]);
   DQLITE_TRY(target.check_not_paged());
   target.lift_transaction_limit();  // the copy cannot be split, and the operator confirms its size
   Result<Backup> backup = prepare_restore(invocation, path);

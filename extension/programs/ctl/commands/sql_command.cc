@@ -69,7 +69,7 @@ Result<std::string> statements_of(const Invocation& invocation) {
   if (stop_signal() != 0) return Status(Code::kRefused, "interrupted; nothing was run");
   DQLITE_TRY(input);
 
-  const std::string_view sql = vfs::trimmed(*input);
+  const std::string_view sql = codec::trimmed(*input);
   if (sql.empty()) return Status(Code::kInvalid, "no SQL statement was given");
   if (is_argument && sql.ends_with(".sql") && sql.find(' ') == std::string::npos)
     return Status(Code::kInvalid, "'" + std::string(sql) +

@@ -7,11 +7,11 @@
 #include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
 #include "codec/base/text/url_secrets.h"
+#include "codec/options/path_values.h"
 #include "codec/separate_node.h"
 #include "extension/programs/common/node_place.h"
 #include "extension/programs/ctl/setup/setup_files.h"
 #include "extension/programs/ctl/terminal/wording.h"
-#include "vfs/options/path_values.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -38,13 +38,13 @@ Result<Location> location_of_path(const std::string& typed) {
   if (looks_like_address(typed) && !is_present(typed.substr(0, typed.find('/'))))
     return Status(Code::kInvalid, "'" + typed + "' is an address, not a path; did you mean --node " +
                                       shell_word(typed) + "?");
-  const Result<std::string> absolute = vfs::absolute_database_path(typed);
+  const Result<std::string> absolute = codec::absolute_database_path(typed);
   if (const std::string path = path_in_uri(typed);
-      !absolute && path != typed && vfs::absolute_database_path(path))
+      !absolute && path != typed && codec::absolute_database_path(path))
     return Status(Code::kInvalid, "invalid --database '" + base::without_secrets(typed) +
                                       "': it is a URI; did you mean --database " + shell_word(path) + "?");
   DQLITE_TRY(absolute);
-  const std::filesystem::path path = vfs::without_links(*absolute);
+  const std::filesystem::path path = codec::without_links(*absolute);
   // The node's own folder stands for the node.
   if (const size_t own = base::find_node_directory(path); own != std::string::npos)
     return Location{.directory = path.string().substr(0, std::max<size_t>(own, 1))};
@@ -89,7 +89,7 @@ Result<Location> remote_location(const std::string& typed, const std::string& tl
     return Status(Code::kInvalid, "'" + typed + "' is not an address; expected HOST:PORT or HOST:PORT/NAME");
   if (slash != std::string::npos)
     location.database = base::join(base::parts_of(typed.substr(slash), "/"), "/");
-  const Result<std::string> key = tls.empty() ? std::string() : vfs::key_path_of(tls);
+  const Result<std::string> key = tls.empty() ? std::string() : codec::key_path_of(tls);
   if (!key) return key.status().in("--tls");
   location.key = *key;
   return location;
@@ -103,7 +103,7 @@ std::string value_in(const std::map<std::string, std::string>& values, const std
 // Returns the location of `database`, which may be empty, on the node of --node-directory, its variable or a setup.
 // Only the option overrides a node beside the database, because the variable may be meant for another service.
 Result<Location> local_location(const std::string& database, const launcher::CommandLine& line,
-                                const vfs::Settings& variables) {
+                                const codec::Settings& variables) {
   DQLITE_TRY_VALUE(Location location, database.empty() ? Location{} : location_of_path(database));
   const bool is_option = line.values.contains("node_directory");
   if (!is_option && location.is_local() && base::has_node(location.directory)) return location;
@@ -193,7 +193,7 @@ Status no_node_in(const Location& location) {
               (meant.empty() ? "check the path, or start the application" : "did you mean " + meant + "?")};
 }
 
-Result<Location> read_location(const launcher::CommandLine& line, const vfs::Settings& variables) {
+Result<Location> read_location(const launcher::CommandLine& line, const codec::Settings& variables) {
   for (const char* name : {"database", "node_directory"}) {
     if (line.values.contains(name) && line.values.contains("node"))
       return Status(Code::kInvalid,
@@ -218,7 +218,7 @@ Result<Location> read_location(const launcher::CommandLine& line, const vfs::Set
       "on any machine");
 }
 
-Result<Location> read_archive_location(const launcher::CommandLine& line, const vfs::Settings& variables) {
+Result<Location> read_archive_location(const launcher::CommandLine& line, const codec::Settings& variables) {
   if (line.values.contains("node"))
     return Status(Code::kInvalid,
                   "reading the archive does not work with --node; give --archive or --database");
@@ -233,12 +233,12 @@ Result<Location> read_archive_location(const launcher::CommandLine& line, const 
       database.empty() && !names_node ? Location{} : local_location(database, line, variables);
   if (!location) return location;
   // Without a node, only the archive can tell whether the folders are part of the name. `./` lets it decide.
-  const std::filesystem::path typed = std::filesystem::path(vfs::with_home(database)).lexically_normal();
+  const std::filesystem::path typed = std::filesystem::path(codec::with_home(database)).lexically_normal();
   if (typed.is_relative() && typed.has_parent_path() && !location->database.empty() &&
       !base::has_node(location->directory))
     location->database = "./" + typed.string();
   if (line.values.contains("archive")) location->directory.clear();
-  if (!vfs::means_off(vfs::lower_case(archive))) location->archive = archive;
+  if (!codec::means_off(codec::lower_case(archive))) location->archive = archive;
   if (location->is_local() || !location->archive.empty()) return location;
   return Status(
       Code::kInvalid,

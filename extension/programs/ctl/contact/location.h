@@ -5,8 +5,8 @@
 #include <string>
 #include <vector>
 
+#include "codec/options/settings.h"
 #include "extension/programs/common/command_line.h"
-#include "vfs/options/settings.h"
 
 namespace dqlite::ctl {
 
@@ -30,9 +30,9 @@ struct Location {
 
 // Reads `--database`, `--node-directory`, `--node` and `--tls`, or else their variables, or else this machine's setup.
 // Returns kInvalid if they name no node.
-Result<Location> read_location(const launcher::CommandLine& line, const vfs::Settings& variables);
+Result<Location> read_location(const launcher::CommandLine& line, const codec::Settings& variables);
 // As `read_location`, for a subcommand that takes `--archive` and not `--node`.
-Result<Location> read_archive_location(const launcher::CommandLine& line, const vfs::Settings& variables);
+Result<Location> read_archive_location(const launcher::CommandLine& line, const codec::Settings& variables);
 
 // True if `word` begins with HOST:PORT or with an IPv4 address.
 bool looks_like_address(const std::string& word);

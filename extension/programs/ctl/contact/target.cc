@@ -13,6 +13,9 @@
 #include "codec/base/text/quoting.h"
 #include "codec/file_store.h"
 #include "codec/node/paged_databases.h"
+#include "codec/options/amounts.h"
+#include "codec/options/ctl_timeout.h"
+#include "codec/options/parameters.h"
 #include "extension/archive/settings/variable_names.h"
 #include "extension/node/json_text.h"
 #include "extension/programs/ctl/contact/contact.h"
@@ -20,9 +23,6 @@
 #include "extension/programs/ctl/terminal/wording.h"
 #include "extension/server/admin/lock_columns.h"
 #include "extension/sql/ctl_functions.h"
-#include "vfs/options/amounts.h"
-#include "vfs/options/ctl_timeout.h"
-#include "vfs/options/parameter_names.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -43,7 +43,8 @@ constexpr const char* kIgnoreSchema = "PRAGMA writable_schema = ON;";
 // meant for the application, and must not refuse an operator's script.
 bool is_kept_setting(const std::string& name, const std::string& value) {
   if (name != "max_transaction") return extension::archive::is_setting_variable(name);
-  return vfs::amount_of(value, vfs::kDefaultTransactionMb, vfs::kHighestTransactionMb, vfs::kMegabytes)
+  return codec::amount_of(value, codec::kDefaultTransactionMb, codec::kHighestTransactionMb,
+                          codec::kMegabytes)
       .has_value();
 }
 
@@ -51,7 +52,7 @@ void prepare_environment(bool may_host, std::optional<int> timeout_ms) {
   std::vector<std::string> names;
   for (char** variable = environ; *variable != nullptr; variable++) {
     const std::string text = *variable;
-    const vfs::Settings setting = vfs::settings_in(std::array<const char*, 2>{*variable, nullptr}.data());
+    const codec::Settings setting = codec::settings_in(std::array<const char*, 2>{*variable, nullptr}.data());
     if (!setting.empty() && !is_kept_setting(setting.begin()->first, setting.begin()->second))
       names.push_back(text.substr(0, text.find('=')));
   }
@@ -60,8 +61,8 @@ void prepare_environment(bool may_host, std::optional<int> timeout_ms) {
   if (!may_host) ::setenv("DQLITE_MAY_HOST", "0", 1);
 
   const std::string contact_ms =
-      std::to_string(std::max(timeout_ms.value_or(vfs::kDefaultCtlTimeoutMs), kShortestContactMs));
-  ::setenv(vfs::kCtlTimeoutVariable, timeout_ms ? contact_ms.c_str() : "0", 1);
+      std::to_string(std::max(timeout_ms.value_or(codec::kDefaultCtlTimeoutMs), kShortestContactMs));
+  ::setenv(codec::kCtlTimeoutVariable, timeout_ms ? contact_ms.c_str() : "0", 1);
   // The default of `recover` is the node's own timeout.
   if (timeout_ms || !may_host) ::setenv("DQLITE_TIMEOUT", contact_ms.c_str(), 1);
 }
@@ -69,7 +70,7 @@ void prepare_environment(bool may_host, std::optional<int> timeout_ms) {
 // Returns the directory for temporary files if none of the usual ones is writable. /dev/shm is small in a container.
 std::string scratch_fallback(const Location& location) {
   const Result<Location> local =
-      location.is_local() ? location : read_location({}, vfs::settings_in(environ));
+      location.is_local() ? location : read_location({}, codec::settings_in(environ));
   if (!local.is_ok() || !base::has_node(local->directory)) return "/dev/shm";
   return local->directory / base::kNodeDirectoryName;
 }
@@ -129,7 +130,7 @@ Result<Target> Target::open(Location location, std::optional<int> timeout_ms, bo
 }
 
 int Target::wait_ms() const {
-  return timeout_ms_.value_or(vfs::kDefaultCtlTimeoutMs);
+  return timeout_ms_.value_or(codec::kDefaultCtlTimeoutMs);
 }
 
 int Target::long_answer_ms() const {
@@ -421,7 +422,7 @@ Status Target::open_chosen(bool is_new) {
 
   std::string uri = file_uri(location_.directory / location_.database) + "?vfs=dqlite";
   uri += "&timeout=" + std::to_string(wait_ms());
-  if (!limits_transactions_) uri += "&max_transaction=" + std::to_string(vfs::kHighestTransactionMb);
+  if (!limits_transactions_) uri += "&max_transaction=" + std::to_string(codec::kHighestTransactionMb);
 
   DQLITE_TRY_VALUE(SqlConnection opened, SqlConnection::open(uri, is_new));
   if (ignores_schema_) DQLITE_TRY(opened.query(kIgnoreSchema));

@@ -14,9 +14,9 @@
 #include "codec/base/io/posix_io.h"
 #include "codec/base/text/quoting.h"
 #include "codec/base/text/utf8.h"
+#include "codec/options/path_values.h"
 #include "extension/programs/ctl/setup/local_processes.h"
 #include "extension/programs/ctl/setup/setup_files.h"
-#include "vfs/options/path_values.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -50,7 +50,7 @@ std::string directory_line(const std::string& path) {
 
 bool is_in_files(const RunOptions& options, const std::string& path) {
   return std::ranges::any_of(options.file_directories(), [&](const std::string& root) {
-    return (path + "/").starts_with(vfs::without_links(root + "/").native());
+    return (path + "/").starts_with(codec::without_links(root + "/").native());
   });
 }
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <csignal>
 
-#include "vfs/options/parameter_names.h"
+#include "codec/options/parameters.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -115,7 +115,7 @@ std::string Service::setting(std::string_view key) const {
 }
 
 bool Service::is_enabled_setting(std::string_view key) const {
-  return vfs::means_on(vfs::lower_case(setting(key)));
+  return codec::means_on(codec::lower_case(setting(key)));
 }
 
 std::string Service::type() const {

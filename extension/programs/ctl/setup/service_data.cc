@@ -10,12 +10,12 @@
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
 #include "codec/base/io/posix_io.h"
+#include "codec/options/path_values.h"
 #include "extension/programs/common/installed_files.h"
 #include "extension/programs/common/rollback_journal.h"
 #include "extension/programs/ctl/setup/local_processes.h"
 #include "extension/programs/ctl/setup/setup_files.h"
 #include "extension/programs/files/store/sql_database.h"
-#include "vfs/options/path_values.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -63,8 +63,9 @@ std::string numbered(const std::string& name, int number) {
 }  // namespace
 
 ServiceData::ServiceData(const RunOptions& options)
-    : selected_(vfs::without_links(options.value("database"))),
-      has_subdirectories_(options.has("subdirectories") && !vfs::means_off(options.value("subdirectories"))),
+    : selected_(codec::without_links(options.value("database"))),
+      has_subdirectories_(options.has("subdirectories") &&
+                          !codec::means_off(options.value("subdirectories"))),
       node_directory_(options.value("node_directory")) {}
 
 std::vector<std::string> ServiceData::files_in_scope() const {

@@ -7,6 +7,7 @@
 #include "codec/base/text/quoting.h"
 #include "codec/base/text/utf8.h"
 #include "codec/cluster_lock.h"
+#include "codec/options/settings.h"
 #include "extension/programs/common/command_line.h"
 #include "extension/programs/ctl/setup/data_layout.h"
 #include "extension/programs/ctl/terminal/standard_streams.h"
@@ -14,7 +15,6 @@
 #include "extension/programs/ctl/terminal/terminal.h"
 #include "extension/programs/ctl/terminal/wording.h"
 #include "extension/programs/run/single/single_options.h"
-#include "vfs/options/settings.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -117,7 +117,7 @@ Result<RunOptions> ask_for(const Choice& choice) {
   const Result<std::string> typed = read_input_line();
   if (!typed.is_ok() || !typed->ends_with('\n')) std::cerr << "\n";
 
-  const std::string answer = typed.is_ok() ? vfs::clean_value(*typed) : "";
+  const std::string answer = typed.is_ok() ? codec::clean_value(*typed) : "";
   if (answer.empty() || stop_signal() != 0)
     return Status(Code::kRefused, "no choice was made; the command was cancelled");
 

@@ -14,7 +14,7 @@
 #include "codec/base/io/file_error.h"
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/posix_io.h"
-#include "vfs/options/path_values.h"
+#include "codec/options/path_values.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -124,7 +124,7 @@ std::optional<Setup> installed_setup(const std::string& unit) {
 
 std::optional<Setup> setup_of_directory(const std::string& directory) {
   for (Setup& setup : installed_setups()) {
-    const std::string beside = vfs::without_links(setup.options.value("database")).parent_path();
+    const std::string beside = codec::without_links(setup.options.value("database")).parent_path();
     if (beside == directory || setup.options.value("node_directory") == directory) return std::move(setup);
   }
   return std::nullopt;

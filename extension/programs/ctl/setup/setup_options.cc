@@ -6,6 +6,7 @@
 #include "codec/base/text/lists.h"
 #include "codec/base/text/utf8.h"
 #include "codec/cluster_lock.h"
+#include "codec/options/path_values.h"
 #include "extension/programs/common/node_place.h"
 #include "extension/programs/common/own_address.h"
 #include "extension/programs/common/parameter_options.h"
@@ -13,7 +14,6 @@
 #include "extension/programs/ctl/terminal/wording.h"
 #include "extension/programs/run/single/single_options.h"
 #include "raft/net/address.h"
-#include "vfs/options/path_values.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -51,7 +51,7 @@ launcher::CommandSyntax setup_syntax() {
   std::ranges::copy(kSetupFlags, std::back_inserter(syntax.flags));
   std::ranges::copy(kRunFlags, std::back_inserter(syntax.flags));
   std::ranges::copy(launcher::kSingleFlagNames, std::back_inserter(syntax.flags));
-  std::ranges::copy(vfs::kParameterNames, std::back_inserter(syntax.options));
+  std::ranges::copy(codec::kParameterNames, std::back_inserter(syntax.options));
   std::ranges::copy(launcher::kSingleOptionNames, std::back_inserter(syntax.options));
 
   std::vector<std::string> names;
@@ -68,19 +68,19 @@ launcher::CommandSyntax setup_syntax() {
 // The units do not run in the operator's working directory.
 Result<std::string> with_absolute_path(const std::string& name, const std::string& value) {
   if (name == "database") {
-    DQLITE_TRY_VALUE(const std::string path, vfs::absolute_database_path(value));
+    DQLITE_TRY_VALUE(const std::string path, codec::absolute_database_path(value));
     std::error_code ignored;
     const bool lacks_slash = !path.ends_with('/') && std::filesystem::is_directory(path, ignored);
-    return vfs::normal_path(path) + (lacks_slash ? "/" : "");
+    return codec::normal_path(path) + (lacks_slash ? "/" : "");
   }
 
   if (name == "node_directory") return launcher::node_directory_path(value);
 
   Result<std::string> path = value;
-  if (name == "tls") path = vfs::key_path_of(value);
-  if (name == "archive" || name == "restore_from") path = vfs::archive_location_of(value);
-  if (name == "files" || name == "accept_loss") path = vfs::normal_path(vfs::with_home(value));
-  if (name == "log") path = vfs::log_destination_of(value);
+  if (name == "tls") path = codec::key_path_of(value);
+  if (name == "archive" || name == "restore_from") path = codec::archive_location_of(value);
+  if (name == "files" || name == "accept_loss") path = codec::normal_path(codec::with_home(value));
+  if (name == "log") path = codec::log_destination_of(value);
   if (path.is_ok() && path->empty()) return std::string("off");
   return path;
 }
@@ -98,7 +98,7 @@ Status add_run_option(const std::string& name, const std::string& typed, RunOpti
     return Status::ok();
   }
 
-  const bool is_switch = vfs::is_switch_word(vfs::lower_case(typed));
+  const bool is_switch = codec::is_switch_word(codec::lower_case(typed));
   if (may_be_off && is_switch)
     return {Code::kInvalid,
             invalid + " '" + typed + "'; to do without it, write " + option_text(name) + " off"};
@@ -121,7 +121,7 @@ Status add_run_option(const std::string& name, const std::string& typed, RunOpti
 Result<std::string> unit_named(const std::string& word) {
   constexpr std::string_view kUnitCharacters =
       "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789:_.-@\\";
-  std::string name = vfs::clean_value(word);
+  std::string name = codec::clean_value(word);
   if (name.empty() || name.find_first_not_of(kUnitCharacters) != std::string::npos ||
       name.find_first_not_of("0123456789.:") == std::string::npos) {
     return Status(
@@ -251,7 +251,7 @@ RunOptions RunOptions::without_single() const {
 RunOptions RunOptions::shared() const {
   return selected([this](const std::string& name) {
     const bool is_address = name == "listen" || name == "http";
-    if (is_address && (value(name).starts_with(':') || vfs::is_switch_word(value(name)))) return true;
+    if (is_address && (value(name).starts_with(':') || codec::is_switch_word(value(name)))) return true;
     return !is_one_of(name, kMachineOptions);
   });
 }

@@ -9,6 +9,7 @@
 #include "codec/base/text/key_text.h"
 #include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
+#include "codec/options/path_values.h"
 #include "extension/programs/common/installed_files.h"
 #include "extension/programs/ctl/setup/drop_in.h"
 #include "extension/programs/ctl/setup/listed_machines.h"
@@ -19,7 +20,6 @@
 #include "extension/programs/ctl/setup/trial.h"
 #include "extension/programs/ctl/terminal/terminal.h"
 #include "extension/programs/ctl/terminal/wording.h"
-#include "vfs/options/path_values.h"
 
 extern "C" {
 #include "extension/programs/common/binaries/program_file.h"
@@ -64,7 +64,7 @@ bool has_options_for_pages(const RunOptions& options) {
 bool must_restore(const RunOptions& options) {
   if (!options.has("restore")) return options.has("restore_from");
 
-  const std::string state = vfs::lower_case(options.value("restore"));
+  const std::string state = codec::lower_case(options.value("restore"));
   return state != "latest" && state != "none";
 }
 
@@ -199,8 +199,8 @@ Status Planner::choose_options() {
 
 Status Planner::check_lock_name() const {
   const std::string name = request_.options.value("single");
-  const std::string word = vfs::lower_case(name);
-  const bool is_switch = vfs::means_off(word) || word == "none";
+  const std::string word = codec::lower_case(name);
+  const bool is_switch = codec::means_off(word) || word == "none";
   if (!is_switch || setup_.options.value("single") == name) return Status::ok();
   return {
       Code::kInvalid,

@@ -9,10 +9,10 @@
 #include "codec/base/io/node_names.h"
 #include "codec/base/text/lists.h"
 #include "codec/key_choice.h"
+#include "codec/options/settings.h"
 #include "extension/programs/common/command_line.h"
 #include "extension/programs/ctl/setup/trial.h"
 #include "extension/programs/ctl/terminal/wording.h"
-#include "vfs/options/settings.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -25,9 +25,9 @@ Words options_in_variables(const Words& environment) {
   pointers.push_back(nullptr);
 
   Words words;
-  for (const auto& [name, value] : vfs::settings_in(pointers.data())) {
-    const bool is_option =
-        name == "database" || name == "node_directory" || std::ranges::count(vfs::kParameterNames, name) != 0;
+  for (const auto& [name, value] : codec::settings_in(pointers.data())) {
+    const bool is_option = name == "database" || name == "node_directory" ||
+                           std::ranges::count(codec::kParameterNames, name) != 0;
     if (is_option) words.push_back(launcher::option_text(name) + "=" + value);
   }
   return words;

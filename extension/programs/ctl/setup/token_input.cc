@@ -5,9 +5,9 @@
 
 #include <iostream>
 
+#include "codec/options/settings.h"
 #include "extension/programs/ctl/terminal/standard_streams.h"
 #include "extension/programs/ctl/terminal/terminal.h"
-#include "vfs/options/settings.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -37,7 +37,7 @@ Result<std::string> read_pasted_token() {
     text += line;
     if (!line.ends_with('\n') || decode_token(text).is_ok()) break;
     if (wait_for_input(kPasteTime)) continue;
-    if (vfs::trimmed(line).empty() || !contains_token(text)) break;
+    if (codec::trimmed(line).empty() || !contains_token(text)) break;
 
     std::cerr << "\nThe token is incomplete so far. Paste the rest, if any, and press Enter: ";
   }

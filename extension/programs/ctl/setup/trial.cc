@@ -10,13 +10,13 @@
 #include <fstream>
 
 #include "codec/base/text/lists.h"
+#include "codec/options/parameters.h"
 #include "extension/programs/ctl/setup/local_processes.h"
 #include "extension/programs/ctl/setup/setup_files.h"
 #include "extension/programs/ctl/setup/systemd.h"
 #include "extension/programs/ctl/terminal/table.h"
 #include "extension/programs/ctl/terminal/wording.h"
 #include "extension/programs/run/single/single_options.h"
-#include "vfs/options/parameter_names.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -126,7 +126,7 @@ Result<std::string> run_trial_unit(const std::string& service, UnitSettings sett
 // A service that was set up by hand has variables with which a scratch node would take the real one's address and archive.
 UnitSetting without_node_variables() {
   std::string names = "DQLITE_DATABASE DQLITE_IMPORT DQLITE_NODE_DIRECTORY";
-  for (const std::string_view name : vfs::kParameterNames) names += " " + vfs::variable_of(name);
+  for (const std::string_view name : codec::kParameterNames) names += " " + codec::variable_of(name);
   return {"UnsetEnvironment", names};
 }
 

@@ -69,7 +69,7 @@ std::string printable_lines(std::string_view text) {
 Table with_visible_nulls(Table table) {
   for (std::vector<Cell>& row : table.rows) {
     for (Cell& cell : row) {
-      if (vfs::trimmed(cell.text) == "NULL") cell.text = base::sql_literal(cell.text);
+      if (codec::trimmed(cell.text) == "NULL") cell.text = base::sql_literal(cell.text);
       if (cell.type == Cell::Type::kNull) cell = {Cell::Type::kText, "NULL"};
     }
   }

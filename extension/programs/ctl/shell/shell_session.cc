@@ -6,8 +6,8 @@
 
 #include "codec/base/clock.h"
 #include "codec/base/text/sql_words.h"
+#include "codec/options/settings.h"
 #include "extension/programs/ctl/terminal/terminal.h"
-#include "vfs/options/settings.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -23,7 +23,7 @@ Status with_outcome(const Status& failure, const std::string& outcome) {
 
 // True if `sql` may call a function such as dqlite_remove(), whose effect no rollback undoes.
 bool may_call_cluster(const std::string& sql) {
-  return vfs::lower_case(sql).find("dqlite_") != std::string::npos;
+  return codec::lower_case(sql).find("dqlite_") != std::string::npos;
 }
 
 // Returns `sql` without its layout and comments.

@@ -7,8 +7,8 @@
 #include <utility>
 
 #include "codec/base/text/quoting.h"
-#include "vfs/options/parameter_names.h"
-#include "vfs/options/similar_names.h"
+#include "codec/options/parameters.h"
+#include "codec/options/similar_names.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -119,7 +119,7 @@ bool differ_by_slip(std::string shorter, std::string longer) {
 // A name that only lacks its end or its folders, or has more folders, counts as one mistake.
 size_t mistakes_in(const std::string& typed, const std::string& name) {
   constexpr size_t kShortestBeginning = 3;
-  const size_t distance = vfs::edit_distance(typed, name);
+  const size_t distance = codec::edit_distance(typed, name);
   const bool is_part = (typed.size() >= kShortestBeginning && name.starts_with(typed)) ||
                        name.ends_with("/" + typed) || typed.ends_with("/" + name) ||
                        typed.starts_with(name + "?") || typed.starts_with(name + ",") ||
@@ -130,10 +130,10 @@ size_t mistakes_in(const std::string& typed, const std::string& name) {
 }  // namespace
 
 std::string nearest_name(const std::string& typed, const std::vector<std::string>& names) {
-  const std::string word = vfs::lower_case(typed);
+  const std::string word = codec::lower_case(typed);
   const auto remoteness = [&word](const std::string& name) {
-    const std::string lower = vfs::lower_case(name);
-    return std::pair(mistakes_in(word, lower), vfs::edit_distance(word, lower));
+    const std::string lower = codec::lower_case(name);
+    return std::pair(mistakes_in(word, lower), codec::edit_distance(word, lower));
   };
   const auto nearest = std::ranges::min_element(names, {}, remoteness);
   const size_t most_mistakes = std::clamp<size_t>((word.size() + 1) / 3, 1, 3);
@@ -141,9 +141,9 @@ std::string nearest_name(const std::string& typed, const std::vector<std::string
 }
 
 std::string mistyped_name(const std::string& typed, const std::vector<std::string>& names) {
-  const std::string word = vfs::lower_case(typed);
+  const std::string word = codec::lower_case(typed);
   const auto found = std::ranges::find_if(names, [&word](const std::string& name) {
-    const std::string lower = vfs::lower_case(name);
+    const std::string lower = codec::lower_case(name);
     return word == lower || word + ".db" == lower || differ_by_slip(word, lower);
   });
   return found == names.end() ? "" : *found;

@@ -4,7 +4,7 @@
 #include <unistd.h>
 
 #include "codec/base/io/node_files.h"
-#include "vfs/options/path_values.h"
+#include "codec/options/path_values.h"
 
 namespace dqlite::launcher::files {
 namespace {
@@ -39,7 +39,7 @@ Result<AppliedState> AppliedState::open_once(const std::string& path) {
 
 // The directory belongs to the node's user, whose links must not direct the writes of root.
 Result<AppliedState> AppliedState::open(const std::string& path) {
-  const std::string resolved = vfs::without_links(parent_prefix(path));
+  const std::string resolved = codec::without_links(parent_prefix(path));
   DQLITE_TRY_VALUE(const Directory directory, Directory::open(parent_prefix(path)));
   DQLITE_TRY_VALUE(const Place place, directory.locate(path.substr(directory.path().size())));
   if (!place.read_link().is_ok()) {

@@ -7,7 +7,7 @@
 #include <memory>
 
 #include "codec/base/text/quoting.h"
-#include "vfs/options/path_values.h"
+#include "codec/options/path_values.h"
 
 namespace dqlite::launcher::files {
 namespace {
@@ -55,7 +55,7 @@ std::vector<Mount> mounts_of(const Tree& tree) {
   const std::map<std::string, std::string> table = read_mount_table();
   std::vector<Mount> mounts;
   for (const Root& root : tree.selection().roots())
-    mounts.push_back({root.prefix, type_of_mount_at(table, vfs::without_links(root.path))});
+    mounts.push_back({root.prefix, type_of_mount_at(table, codec::without_links(root.path))});
 
   for (const auto& [path, type] : table) {
     const std::optional<std::string> key = tree.key_of(path.substr(0, path.size() - 1));

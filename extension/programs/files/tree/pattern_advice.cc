@@ -8,7 +8,7 @@
 #include <optional>
 
 #include "codec/base/text/quoting.h"
-#include "vfs/options/path_values.h"
+#include "codec/options/path_values.h"
 
 namespace dqlite::launcher::files {
 namespace {
@@ -140,8 +140,8 @@ std::optional<PatternMistake> depth_mistake(std::string pattern) {
 
 // A leading slash also anchors a pattern, so "/tmp" and "/tmp/cache" may mean paths that the program has yet to create.
 std::optional<PatternMistake> absolute_mistake(const std::string& pattern, const std::vector<Root>& roots) {
-  if (pattern.starts_with("~/") && vfs::with_home(pattern) != pattern)
-    return PatternMistake{"~ is not expanded", {vfs::with_home(pattern)}};
+  if (pattern.starts_with("~/") && codec::with_home(pattern) != pattern)
+    return PatternMistake{"~ is not expanded", {codec::with_home(pattern)}};
 
   const auto is_parent = [&](const Root& root) { return pattern.starts_with(root.path + "/"); };
   if (!has_form(pattern, {"/?*/?*"}) || std::ranges::any_of(roots, is_parent)) return std::nullopt;
@@ -152,9 +152,9 @@ std::optional<PatternMistake> absolute_mistake(const std::string& pattern, const
   PatternMistake mistake{"it is not below a directory of --files",
                          {},
                          "give a path within such a directory, such as data/cache, or omit the option"};
-  const std::string resolved = vfs::without_links(pattern);
+  const std::string resolved = codec::without_links(pattern);
   for (const Root& root : roots) {
-    const std::string directory = vfs::without_links(root.path) / "";
+    const std::string directory = codec::without_links(root.path) / "";
     if (resolved.starts_with(directory) && resolved != directory)
       mistake.equivalents = {root.path + "/" + resolved.substr(directory.size())};
   }

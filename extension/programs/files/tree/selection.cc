@@ -6,7 +6,7 @@
 
 #include "codec/base/io/node_names.h"
 #include "codec/base/text/quoting.h"
-#include "vfs/options/path_values.h"
+#include "codec/options/path_values.h"
 
 namespace dqlite::launcher::files {
 namespace {
@@ -74,19 +74,19 @@ Result<Selection> Selection::of(const std::vector<std::string>& directories,
 Status Selection::add_root(const std::string& typed, const std::string& database_directory) {
   if (typed.empty()) return {Code::kInvalid, "expected a directory"};
 
-  const std::string path = without_final_slashes(vfs::normal_path(vfs::with_home(typed)));
+  const std::string path = without_final_slashes(codec::normal_path(codec::with_home(typed)));
   std::error_code ignored;
   if (path.empty())
     return {Code::kInvalid, "that is the whole file system; name the application's directories"};
   if (!std::filesystem::is_directory(path, ignored) && std::filesystem::exists(path, ignored))
     return {Code::kInvalid, "it is not a directory; name the directory that contains it"};
 
-  const std::string resolved = with_final_slash(vfs::without_links(path));
+  const std::string resolved = with_final_slash(codec::without_links(path));
   if (base::is_in_node_directory(resolved))
     return {Code::kInvalid, "that directory belongs to the node; name the application's directories"};
 
   for (const Root& other : roots_) {
-    const std::string known = with_final_slash(vfs::without_links(other.path));
+    const std::string known = with_final_slash(codec::without_links(other.path));
     if (known == resolved) return Status::ok();
     if (known.starts_with(resolved) || resolved.starts_with(known))
       return {Code::kInvalid, "it overlaps " + other.path + "; name only the outer directory"};
@@ -161,9 +161,9 @@ std::optional<std::string> Selection::key_of_typed_path(const std::string& path)
 }
 
 bool Selection::contains_path(const std::string& path) const {
-  const std::string resolved = without_final_slashes(vfs::without_links(path));
+  const std::string resolved = without_final_slashes(codec::without_links(path));
   return std::ranges::any_of(roots_, [&](const Root& root) {
-    const std::string directory = with_final_slash(vfs::without_links(root.path));
+    const std::string directory = with_final_slash(codec::without_links(root.path));
     if (resolved + "/" == directory) return true;
     return resolved.starts_with(directory) && contains(root.prefix + resolved.substr(directory.size()));
   });

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "codec/base/io/node_files.h"
-#include "vfs/options/path_values.h"
+#include "codec/options/path_values.h"
 
 namespace dqlite::launcher::files {
 namespace {
@@ -34,7 +34,7 @@ Result<Tree> Tree::open(Selection selection, const std::string& node_directory,
                     "the directory " + root.path + " of --files does not exist; create or mount it");
     DQLITE_TRY(directory);
 
-    const std::string resolved = vfs::without_links(root.path);
+    const std::string resolved = codec::without_links(root.path);
     tree.overlaps_node_ |=
         resolved.starts_with(tree.node_directory_) || tree.node_directory_.starts_with(resolved);
     tree.directories_.emplace(root.prefix, OpenRoot{std::move(*directory), resolved});

@@ -12,10 +12,10 @@
 #include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
 #include "codec/fields.h"
+#include "codec/options/path_values.h"
 #include "extension/programs/common/installed_files.h"
 #include "extension/programs/run/messages.h"
 #include "extension/sql/claim_function.h"
-#include "vfs/options/path_values.h"
 
 namespace dqlite::launcher::files {
 namespace {
@@ -60,7 +60,7 @@ Status selection_differs(const std::string& own, const std::string& stored, cons
 }  // namespace
 
 std::string FilesTask::database_directory() const {
-  const std::string path = vfs::without_links(database);
+  const std::string path = codec::without_links(database);
   return path.starts_with(directory + "/") || path == directory ? directory
                                                                 : base::split_path(path).directory;
 }
@@ -70,7 +70,7 @@ Status load_extension_for_files(const FilesTask& task, const codec::Fence& fence
   std::vector<std::string> names;
   for (char** each = environ; *each != nullptr; each++) {
     const std::string name(*each, std::string_view(*each).find('='));
-    if (vfs::lower_case(std::string(vfs::trimmed(name))).starts_with("dqlite_")) names.push_back(name);
+    if (codec::lower_case(std::string(codec::trimmed(name))).starts_with("dqlite_")) names.push_back(name);
   }
   for (const std::string& name : names) ::unsetenv(name.c_str());
 
@@ -85,7 +85,7 @@ Result<std::unique_ptr<Session>> Session::open(const FilesTask& task) {
   DQLITE_TRY_VALUE(AppliedState applied, AppliedState::open(task.state_path(".state")));
   std::unique_ptr<Session> session(new Session(task, std::move(database), std::move(applied)));
 
-  const std::string named = vfs::without_links(task.database);
+  const std::string named = codec::without_links(task.database);
   session->named_database_ = named.substr(std::min(named.size(), task.database_directory().size() + 1));
   DQLITE_TRY(session->claim_program_database());
 

@@ -12,10 +12,10 @@
 #include "codec/base/text/quoting.h"
 #include "codec/fields.h"
 #include "codec/node/paged_databases.h"
+#include "codec/options/path_values.h"
 #include "extension/programs/run/files/page_readers.h"
 #include "extension/programs/run/files/session.h"
 #include "extension/programs/run/messages.h"
-#include "vfs/options/path_values.h"
 
 namespace dqlite::launcher::files {
 namespace {
@@ -58,7 +58,7 @@ Status Session::list_paged_databases() {
   const std::string prefix = task_.database_directory() + "/";
   DQLITE_TRY_VALUE(const std::set<std::string> keys, store_.paged_keys());
   for (const std::string& key : keys) {
-    const std::string path = task_.selection.contains(key) ? vfs::without_links(tree_->path_of(key)) : "";
+    const std::string path = task_.selection.contains(key) ? codec::without_links(tree_->path_of(key)) : "";
     if (path.starts_with(prefix)) names.insert(path.substr(prefix.size()));
   }
 
@@ -146,7 +146,7 @@ std::string Session::program_database_key() const {
 bool Session::is_for_node(const std::string& key) const {
   if (key == program_database_key()) return false;
 
-  const std::string path = vfs::without_links(tree_->path_of(key));
+  const std::string path = codec::without_links(tree_->path_of(key));
   if (task_.selects_subdirectories) return path.starts_with(task_.directory + "/");
   return named_database_.empty() && base::split_path(path).directory == task_.directory;
 }
@@ -179,8 +179,8 @@ Result<NamedDatabase> Session::named_database() {
       const int64_t is_replicated,
       database_.number("SELECT 1 FROM dqlite_databases WHERE name = CAST(? AS TEXT)", {named_database_}));
   if (is_replicated != 0) return NamedDatabase::kReplicated;
-  return base::inode_at(vfs::without_links(task_.database)) != 0 ? NamedDatabase::kPlainFile
-                                                                 : NamedDatabase::kMissing;
+  return base::inode_at(codec::without_links(task_.database)) != 0 ? NamedDatabase::kPlainFile
+                                                                   : NamedDatabase::kMissing;
 }
 
 // --- the feature level ---

@@ -6,7 +6,7 @@
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
 #include "codec/base/io/posix_io.h"
-#include "vfs/options/path_values.h"
+#include "codec/options/path_values.h"
 
 namespace dqlite::launcher::files {
 namespace {
@@ -21,7 +21,7 @@ std::string store_of_unreached_database(const std::string& node_directory, const
   const std::string state = node_directory + base::kFilesStateDirectory + "/";
   for (const std::string& name : base::names_in(state, ignored)) {
     if (name.ends_with(kUnreachedEnding) &&
-        base::read_note(state + name) == vfs::without_links(database).string())
+        base::read_note(state + name) == codec::without_links(database).string())
       return codec::file_store_name(name.substr(0, name.rfind('.')));
   }
   return "";
@@ -30,7 +30,7 @@ std::string store_of_unreached_database(const std::string& node_directory, const
 // Without the file, a restart adopts the database. That loses nothing, so a failure is ignored.
 void UnreachedDatabase::save_note() const {
   forget_note();
-  const std::string path = vfs::without_links(path_);
+  const std::string path = codec::without_links(path_);
   const Descriptor file(base::create_node_file(task_.state_path(kUnreachedEnding), O_WRONLY));
   if (file.is_open() && base::write_at(file.get(), 0, Bytes(path.begin(), path.end())).error == 0)
     ::fsync(file.get());
@@ -54,7 +54,7 @@ void UnreachedDatabase::poll() {
 
   for (const char* ending : {"", "-wal"}) {
     FileInfo info{};
-    const std::string file = vfs::without_links(path_).string() + ending;
+    const std::string file = codec::without_links(path_).string() + ending;
     is_unreached_ |= ::stat(file.c_str(), &info) == 0 && info.st_size != 0 && mtime_ns_of(info) >= began_ns_;
   }
   if (is_unreached_) review();
@@ -74,7 +74,7 @@ void UnreachedDatabase::review() {
 
 Marks UnreachedDatabase::marks() const {
   if (!is_unreached_) return {};
-  return {{key_, {vfs::without_links(path_), Cause::kUnreachedDatabase}}};
+  return {{key_, {codec::without_links(path_), Cause::kUnreachedDatabase}}};
 }
 
 }  // namespace dqlite::launcher::files

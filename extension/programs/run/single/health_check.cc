@@ -6,8 +6,8 @@
 #include <charconv>
 #include <cstring>
 
+#include "codec/options/path_values.h"
 #include "extension/programs/common/kernel_sockets.h"
-#include "vfs/options/path_values.h"
 
 namespace dqlite::launcher {
 namespace {
@@ -48,10 +48,10 @@ std::string http_request_of(const HealthCheck& check) {
 }  // namespace
 
 Result<HealthCheck> HealthCheck::parse(std::string_view text) {
-  text = vfs::trimmed(text);
+  text = codec::trimmed(text);
   std::string scheme;
   if (const size_t end = text.find("://"); end != std::string_view::npos && end < text.find('/') + 1) {
-    scheme = vfs::lower_case(std::string(text.substr(0, end)));
+    scheme = codec::lower_case(std::string(text.substr(0, end)));
     text.remove_prefix(end + 3);
   }
   if (scheme == "https")
@@ -60,9 +60,9 @@ Result<HealthCheck> HealthCheck::parse(std::string_view text) {
   text = text.substr(0, text.find('#'));
   const std::string authority(text.substr(0, text.find_first_of("/?")));
   std::string path(text.substr(authority.size()));
-  if (scheme != "http" && vfs::lower_case(path) == "/tcp")
+  if (scheme != "http" && codec::lower_case(path) == "/tcp")
     path.clear();  // as Docker and firewalls write a port
-  if (scheme != "http" && vfs::lower_case(path) == "/udp")
+  if (scheme != "http" && codec::lower_case(path) == "/udp")
     return Status(Code::kInvalid, "UDP is not supported; give a TCP port or an http:// URL");
   if (scheme == "http" ? !path.starts_with('/') : path.starts_with('?')) path.insert(0, "/");
 

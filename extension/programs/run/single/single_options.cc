@@ -4,9 +4,9 @@
 #include <cstdlib>
 
 #include "codec/cluster_lock.h"
+#include "codec/options/amounts.h"
+#include "codec/options/parameters.h"
 #include "raft/net/address.h"
-#include "vfs/options/amounts.h"
-#include "vfs/options/parameter_names.h"
 
 namespace dqlite::launcher {
 namespace {
@@ -19,7 +19,7 @@ Result<uint32_t> read_duration(const CommandLine& line, const char* option, int 
   // A number alone would count as milliseconds, where most users mean seconds.
   const bool has_unit = typed.find_first_not_of("0123456789 ") != std::string::npos;
   const std::optional<int> milliseconds =
-      vfs::amount_of(typed, codec::kMinTakeoverMs, max_hours * kHourMs, vfs::kTimeUnits);
+      codec::amount_of(typed, codec::kMinTakeoverMs, max_hours * kHourMs, codec::kTimeUnits);
   if (milliseconds && has_unit) return static_cast<uint32_t>(*milliseconds);
   return Status(Code::kInvalid, "invalid " + option_text(option) + " '" + typed +
                                     "': expected a whole number with a unit from 1s to " +
@@ -156,8 +156,8 @@ Status apply_forward_as_remote(const CommandLine& line, std::vector<ForwardRule>
             "--forward-as-remote requires --forward with two ports, as in --forward 8080:8000"};
 
   const std::string typed = has_value ? line.values.at("forward_as_remote") : "on";
-  if (vfs::means_on(vfs::lower_case(typed))) return Status::ok();
-  if (!vfs::means_off(vfs::lower_case(typed)))
+  if (codec::means_on(codec::lower_case(typed))) return Status::ok();
+  if (!codec::means_off(codec::lower_case(typed)))
     return {Code::kInvalid, "invalid --forward-as-remote '" + typed + "': expected on or off"};
   if (is_flag) return {Code::kInvalid, "--forward-as-remote is given twice, as on and as off; give it once"};
 

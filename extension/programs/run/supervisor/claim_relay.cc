@@ -8,9 +8,9 @@
 #include "codec/base/io/database_path.h"
 #include "codec/base/text/quoting.h"
 #include "codec/fields.h"
+#include "codec/options/path_values.h"
 #include "extension/programs/common/installed_files.h"
 #include "extension/programs/run/node_calls.h"
-#include "vfs/options/path_values.h"
 
 namespace dqlite::launcher {
 namespace {
@@ -29,7 +29,7 @@ Bytes bytes_of_hex(const std::string& hex) {
 }
 
 std::string selected_name(const std::string& database) {
-  const std::filesystem::path path = vfs::without_links(database);
+  const std::filesystem::path path = codec::without_links(database);
   return path.has_filename() ? base::locate_database(path).name : "";
 }
 

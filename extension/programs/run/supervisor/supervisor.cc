@@ -8,14 +8,14 @@
 #include <utility>
 
 #include "codec/base/io/standard_streams.h"
+#include "codec/options/parameters.h"
+#include "codec/options/settings.h"
 #include "extension/programs/run/messages.h"
 #include "extension/programs/run/supervisor/child_program.h"
 #include "extension/programs/run/supervisor/process_setup.h"
 #include "extension/programs/run/supervisor/service_program.h"
 #include "extension/programs/run/supervisor/supervisor_loop.h"
 #include "extension/sql/start_wait.h"
-#include "vfs/options/parameter_names.h"
-#include "vfs/options/settings.h"
 
 namespace dqlite::launcher {
 namespace {
@@ -92,9 +92,9 @@ Status start_supervisor(const NodeTask& task, const std::function<Status()>& pre
 }
 
 void export_launcher_node() {
-  if (vfs::means_off(vfs::lower_case(vfs::settings_in(environ)["may_host"]))) return;
+  if (codec::means_off(codec::lower_case(codec::settings_in(environ)["may_host"]))) return;
 
-  ::setenv(vfs::variable_of(vfs::kLauncherNodeSetting).c_str(), "1", 1);
+  ::setenv(codec::variable_of(codec::kLauncherNodeSetting).c_str(), "1", 1);
 }
 
 void warn_if_hidden_behind_shell() {

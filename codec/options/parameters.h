@@ -7,7 +7,7 @@
 #include <string>
 #include <string_view>
 
-namespace dqlite::vfs {
+namespace dqlite::codec {
 
 constexpr int kDefaultTransactionMb = 4096;     // of max_transaction
 constexpr int kHighestTransactionMb = 1 << 20;  // of max_transaction: 1 TB
@@ -75,4 +75,4 @@ inline std::string variable_of(std::string_view name) {
   return variable;
 }
 
-}  // namespace dqlite::vfs
+}  // namespace dqlite::codec

@@ -8,9 +8,9 @@
 #include <string_view>
 #include <vector>
 
-#include "vfs/options/parameter_names.h"
+#include "codec/options/parameters.h"
 
-namespace dqlite::vfs {
+namespace dqlite::codec {
 
 // Too many words of SQLite and of drivers are two letters away from these names, such as `vfs` and `uri`.
 inline constexpr std::string_view kShortNames[] = {"tls", "url", "http", "log", "role"};
@@ -61,4 +61,4 @@ inline std::string_view nearest_parameter(std::string_view name) {
   return remoteness(found) <= 2 ? found : std::string_view();
 }
 
-}  // namespace dqlite::vfs
+}  // namespace dqlite::codec

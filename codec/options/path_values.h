@@ -10,10 +10,10 @@
 #include "codec/base/status.h"
 #include "codec/base/text/quoting.h"
 #include "codec/base/text/url_secrets.h"
-#include "vfs/options/parameter_names.h"
-#include "vfs/options/settings.h"
+#include "codec/options/parameters.h"
+#include "codec/options/settings.h"
 
-namespace dqlite::vfs {
+namespace dqlite::codec {
 
 // True if the file's name contains the query of a URI for this VFS: `app.db?vfs=dqlite`, `app.db&listen=db1`.
 inline bool has_uri_query(std::string_view path) {
@@ -177,4 +177,4 @@ inline std::string log_destination_of(const std::string& typed) {
   return std::filesystem::absolute(with_home(typed), ignored).string();
 }
 
-}  // namespace dqlite::vfs
+}  // namespace dqlite::codec

@@ -10,9 +10,9 @@
 #include <string>
 #include <string_view>
 
-#include "vfs/options/settings.h"
+#include "codec/options/settings.h"
 
-namespace dqlite::vfs {
+namespace dqlite::codec {
 
 struct Unit {
   std::string_view name;  // in lower case; empty for a number without a unit
@@ -41,4 +41,4 @@ inline std::optional<int> amount_of(const std::string& typed, int lowest, int hi
   return static_cast<int>(value);
 }
 
-}  // namespace dqlite::vfs
+}  // namespace dqlite::codec

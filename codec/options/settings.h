@@ -12,9 +12,9 @@
 #include <utility>
 
 #include "codec/base/text/key_text.h"
-#include "vfs/options/parameter_names.h"
+#include "codec/options/parameters.h"
 
-namespace dqlite::vfs {
+namespace dqlite::codec {
 
 // Removes white space at both ends, and the invisible characters that editors and web pages add in UTF-8: byte
 // order mark, no-break space and zero-width space.
@@ -84,4 +84,4 @@ inline Settings settings_in(const char* const* environment) {
   return exact;
 }
 
-}  // namespace dqlite::vfs
+}  // namespace dqlite::codec

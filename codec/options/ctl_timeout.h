@@ -7,7 +7,7 @@
 #include <cstdlib>
 #include <optional>
 
-namespace dqlite::vfs {
+namespace dqlite::codec {
 
 // The value is in milliseconds. It is 0 if the command has no `--timeout`.
 constexpr const char* kCtlTimeoutVariable = "_DQLITE_CTL_TIMEOUT";
@@ -30,4 +30,4 @@ inline std::optional<CtlTimeout> read_ctl_timeout() {
 // Unset in all other programs.
 inline const std::optional<CtlTimeout> kCtlTimeout = read_ctl_timeout();
 
-}  // namespace dqlite::vfs
+}  // namespace dqlite::codec

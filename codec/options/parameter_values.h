@@ -10,12 +10,12 @@
 #include <string_view>
 
 #include "codec/base/status.h"
+#include "codec/options/amounts.h"
+#include "codec/options/parameters.h"
+#include "codec/options/path_values.h"
 #include "codec/page.h"
-#include "vfs/options/amounts.h"
-#include "vfs/options/parameter_names.h"
-#include "vfs/options/path_values.h"
 
-namespace dqlite::vfs {
+namespace dqlite::codec {
 
 constexpr size_t kLongestUrl = 1000;
 // Ends the refusal of a value in a URI or a variable, where a name such as `role` may be meant for the application.
@@ -57,7 +57,7 @@ inline constexpr NumericParameter kNumericParameters[] = {
     {"idle", 1, 86400000, &kAsDuration},
     {"remove_after", 1000, 21 * 86400000, &kAsDuration},
     {"file_delay", kDefaultFileDelayMs, kHighestFileDelayMs, &kAsDuration},
-    {"page_size", static_cast<int>(codec::kMinPageSize), static_cast<int>(codec::kMaxPageSize), &kAsBytes},
+    {"page_size", static_cast<int>(kMinPageSize), static_cast<int>(kMaxPageSize), &kAsBytes},
     {"max_transaction", 1, kHighestTransactionMb, &kAsMegabytes}};
 
 // Returns null for any other parameter.
@@ -73,7 +73,7 @@ inline std::string mistake_in_number(const NumericParameter& parameter, const st
            std::to_string(parameter.highest) + parameter.measure->examples;
   }
 
-  if (parameter.name == "page_size" && !codec::is_page_size(static_cast<uint32_t>(*amount)))
+  if (parameter.name == "page_size" && !is_page_size(static_cast<uint32_t>(*amount)))
     return "expected a power of two from 512 to 65536";
   return "";
 }
@@ -108,4 +108,4 @@ inline std::string mistake_in_value(std::string_view name, const std::string& ty
   return "";
 }
 
-}  // namespace dqlite::vfs
+}  // namespace dqlite::codec
