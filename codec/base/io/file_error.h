@@ -1,4 +1,4 @@
-// The cause of a failed operation on a file, for messages. Any thread.
+// The status and the message of a failed operation on a file. Any thread.
 #pragma once
 
 #include <sys/statvfs.h>
@@ -8,6 +8,8 @@
 #include <string>
 
 #include "codec/base/io/descriptor_table.h"
+#include "codec/base/io/posix_io.h"
+#include "codec/base/status.h"
 
 namespace dqlite::base {
 
@@ -30,6 +32,18 @@ inline std::string file_error_text(int error, const std::string& path) {
   if (error == EBADF && descriptor_epoch() != 0) return kLostDescriptorsText;
   if (error != ENOSPC || !lacks_inodes(path)) return std::strerror(error);
   return "no free inodes: the file system has space, but too many files (see df -i); delete some files";
+}
+
+// Returns "cannot ACTION PATH: CAUSE", followed by "; REMEDY" if there is one.
+inline Status file_failure(const std::string& action, const std::string& path, int error,
+                           const std::string& remedy = "") {
+  const std::string message = "cannot " + action + " " + path + ": " + file_error_text(error, path);
+  return {code_of(error), remedy.empty() ? message : message + "; " + remedy};
+}
+
+// Returns "CALL of PATH failed: CAUSE". The Raft log and the databases name the system call, and choose the code themselves.
+inline std::string failed_call_text(const std::string& call, const std::string& path, int error) {
+  return call + " of " + path + " failed: " + file_error_text(error, path);
 }
 
 }  // namespace dqlite::base

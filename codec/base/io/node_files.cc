@@ -169,16 +169,6 @@ int create_node_file(const std::string& path, int flags) {
   return descriptor;
 }
 
-std::string read_note(const std::string& path) {
-  const int note = open_file(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
-  if (note < 0) return {};
-
-  std::array<uint8_t, 4096> text{};
-  const size_t size = read_at(note, 0, text).bytes;
-  close_file(note);
-  return {text.begin(), text.begin() + size};
-}
-
 bool has_sqlite_header(const std::string& path) {
   constexpr std::string_view kHeader = "SQLite format 3";
   struct stat found {};

@@ -18,6 +18,7 @@
 #include "codec/base/io/descriptor_table.h"
 #include "codec/base/io/descriptors.h"
 #include "codec/base/io/file_access.h"
+#include "codec/base/io/small_file.h"
 
 namespace dqlite::base {
 
@@ -41,8 +42,6 @@ auto close_unless_owned(int descriptor, const Make& make) {
     throw;
   }
 }
-// Returns the first 4 KB of a file, or an empty text after an error. Follows no link, and does not wait for a FIFO.
-std::string read_note(const std::string& path);
 // True if `path` leads to a regular file that begins like a SQLite database.
 bool has_sqlite_header(const std::string& path);
 // Returns 0 if nothing has that name.
