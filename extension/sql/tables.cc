@@ -217,13 +217,9 @@ Result<SqlRows> health_at_address(sqlite3* handle, std::string address, const Co
   DQLITE_TRY_VALUE(RemoteNode node,
                    RemoteNode::connect(address, security, timeout, call.is_cancelled, PacketSize::kSmall));
   // The first request takes no time, so that a node that hangs is noticed early.
-  Result<SqlRows> rows = request_health(node, HealthScope::kOwnView);
+  DQLITE_TRY(request_health(node, HealthScope::kOwnView));
   node.set_timeout(std::max(timeout, kCollectionTimeout));
-  if (rows) rows = request_health(node, HealthScope::kAllMembers);
-  if (node.failure_code() != kUnknownRequest) return rows;
-  return Status(Code::kRefused,
-                "dqlite_health is not supported by " + address +
-                    ": it runs a version before 0.3.0; upgrade it, or ask a member that is upgraded");
+  return request_health(node, HealthScope::kAllMembers);
 }
 
 Result<SqlRows> health_in_directory(const std::string& directory, const CommandCall& call) {

@@ -72,13 +72,7 @@ Status check_running(SqlConnection& connection, const Location& location) {
 
 Status join_local_node(SqlConnection& connection, const Location& location) {
   const Progress quietly("", exit_interrupted);
-  Status joined = connection.query("SELECT dqlite_start(?)", {location.directory}).status();
-  // A host of 0.1.0 takes the request for the open of a file. It has no code for that, and its text cannot change.
-  if (joined.message().find("dqlite-node failed: Is a directory") == std::string::npos) return joined;
-  return {
-      Code::kUnsupported,
-      "the node in " + location.directory.string() +
-          " runs a version before 0.3.0, which cannot report its health; restart it with the new version"};
+  return connection.query("SELECT dqlite_start(?)", {location.directory}).status();
 }
 
 Result<Table> ask_local_node(SqlConnection& connection, Deadline deadline, const HealthQuery& ask) {

@@ -15,8 +15,8 @@ namespace dqlite::ctl {
 Status check_directory(const Location& location);
 // Fails if no process runs the node of the directory.
 Status check_running(SqlConnection& connection, const Location& location);
-// Makes this process a guest of the node, or its host if the environment allows that. kUnsupported: the node is too old for
-// this, but its databases can be opened. A stop signal ends the process, because the wait cannot be cancelled.
+// Makes this process a guest of the node, or its host if the environment allows that. A stop signal ends the process,
+// because the wait cannot be cancelled.
 Status join_local_node(SqlConnection& connection, const Location& location);
 
 // A query of dqlite_ctl_health that waits so many milliseconds for the node, and then fails with kTimeout.

@@ -224,18 +224,16 @@ Result<std::string> Target::why_not_ready() {
   return problem_unless("is_ready");
 }
 
-// A node before 0.18.0 reports only whether it is ready.
 Result<std::string> Target::why_stale() {
-  return problem_unless("ifnull(is_current, is_ready)");
+  return problem_unless("is_current");
 }
 
-// The node decides whether it is ready. An older node that has lost its directory reports ready, and only warns.
 Result<std::string> Target::problem_unless(const std::string& condition) {
   DQLITE_TRY_VALUE(
       const Table reason,
       query_health("SELECT ifnull(problem, 'it is a ' || role) AS reason FROM dqlite_ctl_health(?, ?) "
-                   "WHERE is_self AND (NOT " +
-                   condition + " OR (state = 'new' AND problem LIKE '%but this node is new%'))"));
+                   "WHERE is_self AND NOT " +
+                   condition));
   return reason.at(0, "reason").text;
 }
 
@@ -284,12 +282,6 @@ Result<std::vector<std::string>> Target::database_names() {
   return names;
 }
 
-// True if the node runs but cannot list its databases, as an old one, and the operator has named a database.
-bool Target::may_go_without_names(const Status& failure) const {
-  return !location_.database.empty() &&
-         failure.code() == (location_.is_local() ? Code::kUnsupported : Code::kRefused);
-}
-
 bool Target::has_leader() {
   const Result<Table> found = query_health(
       "SELECT 1 FROM dqlite_ctl_health(?, ?) WHERE state = 'leader' OR (is_self AND state = 'follower')");
@@ -324,18 +316,15 @@ bool Target::has_no_database() {
 
 Status Target::reach_node() {
   if (location_.is_local()) {
-    Status attached = attach_to_node();
-    if (may_go_without_names(attached)) return open_chosen(false);
-    return attached ? check_not_stopped() : attached;
+    DQLITE_TRY(attach_to_node());
+    return check_not_stopped();
   }
-  Result<std::vector<std::string>> names = database_names();
-  if (!names && !may_go_without_names(names.status())) return names.status();
-  if (names) {
-    // A client key cannot open a store of --files.
-    if (!std::ranges::all_of(*names, codec::is_file_store)) std::erase_if(*names, codec::is_file_store);
-    const auto usable = std::ranges::find_if(*names, is_exact_name);
-    location_.database = usable == names->end() ? kUnusedDatabase : *usable;
-  }
+
+  DQLITE_TRY_VALUE(std::vector<std::string> names, database_names());
+  // A client key cannot open a store of --files.
+  if (!std::ranges::all_of(names, codec::is_file_store)) std::erase_if(names, codec::is_file_store);
+  const auto usable = std::ranges::find_if(names, is_exact_name);
+  location_.database = usable == names.end() ? kUnusedDatabase : *usable;
   return check_not_stopped();
 }
 
@@ -379,7 +368,7 @@ Status Target::check_name(Database which, bool& is_new) {
   if (std::error_code ignored; location_.is_local() && std::filesystem::exists(file, ignored))
     return Status::ok();
   const Result<std::vector<std::string>> names = database_names();
-  if (!names) return may_go_without_names(names.status()) ? Status::ok() : names.status();
+  if (!names) return names.status();
   if (std::ranges::any_of(*names, [&name](const std::string& each) { return is_listed_as(name, each); }))
     return Status::ok();
   if (names->empty()) {
@@ -418,7 +407,7 @@ bool Target::is_database_lost() {
 
 Status Target::open_chosen(bool is_new) {
   if (!location_.is_local()) return check_not_stopped();
-  if (Status attached = attach_to_node(); !attached && attached.code() != Code::kUnsupported) return attached;
+  DQLITE_TRY(attach_to_node());
 
   std::string uri = file_uri(location_.directory / location_.database) + "?vfs=dqlite";
   uri += "&timeout=" + std::to_string(wait_ms());
@@ -432,7 +421,7 @@ Status Target::open_chosen(bool is_new) {
 
 Result<Table> Target::query_any_database(const std::string& sql, const std::string& activity,
                                          Duration duration, const std::function<std::string()>& detail) {
-  if (Status found = choose_database(Database::kAny); !found && !may_go_without_names(found)) return found;
+  DQLITE_TRY(choose_database(Database::kAny));
   for (int attempt = 1;; attempt++) {
     const std::string chosen = location_.database;
     const Status opened = open_chosen(false);

@@ -33,7 +33,6 @@ class Target {
   // Returns the rows of dqlite_health. Needs no database, leader or majority.
   Result<Table> health();
   // Returns the rows of dqlite_single from the node that has answered `health`. Needs no database, leader or majority.
-  // Fails if that node is older than 0.15.0.
   Result<Table> locks();
   // Returns each member's advice that has `left_by_lock`: address, lock, text, command, directory and is_stored_at_exit.
   Result<Table> paths_left_by_switchover();
@@ -80,7 +79,7 @@ class Target {
   // Must succeed before the functions below are called. kNotFound: there is no such database, or no node.
   Status open_database(Database which);
   // True if no reachable member has a usable copy of the database that `open_database` has chosen, even if that call has
-  // failed. False if the node is remote, or too old to tell.
+  // failed. False if the node is remote.
   bool is_database_lost();
   // Opens the chosen database although the cluster does not have it. The first write creates it.
   Status open_new_database() { return open_chosen(true); }
@@ -131,7 +130,6 @@ class Target {
   Status choose_database(Database which);
   Status check_name(Database which, bool& is_new);
   Status open_chosen(bool is_new);
-  [[nodiscard]] bool may_go_without_names(const Status& failure) const;
   Result<Table> query(const std::string& sql, Duration duration);
   Status run_on_leader(const std::string& sql, Duration duration, const TakeRows& take_part,
                        const TakeRows& take_last);
