@@ -231,7 +231,6 @@ void ForwardRouter::follow(const codec::LockAnswer& answer, uint64_t claim, bool
     // The target of an epoch is kept, because a new leader does not know at once that the program runs.
     ForwardRoute& route = routes_[index];
     if (holder_.epoch != route.epoch) route = {};
-    route.has_older_launchers = !lock.knows_returned || (lock.is_running && !lock.report.is_known);
     route.listen = rule.shares_port() && is_other_launcher_here ? HostAndPort{} : listen_address(rule);
     if (!lock.is_running || (is_own && rule.shares_port())) continue;
 

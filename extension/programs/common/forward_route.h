@@ -53,7 +53,7 @@ struct ForwardRule {
 std::optional<ForwardRule> parse_forward_rule(std::string_view text);
 
 // Returns LockRequest::forward, which tells the other launchers where to connect: [HOST]:PORT for one rule, and a list such as
-// ":8080:8000,:25" for several. A launcher up to 0.20 cannot read a list, and then connects to its own program's port there.
+// ":8080:8000,:25" for several.
 std::string advertise_forward_rules(const std::vector<ForwardRule>& rules);
 
 struct ForwardTarget {
@@ -78,11 +78,8 @@ struct ForwardRoute {
   ForwardTarget target{};            // unset if new connections must be held
   uint64_t epoch = 0;                // of the target
   bool is_program_stopping = false;  // true if a closed target is expected
-  bool has_older_launchers = false;  // true if connections may be returned as before version 0.28
 
-  static void fields(auto& m, auto& each) {
-    each(m.listen, m.target, m.epoch, m.is_program_stopping, m.has_older_launchers);
-  }
+  static void fields(auto& m, auto& each) { each(m.listen, m.target, m.epoch, m.is_program_stopping); }
 };
 
 struct ForwardFailure {

@@ -44,10 +44,6 @@ void PortForwarder::follow(const codec::LockAnswer& answer, uint64_t claim, bool
   const std::vector<ForwardRule>& rules = router_.rules();
   if (rules.empty() || drain_until_) return;
 
-  const auto is_elsewhere = [&answer](const codec::LockView::Waiter& each) {
-    return each.address != answer.own_address;
-  };
-  has_older_waiters_ = !answer.lock.knows_returned && std::ranges::any_of(answer.lock.waiters, is_elsewhere);
   read_reports(Clock::now());
   const bool may_take_back = pid_ != 0 && !answer.lock.returned.empty();
   if (!is_waiting && !may_take_back && std::ranges::all_of(rules, &ForwardRule::shares_port)) return;
@@ -88,8 +84,7 @@ void PortForwarder::stop(Deadline deadline) {
   if (drain_until_) return;
 
   drain_until_ = deadline;
-  if (!send_command({.action = RelayCommand::Action::kStop, .sends_urgent_byte = has_older_waiters_}))
-    return kill_relay();
+  if (!send_command({RelayCommand::Action::kStop})) return kill_relay();
   read_reports(Clock::now() + kStopReportTimeout);
 }
 

@@ -64,7 +64,6 @@ class PortForwarder {
   pid_t pid_ = 0;
   int socket_ = -1;
   std::string problem_;
-  bool has_older_waiters_ = false;
   std::optional<Deadline> drain_until_;
   std::vector<uint64_t> returned_;
   std::optional<Deadline> listed_until_;

@@ -24,8 +24,6 @@ constexpr int kFormerHolderKeepAlives = 3;
 constexpr std::chrono::seconds kPauseBetweenRequests{1};
 // The release that lists a returned connection may take three seconds, and then reaches this relay with its next route.
 constexpr std::chrono::milliseconds kReturnListTimeout{4000};
-// The reset follows an urgent byte within this time.
-constexpr std::chrono::milliseconds kUrgentByteTimeout{300};
 // After this many system calls, the other connections have their turn.
 constexpr int kRelayCallsPerTurn = 16;
 
@@ -56,9 +54,7 @@ void RelayConnection::connect(OutgoingSocket attempt, const ForwardRoute& route,
   barrier_ = std::move(barrier);
   // After a switchover, the former holder's relay takes a shared port back from its program.
   may_be_held_by_target_ = route.target.may_be_relay || route.is_program_stopping;
-  may_get_urgent_byte_ = route.has_older_launchers && !route.target.is_local;
   request_.is_repeatable = may_be_held_by_target_;
-  if (may_be_held_by_target_) set_socket_option(attempt.descriptor(), SOL_SOCKET, SO_OOBINLINE, 1);
 
   watch(attempt.descriptor());
   target_.emplace(std::move(attempt));
@@ -78,33 +74,26 @@ std::optional<Deadline> RelayConnection::finish_attempt(Deadline now) {
 
 // Returns false if the connection has ended.
 bool RelayConnection::check_first_response(int target, Deadline now) {
-  if (is_reset_) return request_.is_repeatable && now < awaits_return_until_;
+  if (awaits_return_until_) return request_.is_repeatable && now < awaits_return_until_;
 
-  std::array<char, 2> first{};
-  const ssize_t size = ::recv(target, first.data(), first.size(), MSG_PEEK);
+  char first = 0;
+  const ssize_t size = ::recv(target, &first, 1, MSG_PEEK);
   if (size < 0 && errno == EAGAIN) return true;
-  if (size > 0 && ::sockatmark(target) == 1) return hold_again();
 
   // A send may have taken the error of the reset.
-  const bool may_be_urgent = may_get_urgent_byte_ && size == 1 && first[0] == 0;
-  is_reset_ = size < 0 || (size == 0 && request_.state == Flow::State::kSinkFailed) ||
-              (may_be_urgent && has_peer_closed(target));
-  if (is_reset_) {
+  const bool is_reset = size < 0 || (size == 0 && request_.state == Flow::State::kSinkFailed);
+  if (is_reset) {
     awaits_return_until_ = now + kReturnListTimeout;
     return request_.is_repeatable;
   }
-  if (may_be_urgent && !awaits_return_until_) awaits_return_until_ = now + kUrgentByteTimeout;
-  if (may_be_urgent && now < awaits_return_until_) return true;
 
   // After a change of the holder, this response comes from the successor.
   if (std::exchange(holder_changed_at_, Deadline::max()) != Deadline::max()) {
     set_socket_option(target, IPPROTO_TCP, TCP_USER_TIMEOUT, 0);
     configure_relayed_socket(target);
   }
-  awaits_return_until_.reset();
   may_be_held_by_target_ = false;
   request_.is_repeatable = false;
-  set_socket_option(target, SOL_SOCKET, SO_OOBINLINE, 0);
   return true;
 }
 
@@ -114,7 +103,7 @@ bool RelayConnection::hold_again() {
 
   target_.reset();
   awaits_return_until_.reset();
-  is_established_ = is_reset_ = false;
+  is_established_ = false;
   holder_changed_at_ = Deadline::max();
   request_.state = Flow::State::kOpen;
   request_.has_read_end = false;
@@ -128,8 +117,7 @@ bool RelayConnection::take_back(const std::vector<uint64_t>& returned) {
          hold_again();
 }
 
-uint64_t RelayConnection::give_back(bool sends_urgent_byte) const {
-  if (sends_urgent_byte) ::send(client_, "", 1, MSG_OOB | MSG_NOSIGNAL);
+uint64_t RelayConnection::give_back() const {
   return connection_id(TcpAddress::remote_end(client_), TcpAddress::local_end(client_));
 }
 
@@ -139,7 +127,7 @@ bool RelayConnection::handle_event(Deadline now) {
   const int target = target_ ? target_->descriptor() : -1;
   if (is_established_ && may_be_held_by_target_ && !check_first_response(target, now)) return false;
   if (is_held()) return (ready_events_of(client_) & (POLLERR | POLLHUP)) == 0;
-  if (is_reset_) return true;
+  if (awaits_return_until_) return true;
 
   if (!has_finished()) {
     transfer(request_, client_, target, response_, now);
@@ -263,7 +251,7 @@ bool RelayConnection::is_between_requests() const {
 
 bool RelayConnection::must_end(Deadline now, bool is_stopping) {
   if (is_held()) return now >= accepted_at_ + (is_stopping ? kFormerHolderTimeout : kRelayHoldTimeout);
-  if (is_reset_) return is_stopping;  // no further route will arrive
+  if (awaits_return_until_) return is_stopping;  // no further route will arrive
   if (wait_ != nullptr) return now >= waits_since_ + kRelayHoldTimeout;
   if (!is_stopping && holder_changed_at_ == Deadline::max()) return false;
 

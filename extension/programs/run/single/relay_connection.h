@@ -6,8 +6,7 @@
 //
 // The holder's relay accepts connections from other relays even while its program is closed, and may then have to exit. So it
 // *returns* the connections that it has not passed on: it resets them, and its launcher lists them in the release of the lock. A
-// relay that finds its connection in that list holds it again, if the whole request is still in its buffer. Launchers before
-// 0.28 know no list. They send and expect one byte of TCP urgent data before the reset, which a firewall may turn into ordinary data.
+// relay that finds its connection in that list holds it again, if the whole request is still in its buffer.
 #pragma once
 
 #include <array>
@@ -39,7 +38,7 @@ class RelayConnection {
   // Holds the connection again if it is one of `returned`. Returns true if it does.
   bool take_back(const std::vector<uint64_t>& returned);
   // Returns the entry for that list. The connection must be held, and must be destroyed next.
-  [[nodiscard]] uint64_t give_back(bool sends_urgent_byte) const;
+  [[nodiscard]] uint64_t give_back() const;
 
   [[nodiscard]] bool is_held() const { return !is_established_; }
   [[nodiscard]] bool is_connecting() const { return is_held() && target_.has_value(); }
@@ -84,9 +83,7 @@ class RelayConnection {
   Deadline delivering_at_{};  // when the client last had bytes of the response still to receive
 
   bool may_be_held_by_target_ = false;  // true until a target that may be a relay has responded
-  bool may_get_urgent_byte_ = false;
-  bool is_reset_ = false;  // by that target, before any response
-  // Set while it is unknown whether that target has returned the connection.
+  // Set if that target has reset the connection before any response, and may have returned it.
   std::optional<Deadline> awaits_return_until_;
 
   std::shared_ptr<RelayBarrier> barrier_;

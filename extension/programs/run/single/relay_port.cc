@@ -58,11 +58,11 @@ void RelayPort::follow(const ForwardRoute& route, const std::vector<uint64_t>& r
   report_target();
 }
 
-void RelayPort::stop(bool sends_urgent_byte, std::vector<uint64_t>& returned) {
+void RelayPort::stop(std::vector<uint64_t>& returned) {
   is_stopping_ = true;
   listen_on({});
   for (const int client : has_no_program() ? std::exchange(held_, {}) : std::set<int>()) {
-    returned.push_back(connections_.at(client).give_back(sends_urgent_byte));
+    returned.push_back(connections_.at(client).give_back());
     connections_.erase(client);
   }
   tick();

@@ -29,7 +29,7 @@ class RelayPort {
   void follow(const ForwardRoute& route, const std::vector<uint64_t>& returned);
   // Closes the listener, and adds the connections that it returns to `returned`. From then on, `tick` ends the connections that need not
   // be awaited.
-  void stop(bool sends_urgent_byte, std::vector<uint64_t>& returned);
+  void stop(std::vector<uint64_t>& returned);
   // Ignores the sockets of other ports.
   void handle_event(int socket);
   void accept_connections();

@@ -85,7 +85,7 @@ class RelayLoop {
     if (command.action == RelayCommand::Action::kStop) {
       is_stopping_ = true;
       std::vector<uint64_t> returned;
-      for (RelayPort& port : ports_) port.stop(command.sends_urgent_byte, returned);
+      for (RelayPort& port : ports_) port.stop(returned);
       returned.resize(std::min(returned.size(), codec::kMaxReturnedConnections));
       return send_report(true, std::move(returned));
     }

@@ -20,9 +20,8 @@ struct RelayCommand {
   Action action = Action::kFollow;
   std::vector<ForwardRoute> routes{};  // one for each rule, except in kStop
   std::vector<uint64_t> returned{};    // as in LockView
-  bool sends_urgent_byte = false;      // in kStop: true if older launchers need that for returned connections
 
-  static void fields(auto& m, auto& each) { each(m.action, m.routes, m.returned, m.sends_urgent_byte); }
+  static void fields(auto& m, auto& each) { each(m.action, m.routes, m.returned); }
 };
 
 // One packet from the relay, after kYield and kStop, or if the problem has changed.

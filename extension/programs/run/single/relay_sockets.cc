@@ -211,11 +211,6 @@ bool has_undelivered_bytes(int socket) {
   return ::getsockopt(socket, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 && info.tcpi_state != TCP_CLOSE;
 }
 
-bool has_peer_closed(int socket) {
-  pollfd watched{socket, POLLRDHUP, 0};
-  return ::poll(&watched, 1, 0) > 0;
-}
-
 int ready_events_of(int socket) {
   pollfd watched{socket, POLLOUT, 0};
   ::poll(&watched, 1, 0);

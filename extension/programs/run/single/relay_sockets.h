@@ -50,7 +50,6 @@ void enlarge_receive_buffer(int socket);
 size_t unread_bytes(int socket);
 // True if the peer has not acknowledged all that was sent, and still may.
 bool has_undelivered_bytes(int socket);
-bool has_peer_closed(int socket);
 // Returns POLLOUT, POLLERR and POLLHUP, as far as they apply now.
 int ready_events_of(int socket);
 // Adds `socket` to `epoll`, or renews it, so that events that apply now are reported again. They carry `key` as their data.
