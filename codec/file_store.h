@@ -42,7 +42,7 @@ inline std::string files_state_path(const std::string& directory, const std::str
   return directory + base::kFilesStateDirectory + "/" + lock + ending;
 }
 
-// What a launcher tells its node with each request. A node before 0.25 takes the last two for kReady.
+// What a launcher tells its node with each request.
 enum class FilesReadiness : uint8_t {
   kUnused,
   kReady,
@@ -53,7 +53,7 @@ enum class FilesReadiness : uint8_t {
 
 // What a node tells the process that keeps the files.
 struct FilesFacts {
-  // In `databases`, this follows the names of plain files that the node may import. It is no name, so launchers before 0.25 ignore it.
+  // In `databases`, this follows the names of plain files that the node may import. It is no valid name.
   static constexpr const char* kEndOfReserved = "/";
 
   uint64_t member = 0;
@@ -70,11 +70,11 @@ struct FilesFacts {
   }
 };
 
-// Further facts, which the process asks for less often. A node before 0.25 does not have them.
+// Further facts, which the process asks for less often.
 struct FilesDetails {
   uint64_t lineage = 0;            // changes with a forced recovery, and when this node joins a cluster anew
   bool has_brought_data = false;   // true if this machine had a database of its own when it became a member
-  bool has_older_members = false;  // true if a member may run a version before 0.25
+  bool has_older_members = false;  // always false; a launcher of version 0.30.0 reads it
   std::vector<std::string>
       key_paths{};  // absolute: the files with this node's private key and its certificate
 
@@ -121,9 +121,9 @@ struct UnprotectedPath {
     kLocalDatabase,      // a SQLite file that has come to a waiting machine, and is not stored
     kUnwritable,         // a directory in which the program can write on the holder, but not here
     kCopyOfKey,          // a copy of the cluster key, which is not stored
-    kStoredKey,          // the node's key, which is stored because of older members
+    kStoredKey,          // only from a launcher of version 0.30.0: the node's key, which it has stored
     kSideFile,           // a database, one of whose side files cannot be stored
-    kReservedDatabase,   // a SQLite file that older launchers take for a database of the node
+    kReservedDatabase,   // no longer used
     kUnstable,           // a large open file that gives no consistent read
     kUnreachedDatabase,  // the file of --database, which a program has written without the library
     kMissingDatabase,    // that file, if it is to be stored page by page, and the program has not created it

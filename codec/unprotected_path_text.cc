@@ -56,14 +56,12 @@ Explanation explain(const UnprotectedPath& path) {
       return {"it is a copy of the cluster key, which is never stored", "move it elsewhere"};
     case Cause::kSideFile:
       return {"its side file " + path.detail + " cannot be stored", "follow the advice for that file"};
-    case Cause::kReservedDatabase:
-      return {"it is a database that versions before 0.25 neither replicate nor store",
-              "upgrade all members and then restart the program on this machine"};
     case Cause::kUnreachedDatabase:
       return {"a program that the library cannot reach has written it as a plain file",
               "add --paged to dqlite-run"};
     case Cause::kMissingDatabase:
     case Cause::kStoredKey:
+    case Cause::kReservedDatabase:
       break;
   }
   return {"the log of dqlite-run has the cause", "follow the advice there"};
@@ -79,9 +77,6 @@ std::string unprotected_path_text(const UnprotectedPath& path) {
   if (path.cause == Cause::kMissingDatabase)
     return path.path +
            " does not exist, so the program may keep its data elsewhere, where it is not protected; give dqlite-run and the program the same path";
-  if (path.cause == Cause::kStoredKey)
-    return "the cluster key " + path.path +
-           " is stored with the files: launchers before 0.25 would otherwise remove their own; upgrade all nodes and launchers, or move the key elsewhere, and then rotate it";
 
   const Explanation explanation = explain(path);
   const bool can_be_excluded = path.cause != Cause::kUnreachedDatabase;

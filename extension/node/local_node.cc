@@ -299,7 +299,7 @@ void LocalNode::maintain() {
     stored_facts_.save_archiving_member();
     if (const std::optional<raft::NodeStatus> status_if_fit = health_.report())
       leader_balancer_->check(*status_if_fit);
-    stored_facts_.save_for_launchers();
+    stored_facts_.save_lock_history();
   } catch (const std::exception&) {
     // The next call repeats all of this.
   }

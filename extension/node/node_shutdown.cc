@@ -257,7 +257,7 @@ Deadline NodeShutdown::Steps::prepare_as_last() {
 }
 
 void NodeShutdown::Steps::prepare_for_successor() {
-  node_.stored_facts().save_for_launchers();
+  node_.stored_facts().save_lock_history();
   node_.opener().drop_deleted_at_exit(deadline());
 }
 
@@ -272,7 +272,7 @@ void NodeShutdown::Steps::finish_databases() {
       const Status checkpointed = storage.checkpointer().checkpoint_locally(deadline());
       if (!checkpointed) base::queue_log(checkpointed.message());
     }
-    node_.stored_facts().save_for_launchers();
+    node_.stored_facts().save_lock_history();
   }
 
   storage.checkpointer().end();

@@ -19,17 +19,13 @@ void StoredFacts::load(RememberedParameters& remembered, bool is_archive_given) 
   if (is_archive_given) remembered.set(kArchivingMember, "");
   archiving_member_ = std::strtoull(remembered.value(kArchivingMember).c_str(), nullptr, 10);
   lock_history_.load(remembered);
-  member_versions_.load(remembered);
 
   const MutexLock lock(mutex_);
   brought_data_ = remembered.value(kBroughtDataParameter);
 }
 
-void StoredFacts::save_for_launchers() {
-  if (!node_.has_original_directory()) return;
-
-  lock_history_.save(writer_);
-  member_versions_.save(node_.consensus().recent_status(), writer_);
+void StoredFacts::save_lock_history() {
+  if (node_.has_original_directory()) lock_history_.save(writer_);
 }
 
 void StoredFacts::save_archiving_member() {

@@ -9,7 +9,6 @@
 #include <string>
 
 #include "codec/base/threads/mutex.h"
-#include "extension/node/member_versions.h"
 #include "extension/node/start/remembered_parameters.h"
 #include "extension/node/stored_lock_history.h"
 
@@ -28,9 +27,7 @@ class StoredFacts {
   [[nodiscard]] ParameterWriter& writer() { return writer_; }
 
   [[nodiscard]] StoredLockHistory& lock_history() { return lock_history_; }
-  [[nodiscard]] MemberVersions& member_versions() { return member_versions_; }
-  // Stores the lock history and the member versions, which launchers ask for.
-  void save_for_launchers();
+  void save_lock_history();
 
   // Returns, on a node without an archive, the ID of another member that has one, or 0. The member may have been removed since.
   // A member tells that only in its hello, so a restarted node would otherwise not know that archiving has stopped with it.
@@ -46,7 +43,6 @@ class StoredFacts {
   LocalNode& node_;
   ParameterWriter writer_;
   StoredLockHistory lock_history_;
-  MemberVersions member_versions_;
   std::atomic<raft::NodeId> archiving_member_{0};
   Mutex mutex_;
   std::string brought_data_ DQLITE_GUARDED_BY(mutex_);  // as it is remembered

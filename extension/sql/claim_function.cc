@@ -47,12 +47,6 @@ Result<SqlRows> run_claim(int count, sqlite3_value** values) {
                            .timeout_ms = sqlite3_value_int(values[2])});
 }
 
-// True if the host answers, but refuses `command`, as it does with any command that it does not know.
-bool is_unknown_to_host(sqlite3_value* directory, const AdminCommand& command, const CommandCall& call) {
-  return run_in_directory(directory, kFilesFactsCommand, call).is_ok() &&
-         run_in_directory(directory, command, call).status().code() == Code::kRefused;
-}
-
 template <const AdminCommand& kCommand>
 void files_function(sqlite3_context* context, int, sqlite3_value** values) {
   constexpr int kTimeoutMs = 5000;
@@ -62,8 +56,6 @@ void files_function(sqlite3_context* context, int, sqlite3_value** values) {
   try {
     const CommandCall call{.arguments = {bytes_of_value(values[1])}, .timeout_ms = kTimeoutMs};
     const Result<SqlRows> rows = run_in_directory(values[0], kCommand, call);
-    if (rows.status().code() == Code::kRefused && is_unknown_to_host(values[0], kCommand, call))
-      return sqlite3_result_null(context);
     if (!rows.is_ok()) return sqlite3_result_error(context, rows.status().message().c_str(), -1);
 
     const std::string facts = text_at(rows->at(0), 0);

@@ -4,9 +4,9 @@
 //   dqlite_run_claim(directory, database, ms, request[, readiness])    takes an encoded codec::LockRequest and a codec::FilesReadiness,
 //                                                                      and returns an encoded codec::LockAnswer
 //   dqlite_run_files(directory, lock)                                  returns encoded codec::FilesFacts
-//   dqlite_run_files_details(directory, lock)                          returns encoded codec::FilesDetails, or NULL if the node is older
-//   dqlite_run_files_waiters(directory, lock)                          likewise for the launchers that wait on other members
-//   dqlite_run_files_pages(directory, lock)                            likewise for a codec::PagesAnswer, after raising the feature level
+//   dqlite_run_files_details(directory, lock)                          returns encoded codec::FilesDetails
+//   dqlite_run_files_waiters(directory, lock)                          returns the launchers that wait on other members, for version 0.30.0
+//   dqlite_run_files_pages(directory, lock)                            returns a codec::PagesAnswer, after raising the feature level
 #pragma once
 
 struct sqlite3;

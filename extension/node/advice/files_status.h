@@ -13,7 +13,7 @@ namespace dqlite::extension {
 bool has_files_launcher(const std::string& directory, const std::string& lock);
 // Returns the status of each lock that has a running launcher, in the order of their names.
 std::vector<codec::FilesStatus> read_files_status(const std::string& directory);
-// The result counts only while the lock has a launcher. It is empty if that launcher is older than 0.25.
+// The result counts only while the lock has a launcher.
 codec::FilesRisks read_files_risks(const std::string& directory, const std::string& lock);
 bool has_files_aside(const std::string& directory);
 

@@ -55,21 +55,6 @@ std::vector<std::string> tls_paths(LocalNode& node) {
   return {codec::resolved_path(path + "/tls.key"), codec::resolved_path(path + "/tls.crt")};
 }
 
-// Returns the files that a launcher before 0.25 must take for databases, so that it neither stores nor deletes them.
-Result<std::vector<std::string>> hidden_key_names(LocalNode& node, const raft::NodeStatus& status) {
-  const std::string prefix = node.directory() + "/";
-  std::vector<std::string> names;
-  for (const std::string& path : tls_paths(node)) {
-    if (path.starts_with(prefix)) names.push_back(path.substr(prefix.size()));
-  }
-  if (names.empty()) return names;
-
-  DQLITE_TRY_VALUE(const bool has_older,
-                   node.stored_facts().member_versions().has_older_members(status, Clock::now()));
-  if (has_older) names.clear();
-  return names;
-}
-
 Result<SqlRows> describe_for_files(LocalNode& node, const CommandCall& call) {
   DQLITE_TRY_VALUE(const raft::NodeStatus status, status_for_files(node));
 
@@ -96,9 +81,6 @@ Result<SqlRows> describe_for_files(LocalNode& node, const CommandCall& call) {
   for (const vfs::SharedDatabase& database : node.databases().all()) {
     if (database->id() != 0 || !paged.contains(database->name())) facts.databases.push_back(database->name());
   }
-
-  DQLITE_TRY_VALUE(const std::vector<std::string> keys, hidden_key_names(node, status));
-  facts.databases.insert(facts.databases.end(), keys.begin(), keys.end());
   return encoded_value(facts);
 }
 
@@ -112,12 +94,6 @@ Result<SqlRows> detail_for_files(LocalNode& node, const CommandCall&) {
   details.has_brought_data =
       node.stored_facts().has_brought_data().value_or(origin_of_data(node) == own.node_id);
   details.key_paths = tls_paths(node);
-
-  // The versions decide whether the key and reserved names are stored. If there are any, the launcher must retry until they are known.
-  const Result<bool> has_older =
-      node.stored_facts().member_versions().has_older_members(status, Clock::now());
-  if (!details.key_paths.empty() || !node.existing_data().reserved_names().is_empty()) DQLITE_TRY(has_older);
-  details.has_older_members = !has_older.is_ok() || *has_older;
   return encoded_value(details);
 }
 

@@ -11,7 +11,8 @@ namespace dqlite::extension {
 extern const AdminCommand kFilesFactsCommand;
 extern const AdminCommand kFilesDetailsCommand;
 // These two take the name of a lock too, and wait briefly for the leader. The first returns the launchers that wait on other members,
-// as encoded codec::LockView::Waiters. The second raises the feature level for pages, and returns an encoded codec::PagesAnswer.
+// as encoded codec::LockView::Waiters; only a launcher of version 0.30.0 asks for them. The second raises the feature level for pages,
+// and returns an encoded codec::PagesAnswer.
 extern const AdminCommand kFilesWaitersCommand;
 extern const AdminCommand kFilesPagesCommand;
 

@@ -21,7 +21,7 @@ class NodeForFilesTest(ScratchTest):
 
     def ask(self, name, function):
         sql = f"SELECT {function}(?, 'default')"
-        return self.cluster.nodes[name].insist(sql, str(self.directory / name), also="catching up|versions of all members")[0]
+        return self.cluster.nodes[name].insist(sql, str(self.directory / name), also="catching up")[0]
 
     def details(self, name):
         blob = self.ask(name, "dqlite_run_files_details")
@@ -41,7 +41,6 @@ class NodeForFilesTest(ScratchTest):
         shutil.copytree(self.directory / "n2", self.directory / "n3")
         self.start_nodes(*NODES)
         self.cluster.wait_for_voters(3)
-        wait_until(lambda: not any(self.details(name).has_older_members for name in NODES), "the versions of all members")
         before = {name: self.details(name) for name in NODES}
         self.assertEqual([False, True, True], [each.has_brought_data for each in before.values()])
 
@@ -59,7 +58,7 @@ class NodeForFilesTest(ScratchTest):
         self.cluster.nodes["n1"].insist("CREATE TABLE IF NOT EXISTS t(x)")
         self.assertEqual([False] * 3, [self.details(name).has_brought_data for name in NODES])
 
-    def test_a_remembered_key_is_named_without_links_and_hidden_from_older_launchers(self):
+    def test_a_remembered_key_is_named_without_links(self):
         key = self.directory / "n1/cluster.key"
         key.parent.mkdir()
         make_key(key)
@@ -70,7 +69,6 @@ class NodeForFilesTest(ScratchTest):
 
         self.cluster.node("n1", prefix=AS_LAUNCHER)
         self.assertIn(bytes(key), self.details("n1").key_paths)
-        self.assertIn(b"\0cluster.key", self.ask("n1", "dqlite_run_files"))
 
     def test_a_returning_launcher_keeps_its_lock_until_it_is_ready_or_withdraws(self):
         self.cluster.node("n1", prefix=AS_LAUNCHER).sql("CREATE TABLE t(x)")

@@ -87,7 +87,6 @@ Result<Source> FirstContent::advance(const codec::FilesFacts& facts, bool has_br
   const uint64_t founder = facts.home_epoch == 0 ? facts.home_member : 0;
   offer_.has_brought_data = has_brought_data || founder == facts.member;
   offer_.ran_epoch = is_home ? facts.home_epoch : 0;
-  needs_digest_ |= facts.home_member == 0;  // launchers before 0.25 then compare the digests
   DQLITE_TRY(answer(facts));
 
   Answers answers{{}, {}, founder, facts.member_count, machine_count, has_timed_out()};

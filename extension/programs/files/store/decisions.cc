@@ -39,9 +39,8 @@ Source confirm_last_holder(const Answers& answers) {
 Source compare_offers(const Answers& answers, uint64_t home, uint64_t own_member) {
   // A machine that was empty may have been filled since its launcher stopped.
   const uint64_t round = newest_round(answers.offers);
-  const Offers valid = offers_with(answers.offers, [round](const Offer& each) {
-    return each.filled_roots != 0 || each.round == round || each.round == 0;
-  });
+  const Offers valid = offers_with(
+      answers.offers, [round](const Offer& each) { return each.filled_roots != 0 || each.round == round; });
   const bool is_complete = valid.size() >= answers.machine_count;
   if (!is_complete && !answers.has_timed_out) return Source::kAwaitsAnswers;
 

@@ -50,7 +50,7 @@ struct Offer {
   uint64_t filled_roots = 0;  // a bit for each selected directory that has files
   bool has_brought_data = false;
   uint64_t ran_epoch = 0;  // of its own run of the program, if that is the newest that it knows
-  // Each launcher that starts begins a new round, which the others answer. 0 for a launcher before 0.25.
+  // Each launcher that starts begins a new round, which the others answer.
   uint64_t round = 0;
   std::optional<uint64_t> digest{};  // computed only when it is needed
 

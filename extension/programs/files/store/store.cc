@@ -30,7 +30,7 @@ constexpr const char* kStoreTables = R"(
 constexpr const char* kLastRunTable =
     "CREATE TABLE IF NOT EXISTS last_run(member INTEGER PRIMARY KEY, epoch)";
 
-// Launchers before 0.25 know neither this table nor kRunAdditions.
+// A new store lacks this table and kRunAdditions, and so does one that was last written before version 0.25.
 constexpr const char* kOfferDetailTable =
     "CREATE TABLE IF NOT EXISTS offer_detail(member INTEGER PRIMARY KEY, filled_roots, has_brought_data, ran_epoch, round)";
 
@@ -269,17 +269,14 @@ Status Store::offer(uint64_t member, const Offer& offer) {
 
 Result<Offers> Store::offers() {
   Offers offers;
-  DQLITE_TRY(database_.run("SELECT * FROM offer", {}, [&offers](const SqlRow& row) {
-    offers[row.bits(0)] = {.filled_roots = row.bits(1) == kEmptyDigest ? 0U : 1U, .digest = row.bits(1)};
-  }));
-
-  DQLITE_TRY_VALUE(const bool has_details, has_table("offer_detail"));
-  if (!has_details) return offers;
+  DQLITE_TRY_VALUE(const bool has_offers, has_table("offer_detail"));
+  if (!has_offers) return offers;
 
   DQLITE_TRY(database_.run("SELECT * FROM offer_detail", {}, [&offers](const SqlRow& row) {
-    Offer& offer = offers[row.bits(0)];
-    offer = {row.bits(1), row.number(2) != 0, row.bits(3), row.bits(4), offer.digest};
+    offers[row.bits(0)] = {row.bits(1), row.number(2) != 0, row.bits(3), row.bits(4)};
   }));
+  DQLITE_TRY(database_.run("SELECT member, digest FROM offer JOIN offer_detail USING(member)", {},
+                           [&offers](const SqlRow& row) { offers[row.bits(0)].digest = row.bits(1); }));
   return offers;
 }
 
@@ -301,8 +298,15 @@ Status Store::register_launcher(uint64_t member) {
   return is_known != 0 ? Status::ok() : database_.run("REPLACE INTO launcher VALUES(?)", {member});
 }
 
-Result<int64_t> Store::other_launcher_count(uint64_t own_member) {
-  return database_.number("SELECT count(*) FROM launcher WHERE member != ?", {own_member});
+// Only a holder of version 0.30.0 creates the table. A waiter must not, because the marker of a clean stop records the schema's version.
+Status Store::register_page_reader(uint64_t member) {
+  DQLITE_TRY_VALUE(const bool has_readers, has_table("page_reader"));
+  DQLITE_TRY_VALUE(const bool has_pages, has_table("page"));
+  if (!has_readers || has_pages) return Status::ok();
+
+  DQLITE_TRY_VALUE(const int64_t is_known,
+                   database_.number("SELECT 1 FROM page_reader WHERE member = ?", {member}));
+  return is_known != 0 ? Status::ok() : database_.run("REPLACE INTO page_reader VALUES(?)", {member});
 }
 
 }  // namespace dqlite::launcher::files

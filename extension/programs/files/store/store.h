@@ -25,7 +25,7 @@ struct Position {
   bool operator==(const Position&) const = default;
 };
 
-// A run of the program. Both numbers are 0 after a launcher before 0.25 has published.
+// A run of the program. Both numbers are 0 in a store that was last written before version 0.25.
 struct RunId {
   uint64_t tenure = 0;  // random, and the same for all runs in a row on one machine
   uint64_t epoch = 0;   // of the lock
@@ -97,9 +97,10 @@ class Store {
   Status report_last_run(uint64_t member, uint64_t epoch);
   Result<LastRuns> last_runs();
 
-  // A node may be newer than its launcher, so launchers from 0.25 on register. These two need `extend_for_runs`.
+  // A holder of version 0.30.0 takes a launcher that has not registered for one that cannot leave the node's key alone, or cannot
+  // read pages. The first function needs `extend_for_runs`.
   Status register_launcher(uint64_t member);
-  Result<int64_t> other_launcher_count(uint64_t own_member);
+  Status register_page_reader(uint64_t member);
 
  private:
   Result<Bytes> read_data(int64_t chunk);

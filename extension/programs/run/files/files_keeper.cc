@@ -113,7 +113,7 @@ void FilesKeeper::kill() {
   become_idle(kNotCompared);
 }
 
-// The next launcher may be older, and would not replace the list of unprotected paths.
+// Clears the list of unprotected paths, which would count again as soon as the next launcher has locked the directory.
 void FilesKeeper::close() {
   kill();
   save_status("", false);

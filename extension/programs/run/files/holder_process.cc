@@ -78,7 +78,7 @@ class Holder {
   // Without a `plan`, this machine's files replace the stored ones.
   Status prepare(const std::optional<Plan>& plan) {
     DQLITE_TRY(plan ? recorder_.begin(plan->kept) : recorder_.begin_with_own_files());
-    DQLITE_TRY(review_secrets());
+    DQLITE_TRY(recorder_.erase_secrets());
     DQLITE_TRY(unreached_.load());
     DQLITE_TRY(flush_with_retries());
     DQLITE_TRY(session_.list_paged_databases());
@@ -218,39 +218,6 @@ class Holder {
                         base::name_list(paths, kMaxNamedPaths));
   }
 
-  // An upgraded node hides its key from an older launcher, but only within its own directory.
-  Result<bool> has_older_launchers() {
-    if (session_.details().has_older_members) return true;
-
-    for (const std::string& key : session_.tree().secrets()) {
-      DQLITE_TRY_VALUE(const std::optional<Entry> stored, session_.store().find(key));
-      if (!stored || key.starts_with("./")) continue;
-
-      DQLITE_TRY_VALUE(const codec::FilesFacts facts, session_.facts());
-      DQLITE_TRY_VALUE(const int64_t others, session_.store().other_launcher_count(facts.member));
-      return static_cast<uint64_t>(others) + 1 < facts.member_count;
-    }
-    return false;
-  }
-
-  // A launcher before 0.25 would remove its node's key if the store lacked it. Called after each `refresh_details`.
-  Status review_secrets() {
-    Tree& tree = session_.tree();
-    DQLITE_TRY_VALUE(const bool must_store, has_older_launchers());
-    stored_secrets_.clear();
-    if (!must_store) {
-      if (may_have_stored_secrets_) DQLITE_TRY(recorder_.erase_secrets());
-      may_have_stored_secrets_ = false;
-      return Status::ok();
-    }
-
-    may_have_stored_secrets_ = true;
-    DQLITE_TRY_VALUE(stored_secrets_, recorder_.secrets_with_stored_copies());
-    tree.set_secrets({});
-    for (const std::string& key : stored_secrets_) recorder_.read_again(key);
-    return Status::ok();
-  }
-
   void set_problem(const std::string& problem) {
     if (std::exchange(problem_, problem) == problem) return;
 
@@ -268,9 +235,8 @@ class Holder {
     deleted_.expire(::time(nullptr), now + kExpirySlice);
     if (now >= review_at_) {
       review_at_ = now + kReviewInterval;
-      // The next review retries.
-      const bool has_secrets = !session_.details().key_paths.empty();
-      if (has_secrets && session_.refresh_details().is_ok()) (void)review_secrets();
+      // A rotation changes the key, whose copies must not be stored. After a failure, the next review retries.
+      if (!session_.details().key_paths.empty()) (void)session_.refresh_details();
       barrier_.set_state(base::BarrierState::kBusy);  // because the review may read events
       recorder_.review();
     }
@@ -336,9 +302,6 @@ class Holder {
   [[nodiscard]] UnprotectedList unprotected() const {
     UnprotectedList list = recorder_.unprotected(Clock::now());
     list.add_network_mounts(session_.tree(), mounts_of_tree_);
-    for (const std::string& key : stored_secrets_) list.add(session_.tree(), key, Cause::kStoredKey);
-    for (const std::string& key : session_.omitted_databases())
-      list.add(session_.tree(), key, Cause::kReservedDatabase);
     for (const auto& [key, mark] : unreached_.marks()) list.add(key, mark);
     if (const std::string key = session_.program_database_key();
         !key.empty() && Clock::now() >= database_due_at_ && !session_.tree().find(key))
@@ -366,11 +329,9 @@ class Holder {
   bool has_background_work_ = true;
   std::string problem_;
   std::string marks_problem_;
-  bool had_marks_ = false;             // after the last flush; the status shows a change at once
-  std::vector<Mount> mounts_of_tree_;  // any change ends the run
-  std::set<std::string> stored_secrets_;
+  bool had_marks_ = false;                // after the last flush; the status shows a change at once
+  std::vector<Mount> mounts_of_tree_;     // any change ends the run
   std::set<std::string> slow_databases_;  // the keys of those that have had their warning
-  bool may_have_stored_secrets_ = true;
   size_t overflows_ = 0;
   Deadline database_due_at_ = Deadline::max();
 };
@@ -416,7 +377,7 @@ Status hold_files(const FilesTask& task, const codec::Fence& fence, int supervis
                                            facts.home_member == facts.member ? facts.home_address : ""}));
   DQLITE_TRY(session->accept_losses(/*is_holder=*/true));
   DQLITE_TRY(list_own_mounts(session->tree(), session->store(), run));
-  DQLITE_TRY(session->prepare_pages());
+  if (task.paging == Paging::kRequired) DQLITE_TRY(session->enable_pages());
   DQLITE_TRY_VALUE(ChangeWatch watch, ChangeWatch::open(session->tree()));
   DQLITE_TRY_VALUE(BarrierServer barrier,
                    BarrierServer::open(task.state_path(".socket"), watch.descriptor()));

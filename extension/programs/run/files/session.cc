@@ -33,7 +33,7 @@ void warn_unless_repeated(const std::string& message) {
   if (printed_at.insert_or_assign(message, now).second) print_problem(LOG_WARNING, "warning: " + message);
 }
 
-// Removes the reserved names from `facts`, and returns them. A node before 0.25 does not tell them from its databases.
+// Removes the reserved names from `facts`, and returns them.
 std::vector<std::string> take_reserved_names(codec::FilesFacts& facts) {
   const auto end = std::ranges::find(facts.databases, codec::FilesFacts::kEndOfReserved);
   if (end == facts.databases.end()) return {};
@@ -41,11 +41,6 @@ std::vector<std::string> take_reserved_names(codec::FilesFacts& facts) {
   std::vector<std::string> names(facts.databases.begin(), end);
   facts.databases.erase(facts.databases.begin(), end + 1);
   return names;
-}
-
-Status malformed_answer() {
-  return {Code::kRefused,
-          "malformed answer from the node: use the same version of dqlite in all its processes"};
 }
 
 std::string store_path_of(const FilesTask& task) {
@@ -107,8 +102,7 @@ Result<std::vector<std::string>> Session::list_databases() {
   DQLITE_TRY_VALUE(codec::FilesFacts known, facts());
   for (const std::string& name : take_reserved_names(known)) {
     // The node renames a file while it imports it.
-    const bool is_file = stores_reserved_names_ || stored_reserved_names_.contains(name) ||
-                         (has_program_database_ && name == named_database_);
+    const bool is_file = !named_database_.empty() || stored_reserved_names_.contains(name);
     known.databases.push_back(is_file ? name + ".dqlite-adopting" : name);
   }
 
@@ -123,26 +117,25 @@ Result<std::vector<std::string>> Session::list_databases() {
 // A node reserves the name of each SQLite file in its directory. If --database names one file, the program uses the others as plain files,
 // so they must be stored. A file that is stored already stays a file until it is imported. All files must be compared after this call.
 Status Session::classify_reserved_names() {
-  stores_reserved_names_ = !named_database_.empty() && !details_.has_older_members;
   stored_reserved_names_.clear();
-  omitted_databases_.clear();
+  if (!named_database_.empty()) return tree_->refresh_databases();
 
   DQLITE_TRY_VALUE(codec::FilesFacts known, facts());
   DQLITE_TRY_VALUE(const std::optional<Head> head, store_.head());
   for (const std::string& name : take_reserved_names(known)) {
     const std::optional<std::string> key = tree_->key_of(task_.directory + "/" + name);
-    if (stores_reserved_names_ || !key || !task_.selection.contains(*key) || name == named_database_)
-      continue;
+    if (!key || !task_.selection.contains(*key)) continue;
 
     DQLITE_TRY_VALUE(const std::optional<Entry> stored, head ? store_.find(*key) : std::optional<Entry>());
     DQLITE_TRY_VALUE(const std::optional<AppliedVersion> applied, applied_.find(*key));
-    if (stored || applied) {
-      stored_reserved_names_.insert(name);
-    } else if (!named_database_.empty()) {
-      omitted_databases_.insert(*key);
-    }
+    if (stored || applied) stored_reserved_names_.insert(name);
   }
   return tree_->refresh_databases();
+}
+
+Status Session::malformed_answer() {
+  return {Code::kRefused,
+          "malformed answer from the node: use the same version of dqlite in all its processes"};
 }
 
 Result<Bytes> Session::ask_node(const char* sql) {
@@ -168,12 +161,12 @@ Result<codec::FilesFacts> Session::facts() {
   return facts;
 }
 
-// A node before 0.25 answers with NULL, and a later one may append fields.
+// A later version of the node may append fields.
 Status Session::refresh_details() {
   DQLITE_TRY_VALUE(const Bytes answer, ask_node("SELECT dqlite_run_files_details(?, ?)"));
-  codec::FilesDetails details{.has_older_members = true};
+  codec::FilesDetails details;
   FieldReader reader(answer);
-  if (!answer.empty()) reader(details);
+  reader(details);
   if (!reader.is_valid()) return malformed_answer();
 
   if (has_program_database_) details.has_brought_data = base::has_sqlite_header(task_.database);

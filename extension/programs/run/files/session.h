@@ -71,8 +71,6 @@ class Session {
   [[nodiscard]] const codec::FilesDetails& details() const { return details_; }
   // Also tells the tree the node's secrets.
   Status refresh_details();
-  // Returns the keys of the SQLite files that are not stored only because of older members.
-  [[nodiscard]] const std::set<std::string>& omitted_databases() const { return omitted_databases_; }
   // Returns when this node has all that the cluster has committed.
   [[nodiscard]] Status await_current() const;
   // Runs a Mirror, and prints what it keeps, undoes, moves aside or ignores.
@@ -117,12 +115,10 @@ class Session {
   Status check_adopted();
   // Fails if the operator has begun to convert the program's database, and has not chosen the files yet.
   [[nodiscard]] Status check_conversion() const;
-  // Called by a waiter after each start of a holder.
+  // Called by a waiter after each start of a holder. A holder of version 0.30.0 uses pages only if all waiters have registered.
   Status register_page_reader();
-  // Called by the holder at its start, when the store exists. Fails if the program needs pages, and they cannot be enabled.
-  Status prepare_pages();
-  // Raises the feature level if all nodes and waiting launchers support pages. Cheap after a success, and for some seconds after a
-  // failure. Must be called after `prepare_pages`, and outside a transaction.
+  // Raises the feature level if all nodes support pages. Cheap after a success, and for some seconds after a failure. Must be called
+  // outside a transaction.
   Status enable_pages();
 
  private:
@@ -131,6 +127,7 @@ class Session {
 
   Result<std::vector<std::string>> list_databases();
   Status classify_reserved_names();
+  static Status malformed_answer();
   Result<Bytes> ask_node(const char* sql);
   [[nodiscard]] std::string paths_text(const std::vector<std::string>& keys) const;
   void announce(const Plan& plan) const;
@@ -142,22 +139,16 @@ class Session {
   [[nodiscard]] std::string named_database_key() const;
   [[nodiscard]] std::string paged_selection_text() const;
   Result<std::string> stored_selection(const Head& head);
-  template <typename Answer>
-  Result<Answer> ask_about_pages(const char* sql);
-  Status await_page_readers();
 
   const FilesTask& task_;
   codec::FilesDetails details_;
   std::string
       named_database_;  // relative to FilesTask::database_directory(); empty if --database is a directory
-  bool stores_reserved_names_ = false;
   std::set<std::string> stored_reserved_names_;
-  std::set<std::string> omitted_databases_;
 
   uint64_t member_ = 0;  // as of the last `facts`
   bool has_program_database_ = false;
   std::set<std::string> paged_names_;  // as the node knows them
-  Deadline registration_ends_at_{};
   Deadline enable_at_{};
   Status enabled_;  // the outcome of the last attempt
 

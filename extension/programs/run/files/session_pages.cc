@@ -1,6 +1,5 @@
 // The part of Session that concerns the databases which are stored page by page.
 #include <fcntl.h>
-#include <poll.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -13,16 +12,12 @@
 #include "codec/fields.h"
 #include "codec/node/paged_databases.h"
 #include "codec/options/path_values.h"
-#include "extension/programs/run/files/page_readers.h"
 #include "extension/programs/run/files/session.h"
 #include "extension/programs/run/messages.h"
 
 namespace dqlite::launcher::files {
 namespace {
 
-// After the holder's start, waiters get this long to register. Responses may wait meanwhile.
-constexpr std::chrono::seconds kRegistrationTime{3};
-constexpr int kRegistrationPollMs = 50;
 // A failure is repeated for this long.
 constexpr std::chrono::seconds kEnablePause{5};
 // An attempt may wait for a silent member, and responses wait meanwhile. So the pause is also this many times as long as the attempt.
@@ -155,7 +150,7 @@ std::string Session::paged_selection_text() const {
   return task_.selection.text() + kPagedSelection + base::shell_word(named_database_key());
 }
 
-// With kPreferred, older launchers must accept the text.
+// With kPreferred, the text must also match that of a launcher which does not store the database page by page.
 std::string Session::selection_text() const {
   return task_.paging == Paging::kRequired ? paged_selection_text() : task_.selection.text();
 }
@@ -187,42 +182,17 @@ Result<NamedDatabase> Session::named_database() {
 
 Status Session::register_page_reader() {
   if (member_ == 0) DQLITE_TRY(facts());
-  return PageReaders(database_).add(member_);
-}
-
-Status Session::prepare_pages() {
-  DQLITE_TRY(PageReaders(database_).reset());
-  registration_ends_at_ = Clock::now() + kRegistrationTime;
-  return task_.paging == Paging::kRequired ? enable_pages() : Status::ok();
-}
-
-template <typename Answer>
-Result<Answer> Session::ask_about_pages(const char* sql) {
-  DQLITE_TRY_VALUE(const Bytes encoded, ask_node(sql));
-  Answer answer{};
-  if (read_fields(encoded, answer)) return answer;
-  return Status(Code::kRefused, "the node on this machine runs an older version; upgrade and restart it");
-}
-
-Status Session::await_page_readers() {
-  for (;; ::poll(nullptr, 0, kRegistrationPollMs)) {
-    DQLITE_TRY_VALUE(const auto waiters, ask_about_pages<std::vector<codec::LockView::Waiter>>(
-                                             "SELECT dqlite_run_files_waiters(?, ?)"));
-    Status checked = PageReaders(database_).check(waiters);
-    if (checked.is_ok() || Clock::now() >= registration_ends_at_) return checked;
-  }
+  return store_.register_page_reader(member_);
 }
 
 Status Session::enable_pages() {
   if (Clock::now() < enable_at_) return enabled_;
 
-  // The wait for the launchers occurs only once.
-  const Deadline began = std::max(Clock::now(), registration_ends_at_);
+  const Deadline began = Clock::now();
   const auto attempt = [this] {
-    DQLITE_TRY(await_page_readers());
-    DQLITE_TRY_VALUE(const codec::PagesAnswer answer,
-                     ask_about_pages<codec::PagesAnswer>("SELECT dqlite_run_files_pages(?, ?)"));
-    return answer.status;
+    DQLITE_TRY_VALUE(const Bytes encoded, ask_node("SELECT dqlite_run_files_pages(?, ?)"));
+    codec::PagesAnswer answer;
+    return read_fields(encoded, answer) ? answer.status : malformed_answer();
   };
   const Status before = std::exchange(enabled_, attempt().in("cannot store a database page by page"));
   if (task_.paging != Paging::kRequired && !enabled_.is_ok() && enabled_.code() != before.code())

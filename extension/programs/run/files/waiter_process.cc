@@ -99,10 +99,10 @@ class Waiter {
     return Status::ok();
   }
 
-  // A holder removes all registrations at its start. With a paged database of the program, it needs them before it publishes its run.
-  // A marked machine may begin to use pages at its next start. The next poll retries after a failure.
+  // A holder of version 0.30.0 removes all registrations at its start. With a paged database of the program, it needs them before it
+  // publishes its run. The next poll retries after a failure.
   void maybe_register(const std::optional<Head>& head) {
-    if (task_.paging == Paging::kOff && marks_.empty() && head && registered_run_ == head->run) return;
+    if (task_.paging == Paging::kOff && head && registered_run_ == head->run) return;
 
     const Status registered = session_->register_page_reader();
     registered_run_ = head && registered.is_ok() ? std::optional(head->run) : std::nullopt;
@@ -112,8 +112,6 @@ class Waiter {
     DQLITE_TRY(session_->check_adopted());
     session_->forget_choice();  // so that it cannot apply to later options
     first_content_.reset();
-    const bool may_have_record = is_last_holder_ || !followed_;
-    if (may_have_record && session_->details().has_older_members) DQLITE_TRY(notice_older_holder(head));
 
     // An order removes marks without a new head.
     if (!marks_.empty()) {
@@ -146,7 +144,6 @@ class Waiter {
     const bool is_new_run = plan.head.run.tenure != 0 && (compares_all || followed_->run != plan.head.run);
     base::trim_heap();  // because the heap keeps the size of the largest comparison
     followed_ = plan.head;
-    is_last_holder_ = plan.is_last_holder;
     status_.set_head(plan.head);
     status_.set_marked_machine(plan.is_marked_machine);
     marks_ = plan.marks;
@@ -191,7 +188,7 @@ class Waiter {
     return true;
   }
 
-  // The holder removes the node's key from the store when all launchers have registered.
+  // A holder of version 0.30.0 removes the node's key from the store only when all launchers have registered.
   Status register_for_stored_key() {
     if (session_->tree().secrets().empty()) return Status::ok();
 
@@ -208,15 +205,6 @@ class Waiter {
     compare_at_ =
         std::min(next, Clock::now() + 2 * kMaxComparisonInterval);  // a long copy must not delay the next one
     return Status::ok();
-  }
-
-  // A launcher before 0.25 records its run in the store only when it changes a file.
-  Status notice_older_holder(const Head& head) {
-    DQLITE_TRY_VALUE(const codec::FilesFacts facts, session_->facts());
-    if (facts.home_member == facts.member || facts.home_epoch <= head.run.epoch) return Status::ok();
-
-    followed_.reset();
-    return RunRecord(session_->applied()).invalidate();
   }
 
   Status await_first_content() {
@@ -262,7 +250,7 @@ class Waiter {
                "this machine's files, run: " +
                choose;
       case Source::kSilence:
-        return "the program cannot start: not all machines have said which files they have; start dqlite-run 0.25 or later with --files on "
+        return "the program cannot start: not all machines have said which files they have; start dqlite-run with --files on "
                "all of them or, on the machine whose files should be used, run: " +
                choose;
       case Source::kConflict:
@@ -284,7 +272,6 @@ class Waiter {
   StoredMarks marks_;             // as of the last update
   std::optional<Head> followed_;  // set once all files have been compared
   std::optional<RunId> registered_run_;
-  bool is_last_holder_ = false;
   Deadline compare_at_{};
 };
 
