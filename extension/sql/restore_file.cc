@@ -4,9 +4,9 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <system_error>
 
 #include "codec/base/io/descriptor_table.h"
+#include "codec/base/io/file_error.h"
 #include "codec/base/io/posix_io.h"
 #include "extension/sql/connection_node.h"
 #include "extension/sql/progress_function.h"
@@ -18,10 +18,6 @@ namespace dqlite::extension {
 namespace {
 
 constexpr size_t kRestoreReadBytes = 1 << 20;  // a multiple of every page size
-
-Status unreadable_backup(const std::string& path, int error) {
-  return {base::code_of(error), "cannot read " + path + ": " + std::generic_category().message(error)};
-}
 
 // Reads a file from its beginning to its end, a large part at a time.
 class SequentialFile {
@@ -35,7 +31,7 @@ class SequentialFile {
       part_.assign(kRestoreReadBytes, 0);
       begin_ = begin;
       if (const int error = base::read_at(descriptor_.number(), begin, part_).error)
-        return unreadable_backup(path_, error);
+        return base::file_failure("read", path_, error);
     }
 
     std::ranges::copy(std::span(part_).subspan(offset - begin, out.size()), out.begin());
@@ -45,7 +41,7 @@ class SequentialFile {
   // Returns the size of the file, if it still has this version.
   Result<uint64_t> size_at(const std::string& version) const {
     struct stat found {};
-    if (::fstat(descriptor_.number(), &found) != 0) return unreadable_backup(path_, errno);
+    if (::fstat(descriptor_.number(), &found) != 0) return base::file_failure("read", path_, errno);
     if (file_version(found) == version) return static_cast<uint64_t>(found.st_size);
     return Status(Code::kBusy,
                   "the file has changed since it was checked; try again when nothing writes to it");
@@ -62,7 +58,7 @@ class SequentialFile {
 
 Status restore_file(sqlite3* handle, const std::string& path, const std::string& checked_version) {
   const int descriptor = base::open_descriptor([&] { return ::open(path.c_str(), O_RDONLY | O_CLOEXEC); });
-  if (descriptor < 0) return unreadable_backup(path, errno);
+  if (descriptor < 0) return base::file_failure("read", path, errno);
   SequentialFile file(descriptor, path);
   DQLITE_TRY_VALUE(const uint64_t file_size, file.size_at(checked_version));
 

@@ -17,7 +17,7 @@ namespace dqlite::raft {
 namespace {
 
 Status failed(const std::string& call, const std::string& path) {
-  return {Code::kIo, call + " of " + path + " failed: " + base::file_error_text(errno, path)};
+  return {Code::kIo, base::failed_call_text(call, path, errno)};
 }
 
 struct flock whole_file(short type) {

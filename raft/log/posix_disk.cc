@@ -146,7 +146,7 @@ Status failed(const std::string& call, const std::string& path, int error) {
   if (error == EACCES || error == EPERM || error == EROFS) code = Code::kFull;
   // kRefused means here that a file to be created exists, and nothing else.
   if (code == Code::kRefused && error != EEXIST) code = Code::kIo;
-  return {code, call + " of " + path + " failed: " + base::file_error_text(error, path)};
+  return {code, base::failed_call_text(call, path, error)};
 }
 
 // Turns copy-on-write off, since it needs new space to overwrite. That is possible only while a file is

@@ -31,9 +31,8 @@ struct flock range_of(uint64_t offset, uint64_t length, LockKind kind) {
 }  // namespace
 
 Status failed_call(const char* call, const std::string& path, int error) {
-  return {base::code_of(error), std::string(call) + " of " + path +
-                                    " failed: " + base::file_error_text(error, path) + " (errno " +
-                                    std::to_string(error) + ")"};
+  return {base::code_of(error),
+          base::failed_call_text(call, path, error) + " (errno " + std::to_string(error) + ")"};
 }
 
 Status failed_open(const std::string& path, int error) {

@@ -67,7 +67,7 @@ Result<ActiveRun> ActiveRun::announce(const RunDetails& details) {
       !(set_byte_lock(run.file_, F_WRLCK, kExpiryByte) && set_byte_lock(run.file_, F_WRLCK, kRunByte)))
     error = errno;
   if (error == 0) return run;
-  return Status(base::code_of(error), "cannot write " + path + ": " + base::file_error_text(error, path));
+  return base::file_failure("write", path, error);
 }
 
 std::optional<ActiveRun> ActiveRun::find(const std::string& directory, const std::string& lock) {

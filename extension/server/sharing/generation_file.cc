@@ -31,7 +31,7 @@ Status close_generation_file(int descriptor, bool is_done, const std::string& pa
   const int error = errno;
   if (descriptor >= 0) base::close_file(descriptor);
   if (is_done) return Status::ok();
-  return {base::code_of(error), "cannot use " + path + ": " + base::file_error_text(error, path)};
+  return base::file_failure("use", path, error);
 }
 
 struct flock lock_range(short type, off_t first, off_t count) {

@@ -7,6 +7,7 @@
 #include <cerrno>
 #include <cstring>
 
+#include "codec/base/io/file_error.h"
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
 #include "codec/base/io/posix_io.h"
@@ -41,7 +42,7 @@ bool was_moved_aside(const std::string& path) {
 
 Status rename_durably(const std::string& from, const std::string& to) {
   if (::rename(from.c_str(), to.c_str()) == 0) return sync_directory_of(to);
-  return {base::code_of(errno), "cannot rename " + from + " to " + to + ": " + std::strerror(errno)};
+  return base::file_failure("rename " + from + " to", to, errno);
 }
 
 Status rename_database(const std::string& from, const std::string& to) {

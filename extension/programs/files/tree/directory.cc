@@ -69,12 +69,10 @@ Result<Descriptor> enter_directory(const Descriptor& parent, const std::string& 
 
 Status failed_to(const char* action, const std::string& path) {
   const int error = errno;
-  const Code code = error == ENOENT ? Code::kNotFound : base::code_of(error);
-  const std::string remedy =
-      error == EACCES ? "; give the user " + user_name(::geteuid()) + " access to it and to its directory"
-                      : "";
-  return {code,
-          std::string("cannot ") + action + " " + path + ": " + base::file_error_text(error, path) + remedy};
+  if (error != EACCES) return base::file_failure(action, path, error);
+
+  const std::string remedy = "give the user " + user_name(::geteuid()) + " access to it and to its directory";
+  return base::file_failure(action, path, error, remedy);
 }
 
 Descriptor::~Descriptor() {
