@@ -1,14 +1,13 @@
 #include "raft/log/identity.h"
 
-#include <fcntl.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
 #include <cstdio>
-#include <cstring>
 
+#include "codec/base/io/file_error.h"
+#include "codec/base/io/small_file.h"
 #include "codec/base/random.h"
 #include "raft/log/node_files.h"
 #include "raft/log/segment.h"
@@ -36,12 +35,7 @@ struct PeerBoot {
 
 // Returns an empty string if the machine has no id.
 std::string read_machine_id() {
-  int descriptor = ::open("/etc/machine-id", O_RDONLY | O_CLOEXEC);
-  if (descriptor < 0) return "";
-  char text[64];
-  ssize_t got = ::read(descriptor, text, sizeof(text));
-  ::close(descriptor);
-  std::string id(text, got > 0 ? static_cast<size_t>(got) : 0);
+  const std::string id = base::read_text_file("/etc/machine-id", {.most_bytes = 64}).value_or("");
   return id.substr(0, id.find('\n'));
 }
 
@@ -95,7 +89,7 @@ IdentityFile::~IdentityFile() = default;
 Status IdentityFile::find_location() {
   struct stat found {};
   if (stat(directory_.c_str(), &found) != 0) {
-    return {Code::kIo, "stat of " + directory_ + " failed: " + std::strerror(errno)};
+    return {Code::kIo, base::failed_call_text("stat", directory_, errno)};
   }
   machine_id_ = read_machine_id();
   device_ = found.st_dev;

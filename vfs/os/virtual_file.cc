@@ -8,7 +8,6 @@
 #include <array>
 #include <atomic>
 #include <cerrno>
-#include <charconv>
 #include <climits>
 #include <mutex>
 #include <new>
@@ -17,6 +16,8 @@
 #include "codec/base/fork.h"
 #include "codec/base/io/descriptor_table.h"
 #include "codec/base/io/node_files.h"
+#include "codec/base/io/small_file.h"
+#include "codec/base/system/proc_files.h"
 #include "vfs/os/posix_file.h"
 
 namespace dqlite::vfs {
@@ -28,14 +29,10 @@ std::atomic<size_t> known_pin_limit{0};
 // Leaves the other half to the application, whose allocations fail when no mapping is left.
 size_t pin_limit() {
   if (known_pin_limit != 0) return known_pin_limit;
-  size_t mappings = 65530;  // the kernel's default
-  if (const int setting = base::open_file("/proc/sys/vm/max_map_count", O_RDONLY); setting >= 0) {
-    std::array<char, 24> text{};
-    const ssize_t size = ::read(setting, text.data(), text.size());
-    if (size > 0) std::from_chars(text.data(), text.data() + size, mappings);
-    base::close_file(setting);
-  }
-  return known_pin_limit = mappings / 2;
+
+  constexpr size_t kDefaultMappings = 65530;  // the kernel's default
+  const std::string setting = base::read_note("/proc/sys/vm/max_map_count");
+  return known_pin_limit = base::number_after(setting, "").value_or(kDefaultMappings) / 2;
 }
 
 // Returns how many bytes could be copied. Lets the kernel read `from`: where this process would get SIGBUS, the

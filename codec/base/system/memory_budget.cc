@@ -1,38 +1,16 @@
 #include "codec/base/system/memory_budget.h"
 
-#include <fcntl.h>
-
-#include <array>
-#include <charconv>
 #include <string_view>
 
-#include "codec/base/io/descriptor_table.h"
-#include "codec/base/io/posix_io.h"
+#include "codec/base/io/small_file.h"
+#include "codec/base/system/proc_files.h"
 
 namespace dqlite::base {
 namespace {
 
-// Returns the beginning of a file, or an empty string if it cannot be read.
-std::string read_text(const std::string& path) {
-  const int descriptor = open_descriptor([&] { return ::open(path.c_str(), O_RDONLY | O_CLOEXEC); });
-  if (descriptor < 0) return "";
-
-  std::array<uint8_t, 4096> buffer{};
-  const size_t size = read_at(descriptor, 0, buffer).bytes;
-  close_descriptor(descriptor);
-  return {buffer.begin(), buffer.begin() + size};
-}
-
 // Returns the number after `key` at the start of a line. Returns UINT64_MAX if there is none, as in "max".
 uint64_t read_number(const std::string& path, const std::string& key) {
-  const std::string lines = "\n" + read_text(path);
-  const size_t line = lines.find("\n" + key);
-  if (line == std::string::npos) return UINT64_MAX;
-
-  const size_t digits = std::min(lines.find_first_not_of(' ', line + 1 + key.size()), lines.size());
-  uint64_t number = UINT64_MAX;
-  std::from_chars(lines.data() + digits, lines.data() + lines.size(), number);
-  return number;
+  return number_after(read_text_file(path).value_or(""), key).value_or(UINT64_MAX);
 }
 
 // Returns the lowest such number in `file` of a group and its ancestors. Groups that are missing are skipped, because a
@@ -60,7 +38,7 @@ std::string_view group_after(std::string_view lines, std::string_view key) {
 }
 
 uint64_t cgroup_limit(const std::string& root) {
-  const std::string lines = "\n" + read_text(root + "/proc/self/cgroup");
+  const std::string lines = "\n" + read_text_file(root + "/proc/self/cgroup").value_or("");
   const std::string mount = root + "/sys/fs/cgroup";
   if (const std::string_view v1_group = group_after(lines, ":memory:"); !v1_group.empty()) {
     // Only memory.stat has the limits of the ancestors that a container cannot see.
@@ -86,7 +64,7 @@ uint64_t read_memory_limit(const std::string& root) {
 }
 
 uint64_t read_task_limit(const std::string& root) {
-  const std::string lines = "\n" + read_text(root + "/proc/self/cgroup");
+  const std::string lines = "\n" + read_text_file(root + "/proc/self/cgroup").value_or("");
   const std::string mount = root + "/sys/fs/cgroup";
   if (const std::string_view v1_group = group_after(lines, ":pids:"); !v1_group.empty())
     return lowest_limit(mount + "/pids", v1_group, "/pids.max");

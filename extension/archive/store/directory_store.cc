@@ -6,7 +6,6 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <cstdio>
 #include <optional>
 
 #include "codec/base/io/descriptor_table.h"
@@ -14,6 +13,7 @@
 #include "codec/base/io/file_access.h"
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/posix_io.h"
+#include "codec/base/io/small_file.h"
 #include "codec/base/random.h"
 #include "extension/archive/store/store.h"
 #include "extension/archive/store/whole_file.h"
@@ -45,12 +45,9 @@ int write_file_in(int folder, const std::string& name, const std::string& tempor
   {
     const vfs::HeldDescriptor file(descriptor);
     base::grant(descriptor, writers);
-    error = base::write_at(descriptor, 0, bytes).error;
-    if (error == 0 && ::fsync(descriptor) != 0) error = errno;
+    error = base::write_durably(descriptor, bytes);
   }
-  if (error == 0 && ::renameat(folder, temporary.c_str(), folder, name.c_str()) != 0) error = errno;
-  if (error != 0) ::unlinkat(folder, temporary.c_str(), 0);
-  return error;
+  return base::rename_or_discard(error, folder, temporary, name);
 }
 
 // True if the folder is still as mkdir() has left it. Its creator may have died before it could grant access.

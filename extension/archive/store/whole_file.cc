@@ -1,16 +1,12 @@
 #include "extension/archive/store/whole_file.h"
 
-#include <fcntl.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include <cerrno>
-#include <cstring>
+#include <utility>
 
-#include "codec/base/io/descriptor_table.h"
 #include "codec/base/io/file_error.h"
-#include "codec/base/io/posix_io.h"
-#include "vfs/link/held_descriptor.h"
+#include "codec/base/io/small_file.h"
 
 namespace dqlite::extension::archive {
 namespace {
@@ -25,27 +21,16 @@ std::string remedy_for_denied_access() {
 }  // namespace
 
 Status file_failure(const char* action, const std::string& path, int error) {
-  std::string message =
-      std::string("cannot ") + action + " " + path + ": " + base::file_error_text(error, path);
-  if (error == EACCES) message += "; " + remedy_for_denied_access();
-  return {base::code_of(error), message};
+  return base::file_failure(action, path, error, error == EACCES ? remedy_for_denied_access() : "");
 }
 
-// O_NONBLOCK: the open of a named pipe would wait for a writer.
 Result<Bytes> read_regular_file(const std::string& path, size_t most_bytes) {
-  const int descriptor = base::open_descriptor(
-      [&] { return ::open(path.c_str(), O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC); });
-  if (descriptor < 0) return file_failure("read", path, errno);
-  const vfs::HeldDescriptor file(descriptor);
-  struct stat found {};
-  if (::fstat(descriptor, &found) != 0) return file_failure("read", path, errno);
-  if (!S_ISREG(found.st_mode) || static_cast<uint64_t>(found.st_size) > most_bytes)
+  base::FileContent content =
+      base::read_small_file(path, {.most_bytes = most_bytes, .must_be_regular = true});
+  if (content.error == EFBIG)
     return Status(Code::kCorrupt, "cannot read " + path + ": it is too large, or not a regular file");
-  Bytes bytes(static_cast<size_t>(found.st_size));
-  const base::Transferred read = base::read_at(descriptor, 0, bytes);
-  if (read.error != 0) return file_failure("read", path, read.error);
-  bytes.resize(read.bytes);
-  return bytes;
+  if (content.error != 0) return file_failure("read", path, content.error);
+  return std::move(content.bytes);
 }
 
 }  // namespace dqlite::extension::archive

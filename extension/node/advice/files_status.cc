@@ -1,7 +1,6 @@
 #include "extension/node/advice/files_status.h"
 
 #include <fcntl.h>
-#include <sys/stat.h>
 
 #include <algorithm>
 #include <set>
@@ -9,6 +8,7 @@
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
 #include "codec/base/io/posix_io.h"
+#include "codec/base/io/small_file.h"
 #include "codec/base/text/amount_text.h"
 #include "codec/base/text/utf8.h"
 #include "codec/fields.h"
@@ -22,7 +22,7 @@ using codec::UnprotectedPath;
 
 constexpr size_t kMaxWarnedPaths = 10;
 // If this were smaller, a list of FilesRisks::kMaxPaths long paths could not be read.
-constexpr off_t kMaxRisksBytes = off_t{16} << 20;
+constexpr size_t kMaxRisksBytes = size_t{16} << 20;
 
 // When a switchover leaves the data of a path behind, in ascending severity.
 enum class LeftBehind : uint8_t { kNever, kIfKilled, kAlways };
@@ -111,14 +111,8 @@ std::vector<codec::FilesStatus> read_files_status(const std::string& directory) 
 
 codec::FilesRisks read_files_risks(const std::string& directory, const std::string& lock) {
   const std::string path = codec::files_state_path(directory, lock, ".risks");
-  struct stat found {};
-  if (::lstat(path.c_str(), &found) != 0) return {};
-
-  Bytes bytes(static_cast<size_t>(std::min(found.st_size, kMaxRisksBytes)));
-  const int file = base::open_file(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
-  if (file < 0) return {};
-  bytes.resize(base::read_at(file, 0, bytes).bytes);
-  base::close_file(file);
+  constexpr base::ReadRules kRules{.most_bytes = kMaxRisksBytes, .follows_link = false, .uses_reserve = true};
+  const Bytes bytes = base::read_small_file(path, kRules).bytes;
 
   FieldReader reader(bytes);
   codec::FilesRisks risks;

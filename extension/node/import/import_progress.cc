@@ -4,10 +4,9 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <cstdio>
-#include <cstdlib>
-#include <string_view>
 
+#include "codec/base/io/small_file.h"
+#include "codec/base/system/proc_files.h"
 #include "codec/base/text/amount_text.h"
 #include "codec/base/text/megabytes.h"
 #include "vfs/os/launcher.h"
@@ -18,15 +17,7 @@ namespace {
 // Returns 0 if the thread has ended, or if the kernel does not count.
 uint64_t bytes_read_by(pid_t thread) {
   const std::string path = "/proc/self/task/" + std::to_string(thread) + "/io";
-  std::FILE* file = std::fopen(path.c_str(), "re");
-  if (file == nullptr) return 0;
-
-  constexpr std::string_view kLabel = "rchar:";
-  char line[64] = {};
-  const bool has_line = std::fgets(line, sizeof(line), file) != nullptr;
-  std::fclose(file);
-  if (!has_line || !std::string_view(line).starts_with(kLabel)) return 0;
-  return static_cast<uint64_t>(std::atoll(line + kLabel.size()));
+  return base::number_after(base::read_text_file(path).value_or(""), "rchar:").value_or(0);
 }
 
 }  // namespace

@@ -1,18 +1,20 @@
 #include "extension/programs/common/rollback_journal.h"
 
-#include <fstream>
-
 #include "codec/base/io/node_files.h"
+#include "codec/base/io/small_file.h"
 #include "codec/base/text/quoting.h"
 
 namespace dqlite::launcher {
 
 bool has_rollback_journal(const std::string& path) {
   // See "File format version numbers" in SQLite's file format.
-  constexpr int kReadVersionOffset = 19;
-  constexpr int kRollbackVersion = 1;
-  return base::has_sqlite_header(path) &&
-         std::ifstream(path).seekg(kReadVersionOffset).get() == kRollbackVersion;
+  constexpr size_t kReadVersionOffset = 19;
+  constexpr uint8_t kRollbackVersion = 1;
+  if (!base::has_sqlite_header(path)) return false;
+
+  const std::vector<uint8_t> header =
+      base::read_small_file(path, {.most_bytes = kReadVersionOffset + 1}).bytes;
+  return header.size() > kReadVersionOffset && header[kReadVersionOffset] == kRollbackVersion;
 }
 
 std::string rollback_journal_notice(const std::string& path) {

@@ -6,8 +6,8 @@
 #include <csignal>
 #include <cstdlib>
 #include <filesystem>
-#include <fstream>
 
+#include "codec/base/io/small_file.h"
 #include "codec/base/text/lists.h"
 #include "codec/options/parameters.h"
 #include "codec/options/path_values.h"
@@ -31,8 +31,8 @@ enum class BucketNeeds : uint8_t { kNothing, kServer, kSecrets };
 BucketNeeds read_needs(const std::string& location, const codec::Settings& variables) {
   Result<archive::Settings> settings = archive::Settings{.store = location};
   if (std::error_code ignored; std::filesystem::is_regular_file(location, ignored)) {
-    std::string text(archive::kMostSettingsBytes, '\0');
-    text.resize(static_cast<size_t>(std::ifstream(location).read(text.data(), std::ssize(text)).gcount()));
+    const std::string text =
+        base::read_text_file(location, {.most_bytes = archive::kMostSettingsBytes}).value_or("");
     settings = archive::parse_settings(text, "/");
   }
 

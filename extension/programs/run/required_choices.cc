@@ -1,8 +1,9 @@
 #include "extension/programs/run/required_choices.h"
 
 #include <algorithm>
-#include <fstream>
 
+#include "codec/base/io/small_file.h"
+#include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
 #include "codec/cluster_lock.h"
 #include "extension/programs/common/command_line.h"
@@ -12,8 +13,8 @@ namespace {
 
 // Returns the service in whose control group this process runs, or a placeholder.
 std::string own_service() {
-  std::ifstream groups("/proc/self/cgroup");
-  for (std::string line; std::getline(groups, line);) {
+  const std::string groups = base::read_text_file("/proc/self/cgroup").value_or("");
+  for (const std::string& line : base::parts_of(groups, "\n")) {
     if (line.ends_with(".service")) return base::shell_word(line.substr(line.rfind('/') + 1));
   }
   return "SERVICE";

@@ -7,7 +7,6 @@
 
 #include <cerrno>
 #include <cstring>
-#include <string_view>
 #include <system_error>
 
 #include "codec/base/fork.h"
@@ -17,6 +16,7 @@
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
 #include "codec/base/net/unix_socket.h"
+#include "codec/base/system/proc_files.h"
 #include "codec/base/threads/memory_retry.h"
 #include "codec/base/threads/thread.h"
 #include "raft/log/directory_lock.h"
@@ -63,14 +63,8 @@ using base::inode_at;
 
 // True if a signal or a debugger has stopped it: see proc(5).
 bool is_process_stopped(pid_t process) {
-  const int descriptor = base::open_file("/proc/" + std::to_string(process) + "/stat", O_RDONLY);
-  if (descriptor < 0) return false;
-  char line[64] = {};
-  (void)!::read(descriptor, line, sizeof(line) - 1);
-  base::close_file(descriptor);
-  const std::string_view text = line;
-  const std::string_view state = text.substr(text.rfind(')') + 1);
-  return state.starts_with(" T") || state.starts_with(" t");
+  const std::vector<std::string> fields = base::process_stat_fields(std::to_string(process));
+  return !fields.empty() && (fields[0] == "T" || fields[0] == "t");
 }
 
 }  // namespace

@@ -5,10 +5,9 @@
 
 #include <array>
 #include <cerrno>
-#include <cstdlib>
 #include <cstring>
 
-#include "codec/base/io/node_files.h"
+#include "codec/base/system/proc_files.h"
 
 namespace dqlite::launcher::files {
 namespace {
@@ -19,10 +18,7 @@ constexpr uint32_t kWatchedEvents = IN_MODIFY | IN_ATTRIB | IN_CLOSE_WRITE | IN_
 
 // Unlike the device, this also distinguishes bind mounts. Without /proc, the device has to do.
 uint64_t mount_of(const Descriptor& directory) {
-  constexpr std::string_view kLabel = "mnt_id:";
-  const std::string text = base::read_note("/proc/self/fdinfo/" + std::to_string(directory.get()));
-  if (const size_t at = text.find(kLabel); at != std::string::npos)
-    return std::strtoull(&text[at + kLabel.size()], nullptr, 10);
+  if (const std::optional<uint64_t> id = base::mount_id_of(directory.get())) return *id;
 
   FileInfo info{};
   return ::fstat(directory.get(), &info) == 0 ? info.st_dev : 0;

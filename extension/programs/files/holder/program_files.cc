@@ -6,9 +6,11 @@
 #include <unistd.h>
 
 #include <cerrno>
-#include <fstream>
 
 #include "codec/base/io/posix_io.h"
+#include "codec/base/io/small_file.h"
+#include "codec/base/system/proc_files.h"
+#include "codec/base/text/lists.h"
 
 namespace dqlite::launcher::files {
 namespace {
@@ -19,8 +21,8 @@ std::vector<std::string> descendants_of(pid_t ancestor) {
     int ignored = 0;
     const std::string tasks = processes[i] + "/task/";
     for (const std::string& task : base::names_in(tasks, ignored)) {
-      std::ifstream children(tasks + task + "/children");
-      for (std::string child; children >> child;) processes.push_back("/proc/" + child);
+      const std::string children = base::read_text_file(tasks + task + "/children").value_or("");
+      for (const std::string& child : base::parts_of(children, " \n")) processes.push_back("/proc/" + child);
     }
   }
   return processes;
@@ -41,18 +43,18 @@ bool is_lock_table(const Tree& tree, const std::string& key) {
 }
 
 // In a container, root usually lacks the capability to inspect the processes of other users, but may act as such a user.
-std::ifstream open_mappings(const std::string& process) {
-  std::ifstream maps(process + "/maps");
+std::optional<std::string> read_mappings(const std::string& process) {
+  const std::string path = process + "/maps";
+  std::optional<std::string> maps = base::read_text_file(path);
   FileInfo owner{};
-  if (maps.is_open() || errno != EACCES || ::geteuid() != 0 || ::stat(process.c_str(), &owner) != 0)
-    return maps;
+  if (maps || errno != EACCES || ::geteuid() != 0 || ::stat(process.c_str(), &owner) != 0) return maps;
 
   // A change of the user clears the signal.
   int parent_death_signal = 0;
   ::prctl(PR_GET_PDEATHSIG, &parent_death_signal);
   ::setfsgid(owner.st_gid);
   ::setfsuid(owner.st_uid);
-  maps.open(process + "/maps");
+  maps = base::read_text_file(path);
   ::setfsuid(::geteuid());
   ::setfsgid(::getegid());
   ::prctl(PR_SET_PDEATHSIG, parent_death_signal);
@@ -61,12 +63,8 @@ std::ifstream open_mappings(const std::string& process) {
 
 // Returns the flags of open(), or O_RDWR if they are unknown.
 int flags_of(const std::string& process, const std::string& descriptor) {
-  std::ifstream lines(process + "/fdinfo/" + descriptor);
-  int flags = 0;
-  for (std::string word; lines >> word;) {
-    if (word == "flags:" && lines >> std::oct >> flags) return flags;
-  }
-  return O_RDWR;
+  const std::string text = base::read_text_file(process + "/fdinfo/" + descriptor).value_or("");
+  return static_cast<int>(base::number_after(text, "flags:", 8).value_or(O_RDWR));
 }
 
 }  // namespace
@@ -94,8 +92,7 @@ bool is_only_appended(const FileInfo& file, pid_t ancestor) {
 std::set<std::string> mapped_files(const Tree& tree, pid_t ancestor) {
   std::set<std::string> mapped;
   for (const std::string& process : descendants_of(ancestor)) {
-    std::ifstream maps = open_mappings(process);
-    for (std::string line; std::getline(maps, line);) {
+    for (const std::string& line : base::parts_of(read_mappings(process).value_or(""), "\n")) {
       if (is_writable_mapping(line) && line.find('/') != std::string::npos)
         mapped.insert(line.substr(line.find('/')));
     }

@@ -1,11 +1,9 @@
 #include "extension/programs/files/tree/mounts.h"
 
-#include <mntent.h>
-
 #include <algorithm>
 #include <map>
-#include <memory>
 
+#include "codec/base/system/proc_files.h"
 #include "codec/base/text/quoting.h"
 #include "codec/options/path_values.h"
 
@@ -13,15 +11,9 @@ namespace dqlite::launcher::files {
 namespace {
 
 // Returns the type of each mount by its path, which ends with a slash.
-std::map<std::string, std::string> read_mount_table() {
+std::map<std::string, std::string> types_of_mounts() {
   std::map<std::string, std::string> types;
-  const std::unique_ptr<FILE, int (*)(FILE*)> table(::setmntent("/proc/self/mounts", "re"), ::endmntent);
-  if (table == nullptr) return types;
-
-  while (const mntent* mount = ::getmntent(table.get())) {
-    const std::string path = mount->mnt_dir;
-    types[path.ends_with('/') ? path : path + "/"] = mount->mnt_type;
-  }
+  for (const auto& [path, type] : base::read_mounts()) types[path.ends_with('/') ? path : path + "/"] = type;
   return types;
 }
 
@@ -52,7 +44,7 @@ bool Mount::may_be_shared() const {
 }
 
 std::vector<Mount> mounts_of(const Tree& tree) {
-  const std::map<std::string, std::string> table = read_mount_table();
+  const std::map<std::string, std::string> table = types_of_mounts();
   std::vector<Mount> mounts;
   for (const Root& root : tree.selection().roots())
     mounts.push_back({root.prefix, type_of_mount_at(table, codec::without_links(root.path))});
@@ -66,7 +58,7 @@ std::vector<Mount> mounts_of(const Tree& tree) {
 }
 
 bool may_be_remote(const std::string& path) {
-  const Mount mount{"", type_of_mount_at(read_mount_table(), path + "/")};
+  const Mount mount{"", type_of_mount_at(types_of_mounts(), path + "/")};
   return mount.is_network() || mount.type == "autofs";
 }
 
