@@ -14,6 +14,7 @@
 
 #include "codec/base/io/descriptor_table.h"
 #include "codec/base/io/node_files.h"
+#include "codec/base/net/socket_address.h"
 #include "codec/base/text/lists.h"
 #include "codec/file_store.h"
 #include "codec/node/paged_databases.h"
@@ -26,7 +27,6 @@
 #include "extension/server/sharing/generation_file.h"
 #include "extension/sql/start_wait.h"
 #include "raft/log/directory_lock.h"
-#include "raft/net/address.h"
 #include "raft/net/listener.h"
 #include "raft/net/own_address.h"
 #include "vfs/file/checkpoint_record.h"
@@ -63,11 +63,11 @@ std::set<std::string> recorded_databases(const std::string& node_directory) {
 }
 
 Status check_port(const std::string& typed, const std::string& parameter) {
-  DQLITE_TRY_VALUE(const raft::net::Address address, raft::net::parse_address(typed));
-  const Result<std::vector<sockaddr_storage>> found = raft::net::resolve_blocking(address);
+  DQLITE_TRY_VALUE(const base::Address address, base::parse_address(typed));
+  const Result<base::SocketAddresses> found = base::resolve_blocking(address);
   if (!found) return found.status().in(parameter);
   int error = 0;
-  for (const sockaddr_storage& each : *found) {
+  for (const base::SocketAddress& each : *found) {
     const int socket = raft::net::open_listening_socket(each, 1);
     if (socket >= 0) return base::close_descriptor(socket), Status::ok();
     if (error != EADDRINUSE) error = errno;
@@ -233,8 +233,8 @@ class OpenPlan {
     const std::optional<std::string>& join = given().join;
     if (plan.action != Action::kJoin || !join) return Status::ok();
     const Deadline deadline = Clock::now() + kLongestQuestion;
-    DQLITE_TRY_VALUE(const raft::net::Addresses targets, raft::net::parse_address_list(*join));
-    for (const raft::net::Address& target : targets)
+    DQLITE_TRY_VALUE(const base::Addresses targets, base::parse_address_list(*join));
+    for (const base::Address& target : targets)
       DQLITE_TRY(raft::net::check_reachable_from(target.text(), listen, deadline));
     return Status::ok();
   }

@@ -268,7 +268,7 @@ class Node {
   // Idempotent. Does not time out before the target is stored, because until then the node is new, and its caller would
   // read empty databases.
   //
-  // `address` may be a list of all machines (raft/net/address.h), this one included. If none of them
+  // `address` may be a list of all machines (codec/base/net/address.h), this one included. If none of them
   // belongs to a cluster, they found one together as soon as all of them are there.
   virtual Status join(const std::string& address, Deadline deadline) = 0;
   // Founds the cluster of a list without the machines that do not answer. Ok when this node is a member.

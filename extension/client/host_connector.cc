@@ -14,27 +14,26 @@
 
 #include "codec/base/fork.h"
 #include "codec/base/io/descriptor_table.h"
+#include "codec/base/net/address.h"
 #include "codec/base/net/socket_stream.h"
-#include "raft/net/address.h"
 
 namespace dqlite::extension {
 namespace {
 
 using std::chrono::milliseconds;
-using Addresses = std::vector<sockaddr_storage>;
 
 constexpr milliseconds kHeadStart{250};  // how long each address is tried alone (RFC 8305, section 5)
 constexpr int kSmallSegmentBytes = 536;  // fits the 576 bytes that every IPv4 host must accept
 
 // The lookup runs on a thread of its own, because one that hangs cannot be cancelled.
-Result<Addresses> look_up(const raft::net::Address& host, Clock::time_point deadline,
-                          const Cancel& is_cancelled) {
-  if (sockaddr_storage numeric; raft::net::numeric_socket_address(host, numeric)) return Addresses{numeric};
-  std::future<Result<Addresses>> found;
+Result<base::SocketAddresses> look_up(const base::Address& host, Clock::time_point deadline,
+                                      const Cancel& is_cancelled) {
+  if (base::numeric_socket_address(host)) return base::resolve_blocking(host);
+  std::future<Result<base::SocketAddresses>> found;
   try {
-    found = base::run_detached("dqlite-resolve", [host] { return raft::net::resolve_blocking(host); });
+    found = base::run_detached("dqlite-resolve", [host] { return base::resolve_blocking(host); });
   } catch (const std::system_error&) {
-    return raft::net::resolve_blocking(host);  // no thread can be started
+    return base::resolve_blocking(host);  // no thread can be started
   }
   while (true) {
     const Clock::time_point now = Clock::now();
@@ -49,7 +48,7 @@ Result<Addresses> look_up(const raft::net::Address& host, Clock::time_point dead
 // All attempts to connect to one host. The first that succeeds wins.
 class Race {
  public:
-  Race(std::string name, Addresses addresses, PacketSize packets)
+  Race(std::string name, base::SocketAddresses addresses, PacketSize packets)
       : name_(std::move(name)), addresses_(std::move(addresses)), packets_(packets) {}
 
   Result<vfs::HeldDescriptor> run(Clock::time_point deadline, const Cancel& is_cancelled);
@@ -60,7 +59,7 @@ class Race {
   void drop(size_t runner, int error);
 
   const std::string name_;
-  const Addresses addresses_;
+  const base::SocketAddresses addresses_;
   const PacketSize packets_;
   size_t next_ = 0;
   Clock::time_point next_at_;
@@ -70,11 +69,11 @@ class Race {
 };
 
 void Race::start_next() {
-  const sockaddr_storage& address = addresses_[next_++];
+  const base::SocketAddress& address = addresses_[next_++];
   next_at_ = Clock::now() + kHeadStart;
 
   const base::NoFork no_fork;
-  const int descriptor = base::open_socket(address.ss_family, SOCK_STREAM | SOCK_NONBLOCK);
+  const int descriptor = base::open_socket(address.family(), SOCK_STREAM | SOCK_NONBLOCK);
   if (descriptor < 0) {
     last_error_ = errno;
     return;
@@ -84,8 +83,7 @@ void Race::start_next() {
     (void)::setsockopt(descriptor, IPPROTO_TCP, TCP_MAXSEG, &kSmallSegmentBytes, sizeof(kSmallSegmentBytes));
   sockets_.emplace(descriptor, vfs::HeldDescriptor(descriptor));
   runners_.push_back({descriptor, POLLOUT, 0});
-  const socklen_t size = address.ss_family == AF_INET6 ? sizeof(sockaddr_in6) : sizeof(sockaddr_in);
-  const int rc = ::connect(descriptor, reinterpret_cast<const sockaddr*>(&address), size);
+  const int rc = ::connect(descriptor, address.get(), address.length);
   if (rc != 0 && errno != EINPROGRESS) drop(runners_.size() - 1, errno);
 }
 
@@ -132,13 +130,13 @@ Result<vfs::HeldDescriptor> Race::run(Clock::time_point deadline, const Cancel& 
 
 Result<vfs::HeldDescriptor> connect_to(const std::string& address, Clock::time_point deadline,
                                        const Cancel& is_cancelled, PacketSize packets) {
-  DQLITE_TRY_VALUE(const std::string whole, raft::net::complete_address(address));
-  const Result<raft::net::Address> host = raft::net::parse_address(whole);
-  DQLITE_TRY_VALUE(Addresses addresses, look_up(*host, deadline, is_cancelled));
+  DQLITE_TRY_VALUE(const std::string whole, base::complete_address(address));
+  const Result<base::Address> host = base::parse_address(whole);
+  DQLITE_TRY_VALUE(base::SocketAddresses addresses, look_up(*host, deadline, is_cancelled));
   return connect_to_any(whole, std::move(addresses), deadline, is_cancelled, packets);
 }
 
-Result<vfs::HeldDescriptor> connect_to_any(const std::string& name, std::vector<sockaddr_storage> addresses,
+Result<vfs::HeldDescriptor> connect_to_any(const std::string& name, base::SocketAddresses addresses,
                                            Clock::time_point deadline, const Cancel& is_cancelled,
                                            PacketSize packets) {
   return Race(name, std::move(addresses), packets).run(deadline, is_cancelled);

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "codec/base/clock.h"
+#include "codec/base/net/socket_address.h"
 #include "codec/base/status.h"
 #include "codec/base/threads/worker.h"
 #include "vfs/link/held_descriptor.h"
@@ -29,7 +30,7 @@ enum class PacketSize : uint8_t { kNormal, kSmall };
 Result<vfs::HeldDescriptor> connect_to(const std::string& address, Clock::time_point deadline,
                                        const Cancel& is_cancelled, PacketSize packets = PacketSize::kNormal);
 // Connects to the host `name` at one of `addresses`, of which there must be at least one.
-Result<vfs::HeldDescriptor> connect_to_any(const std::string& name, std::vector<sockaddr_storage> addresses,
+Result<vfs::HeldDescriptor> connect_to_any(const std::string& name, base::SocketAddresses addresses,
                                            Clock::time_point deadline, const Cancel& is_cancelled,
                                            PacketSize packets = PacketSize::kNormal);
 // Waits for the `events` of poll() on a socket to the host `name`. kTimeout: the deadline came first.

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
+#include "codec/base/net/address.h"
 #include "raft/log/node_files.h"
-#include "raft/net/address.h"
 #include "raft/net/peer_version.h"
 
 namespace dqlite::raft {
@@ -58,7 +58,7 @@ Sighting sighting_of(const Result<net::ProbeAnswer>& answer, const std::string& 
 
 }  // namespace
 
-FoundingClient::FoundingClient(net::Context& context, std::vector<net::Address> list, net::Hello hello,
+FoundingClient::FoundingClient(net::Context& context, std::vector<base::Address> list, net::Hello hello,
                                FoundingPromise promise, size_t least, LocalData* data, Events events)
     : context_(context),
       list_(std::move(list)),
@@ -103,9 +103,9 @@ void FoundingClient::begin_round() {
     addresses_ = list_;
     return ask_all();
   }
-  lookup_ = std::make_unique<net::Lookup>([this](const Result<std::vector<net::Address>>& found) {
+  lookup_ = std::make_unique<net::Lookup>([this](const Result<std::vector<base::Address>>& found) {
     lookup_problem_ = found.status().message();
-    if (found) addresses_ = net::as_list(*found);
+    if (found) addresses_ = base::as_list(*found);
     addresses_.empty() ? rest() : ask_all();
   });
   if (const Status begun = lookup_->begin(context_.loop, list_.front()); !begun) {
@@ -116,7 +116,7 @@ void FoundingClient::begin_round() {
 
 void FoundingClient::ask_all() {
   std::vector<std::string> texts;
-  for (const net::Address& position : addresses_) texts.push_back(position.text());
+  for (const base::Address& position : addresses_) texts.push_back(position.text());
   founding_.set_list(std::move(texts), is_name() ? least_ : 2, !is_name());
   const std::vector<Founding::Question> questions = founding_.begin_round();
   const uint64_t round = founding_.round();

@@ -21,7 +21,7 @@ class FoundingClient {
  public:
   struct Events {
     // A member of a cluster was found there. Nothing more is asked until `resume`.
-    std::function<void(const net::Address&)> join;
+    std::function<void(const base::Address&)> join;
     // All machines have promised: the callee founds the cluster. If that fails, it calls `resume`.
     std::function<void()> found;
     // `problem` has changed.
@@ -31,7 +31,7 @@ class FoundingClient {
   };
 
   // `least`: the number of machines that a name must lead to. `data` may be null.
-  FoundingClient(net::Context& context, std::vector<net::Address> list, net::Hello hello,
+  FoundingClient(net::Context& context, std::vector<base::Address> list, net::Hello hello,
                  FoundingPromise promise, size_t least, LocalData* data, Events events);
 
   void tick();
@@ -42,8 +42,8 @@ class FoundingClient {
   // See Founding::force.
   void force();
 
-  [[nodiscard]] const std::vector<net::Address>& list() const { return list_; }
-  [[nodiscard]] const std::vector<net::Address>& addresses() const { return addresses_; }
+  [[nodiscard]] const std::vector<base::Address>& list() const { return list_; }
+  [[nodiscard]] const std::vector<base::Address>& addresses() const { return addresses_; }
   [[nodiscard]] const std::string& problem() const {
     return founding_.problem().empty() ? lookup_problem_ : founding_.problem();
   }
@@ -61,8 +61,8 @@ class FoundingClient {
   void rest();
 
   net::Context& context_;
-  const std::vector<net::Address> list_;
-  std::vector<net::Address> addresses_;  // the list, or what the name stands for
+  const std::vector<base::Address> list_;
+  std::vector<base::Address> addresses_;  // the list, or what the name stands for
   const net::Hello hello_;
   const size_t least_;
   LocalData* const data_;

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "codec/base/net/socket_address.h"
 #include "raft/bootstrap/founding_client.h"
 #include "raft/recovery/first_state.h"
 
@@ -14,15 +15,13 @@ constexpr uint64_t kSoonMs = 50;
 constexpr uint64_t kLaterMs = 300;
 
 // True if the name may stand for all machines: the others reach this node at another address.
-bool is_service(const net::Address& name, const std::string& own_address) {
-  sockaddr_storage ignored;
-  return name.text() != own_address && name.host != "localhost" &&
-         !net::numeric_socket_address(name, ignored);
+bool is_service(const base::Address& name, const std::string& own_address) {
+  return name.text() != own_address && name.host != "localhost" && !base::numeric_socket_address(name);
 }
 
 }  // namespace
 
-JoinClient::JoinClient(net::Context& context, const net::Address& target, const net::Hello& hello,
+JoinClient::JoinClient(net::Context& context, const base::Address& target, const net::Hello& hello,
                        Events events, std::string list)
     : context_(context),
       target_(target),
@@ -69,7 +68,7 @@ void JoinClient::answered(const Result<net::JoinReply>& reply) {
       done_ = true;
       return events_.taken_in(*reply);
     case net::JoinCode::kRedirect: {
-      Result<net::Address> leader = net::parse_address(reply->redirect);
+      Result<base::Address> leader = base::parse_address(reply->redirect);
       if (!leader) return hold_up(leader.status().in(asked_.text()), kLaterMs);
       if (++redirects_ > kMaxRedirects) {
         redirects_ = 0;
@@ -125,7 +124,7 @@ Status Joiner::refusal() const {
 
 void Joiner::become_member(const MemberFiles& files) {
   phase_ = Phase::kDone;
-  events_.became_member(files, founding_client_ ? founding_client_->list() : net::Addresses());
+  events_.became_member(files, founding_client_ ? founding_client_->list() : base::Addresses());
   founding_client_.reset();
   parts_.shared.set_warning("");
 }
@@ -258,25 +257,25 @@ void Joiner::answer_founding(const net::FoundingRequest& request,
 
 // --- joining ---
 
-void Joiner::join(const net::Addresses& targets, IndexCompletion completion) {
+void Joiner::join(const base::Addresses& targets, IndexCompletion completion) {
   if (phase_ == Phase::kFounding && !founding_client_)
     return completion->complete(Status(Code::kRefused, "this node is currently creating its own cluster"));
   join_waiters_.push_back(std::move(completion));
   if (phase_ == Phase::kEntering || phase_ == Phase::kFounding) return;
   const bool is_asked = founding_client_ ? founding_client_->list() == targets
-                                         : join_client_ && targets == net::Addresses{join_client_->target()};
+                                         : join_client_ && targets == base::Addresses{join_client_->target()};
   if (phase_ == Phase::kJoining && is_asked) return;
   retire_join_client();
   founding_client_.reset();
   // The targets are durable before the first request leaves [B7].
-  save_target(net::text(targets), Phase::kJoining, [this, targets](const Status& saved) {
+  save_target(base::list_text(targets), Phase::kJoining, [this, targets](const Status& saved) {
     if (!saved.is_ok()) return target_not_saved(saved.in("saving the join target"));
     begin_asking(targets);
   });
 }
 
 // The join of an earlier process may have had an effect, because its answers are not known.
-void Joiner::resume_join(const net::Addresses& targets, const FoundingPromise& promise) {
+void Joiner::resume_join(const base::Addresses& targets, const FoundingPromise& promise) {
   join_may_have_effect_ = !parts_.options.is_first_join;
   promise_ = promise;
   begin_asking(targets);
@@ -300,7 +299,7 @@ void Joiner::save_target(const std::string& target, Phase phase, std::function<v
 // Returns to the previous state: new, or joining the cluster that this node asked before.
 void Joiner::target_not_saved(const Status& reason) {
   retire_join_client();
-  Result<net::Addresses> earlier = net::parse_address_list(join_target());
+  Result<base::Addresses> earlier = base::parse_address_list(join_target());
   if (!join_may_have_effect_ || !earlier) return abandon_join(reason);
   answer_join_waiters(reason);
   begin_asking(*earlier);
@@ -313,7 +312,7 @@ void Joiner::retire_join_client() {
   join_client_.reset();
 }
 
-void Joiner::begin_asking(const net::Addresses& targets) {
+void Joiner::begin_asking(const base::Addresses& targets) {
   retire_join_client();
   founding_client_.reset();
   reached_itself_ = false;
@@ -325,7 +324,7 @@ void Joiner::begin_asking(const net::Addresses& targets) {
   ask_member(targets.front(), "");
 }
 
-void Joiner::ask_member(const net::Address& member, std::string list) {
+void Joiner::ask_member(const base::Address& member, std::string list) {
   join_client_ = std::make_unique<JoinClient>(
       parts_.context, member, parts_.handshake.make_hello(),
       JoinClient::Events{[this](const net::JoinReply& reply) { enter(reply); }, [this] { join_held_up(); },
@@ -339,12 +338,12 @@ std::optional<Bytes> Joiner::introduction() {
   return data->introduction(founding_client_ != nullptr && promise_.instance == 0);
 }
 
-void Joiner::ask_all(const net::Addresses& list) {
+void Joiner::ask_all(const base::Addresses& list) {
   founding_client_ = std::make_unique<FoundingClient>(
       parts_.context, list, parts_.handshake.make_hello(), promise_, parts_.options.roles.voters,
       parts_.options.local_data,
-      FoundingClient::Events{[this](const net::Address& member) {
-                               ask_member(member, net::text(founding_client_->addresses()));
+      FoundingClient::Events{[this](const base::Address& member) {
+                               ask_member(member, base::list_text(founding_client_->addresses()));
                              },
                              [this] { found(false); },
                              [this] { parts_.shared.set_warning(founding_client_->problem()); },
@@ -353,7 +352,7 @@ void Joiner::ask_all(const net::Addresses& list) {
 
 // Reports why the join has not succeeded yet. The client continues to ask unless it is replaced here.
 void Joiner::join_held_up() {
-  const net::Address target = join_client_->target();
+  const base::Address target = join_client_->target();
   const bool may_be_list = is_service(target, parts_.handshake.address());
   if (!founding_client_ && reached_itself_ && may_be_list) {
     finished_join_client_ = std::move(join_client_);
@@ -384,12 +383,12 @@ void Joiner::join_held_up() {
 // the node could not become new again.
 void Joiner::look_up_target() {
   if (target_lookup_) return;
-  target_lookup_ = std::make_unique<net::Lookup>([this](const Result<net::Addresses>& addresses) {
+  target_lookup_ = std::make_unique<net::Lookup>([this](const Result<base::Addresses>& addresses) {
     if (phase_ != Phase::kJoining || !join_client_ || founding_client_) return;
-    target_is_one_machine_ = !addresses || net::is_one_machine(*addresses);
+    target_is_one_machine_ = !addresses || base::is_one_machine(*addresses);
     join_client_->set_paused(false);
     if (target_is_one_machine_) return join_held_up();
-    const net::Address name = join_client_->target();
+    const base::Address name = join_client_->target();
     retire_join_client();
     ask_all({name});
   });
@@ -409,7 +408,7 @@ void Joiner::abandon_join(const Status& reason) {
 }
 
 void Joiner::enter(const net::JoinReply& reply) {
-  const net::Address leader = join_client_->asked();
+  const base::Address leader = join_client_->asked();
   phase_ = Phase::kEntering;
   finished_join_client_ = std::move(join_client_);
   parts_.reader.post([this, reply, leader] {
@@ -423,7 +422,7 @@ void Joiner::enter(const net::JoinReply& reply) {
   });
 }
 
-void Joiner::entered(const net::JoinReply& reply, const net::Address& leader,
+void Joiner::entered(const net::JoinReply& reply, const base::Address& leader,
                      const Result<MemberFiles>& files) {
   if (phase_ != Phase::kEntering) return;
   // The cluster counts this node as a member already. If the node cannot store that, it must not continue as

@@ -15,11 +15,11 @@
 #include <memory>
 #include <vector>
 
+#include "codec/base/net/address.h"
 #include "raft/bootstrap/founding_client.h"
 #include "raft/loop/completion.h"
 #include "raft/loop/event_loop.h"
 #include "raft/membership/handshake_policy.h"
-#include "raft/net/address.h"
 #include "raft/net/exchange.h"
 #include "raft/net/network.h"
 #include "raft/pipeline/shared_node_state.h"
@@ -42,7 +42,7 @@ class JoinClient {
   };
 
   // `list`: the machines that the user named, if the target is one of several.
-  JoinClient(net::Context& context, const net::Address& target, const net::Hello& hello, Events events,
+  JoinClient(net::Context& context, const base::Address& target, const net::Hello& hello, Events events,
              std::string list = "");
 
   void tick();
@@ -51,11 +51,11 @@ class JoinClient {
   // Reason why the target did not take this node in at the last attempt; ok before the first answer. After
   // kRefused, or another of the caller's mistakes, asking again does not help until something is changed.
   [[nodiscard]] const Status& problem() const { return problem_; }
-  [[nodiscard]] const net::Address& target() const { return target_; }
+  [[nodiscard]] const base::Address& target() const { return target_; }
   // True if `problem` comes from LocalData::admit.
   [[nodiscard]] bool is_not_admitted() const { return is_not_admitted_; }
   // Address that the last answer came from.
-  [[nodiscard]] const net::Address& asked() const { return asked_; }
+  [[nodiscard]] const base::Address& asked() const { return asked_; }
   // True if no cluster can count this node as a member because of the requests that were sent here. A request
   // without an answer yet may have arrived.
   [[nodiscard]] bool is_without_effect() const { return is_without_effect_ && !exchange_; }
@@ -66,12 +66,12 @@ class JoinClient {
   void hold_up(const Status& problem, uint64_t delay_ms);
 
   net::Context& context_;
-  const net::Address target_;
+  const base::Address target_;
   const net::Hello hello_;
   const std::string named_;  // what the user named: the target, or the list
   const Events events_;
-  net::Address ask_at_;  // the target, or the leader it named
-  net::Address asked_;
+  base::Address ask_at_;  // the target, or the leader it named
+  base::Address asked_;
   int redirects_ = 0;
   unsigned attempts_ = 0;
   uint64_t next_at_ms_ = 0;
@@ -100,7 +100,7 @@ class Joiner {
   };
   struct Events {
     // `list`: the machines that the user named, if there were several.
-    std::function<void(const MemberFiles&, const net::Addresses& list)> became_member;
+    std::function<void(const MemberFiles&, const base::Addresses& list)> became_member;
     // The callee completes the waiter when the new member leads.
     std::function<void(StatusCompletion)> wait_for_leadership;
     std::function<void()> status_changed;
@@ -111,14 +111,14 @@ class Joiner {
 
   // --- what the directory held at the start ---
   void become_member(const MemberFiles& files);
-  void resume_join(const net::Addresses& targets, const FoundingPromise& promise);
+  void resume_join(const base::Addresses& targets, const FoundingPromise& promise);
   // Marks a member that is about to fail, so that nobody takes it for a new node meanwhile.
   void begin_as_failed() { phase_ = Phase::kEntering; }
 
   // --- requests of the application; see Node ---
   void bootstrap(bool adopted, StatusCompletion completion);
   // Completed with the index that must be applied here before the node counts as joined.
-  void join(const net::Addresses& targets, IndexCompletion completion);
+  void join(const base::Addresses& targets, IndexCompletion completion);
   void found_without_missing(StatusCompletion completion);
 
   // --- requests of other nodes ---
@@ -149,16 +149,16 @@ class Joiner {
   void founded(const Result<MemberFiles>& files);
   void save_target(const std::string& target, Phase phase, std::function<void(const Status&)> done);
   void target_not_saved(const Status& reason);
-  void begin_asking(const net::Addresses& targets);
-  void ask_member(const net::Address& member, std::string list);
+  void begin_asking(const base::Addresses& targets);
+  void ask_member(const base::Address& member, std::string list);
   std::optional<Bytes> introduction();
-  void ask_all(const net::Addresses& list);
+  void ask_all(const base::Addresses& list);
   void look_up_target();
   void join_held_up();
   void retire_join_client();
   void abandon_join(const Status& reason);
   void enter(const net::JoinReply& reply);
-  void entered(const net::JoinReply& reply, const net::Address& leader, const Result<MemberFiles>& files);
+  void entered(const net::JoinReply& reply, const base::Address& leader, const Result<MemberFiles>& files);
   void answer_join_waiters(const Result<Index>& outcome);
   void publish(NodeState node_state);
   [[nodiscard]] const std::string& join_target() const { return parts_.handshake.identity().join_target; }

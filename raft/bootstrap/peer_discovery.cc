@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
+#include "codec/base/net/address.h"
 #include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
-#include "raft/net/address.h"
 
 namespace dqlite::raft {
 namespace {
@@ -21,7 +21,7 @@ constexpr uint64_t kListenMs = 2 * kLostHelloIntervalMs;
 }  // namespace
 
 void AddressClaims::heard(const net::Hello& hello, uint64_t now_ms) {
-  if (!hello.cluster_id.is_set() || hello.expected_id == 0 || !net::parse_address(hello.address)) return;
+  if (!hello.cluster_id.is_set() || hello.expected_id == 0 || !base::parse_address(hello.address)) return;
   if (hello.cluster_id != cluster_ || !is_claimed(now_ms)) claimants_.clear();
   cluster_ = hello.cluster_id;
   heard_ms_ = now_ms;
@@ -126,13 +126,13 @@ net::Hello PeerDiscovery::probing_hello() const {
   return hello;
 }
 
-void PeerDiscovery::identify(const net::Address& address, net::Probes::Done done) {
+void PeerDiscovery::identify(const base::Address& address, net::Probes::Done done) {
   net::Hello hello = probing_hello();
   hello.cluster_id = {};
   probes_.ask(address, 0, hello, std::nullopt, std::move(done));
 }
 
-void PeerDiscovery::find_member(const net::Address& address, unsigned choice,
+void PeerDiscovery::find_member(const base::Address& address, unsigned choice,
                                 std::function<void(const Status&)> done) {
   probes_.ask(address, choice, probing_hello(), std::nullopt,
               [this, done = std::move(done)](const Result<net::ProbeAnswer>& answer) {
@@ -146,7 +146,7 @@ Status PeerDiscovery::judge_sighting(const Result<net::ProbeAnswer>& answer) {
   if (membership_() == Membership::kNone || hello.node_id == handshake_.identity().node_id)
     return Status::ok();
   DQLITE_TRY(handshake_.judge_sighting(hello));
-  Result<net::Address> address = net::parse_address(hello.address);
+  Result<base::Address> address = base::parse_address(hello.address);
   if (!address) return Status::ok();
   transport_.set_peer(hello.node_id, *address);
   transport_.wake(hello.node_id);
@@ -162,7 +162,7 @@ void PeerDiscovery::search_members() {
   if (--ticks_to_search_ > 0) return;
   ticks_to_search_ = kSearchIntervalMs / tick_ms_;
   searches_++;
-  for (const net::Address& address : addresses_) {
+  for (const base::Address& address : addresses_) {
     find_member(address, searches_, [this](const Status& found) {
       if (found.code() != Code::kRefused || shared_.leader.load() != 0) return;
       has_search_warning_ = true;
@@ -180,7 +180,7 @@ void PeerDiscovery::check_listed_nodes(bool is_only_member) {
   searches_++;
   net::Hello hello = probing_hello();
   hello.cluster_id = {};
-  for (const net::Address& address : addresses_) {
+  for (const base::Address& address : addresses_) {
     probes_.ask(address, searches_, hello, std::nullopt,
                 [this, text = address.text()](const auto& answer) { note_listed_node(text, answer); });
   }
@@ -212,7 +212,7 @@ ListedNodes PeerDiscovery::listed_nodes() const {
   using enum ListedNodes::Finding;
   ListedNodes all;
   bool is_complete = true;
-  for (const net::Address& address : addresses_) {
+  for (const base::Address& address : addresses_) {
     const auto known = listed_.find(address.text());
     if (known == listed_.end()) {
       is_complete = false;

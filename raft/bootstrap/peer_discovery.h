@@ -15,9 +15,9 @@
 #include <utility>
 #include <vector>
 
+#include "codec/base/net/address.h"
 #include "raft/loop/completion.h"
 #include "raft/membership/handshake_policy.h"
-#include "raft/net/address.h"
 #include "raft/net/exchange.h"
 #include "raft/net/transport.h"
 #include "raft/net/wire.h"
@@ -67,20 +67,20 @@ class PeerDiscovery {
   PeerDiscovery(net::Context& context, net::Transport& transport, HandshakePolicy& handshake,
                 SharedNodeState& shared, int tick_ms, std::function<Membership()> membership);
 
-  [[nodiscard]] const net::Addresses& addresses() const { return addresses_; }
+  [[nodiscard]] const base::Addresses& addresses() const { return addresses_; }
   void tick();
   // Cancels all probes, and answers all waiters with `reason`.
   void stop(const Status& reason);
 
   // Sets the addresses that a member probes while it knows no leader.
-  void set_addresses(net::Addresses addresses) { addresses_ = std::move(addresses); }
+  void set_addresses(base::Addresses addresses) { addresses_ = std::move(addresses); }
   // Calls `done` with ok if the node at `address` is of this cluster. That member's link then leads there.
-  void find_member(const net::Address& address, unsigned choice, std::function<void(const Status&)> done);
+  void find_member(const base::Address& address, unsigned choice, std::function<void(const Status&)> done);
   // Called on a member with each tick.
   void check_listed_nodes(bool is_only_member);
   [[nodiscard]] ListedNodes listed_nodes() const;
   // Asks who is at `address`, with a hello that no node refuses.
-  void identify(const net::Address& address, net::Probes::Done done);
+  void identify(const base::Address& address, net::Probes::Done done);
 
   void hello_received(const net::Hello& hello);
   // See Node::check_unclaimed.
@@ -106,7 +106,7 @@ class PeerDiscovery {
   uint64_t age_ms_ = 0;
 
   net::Probes probes_;
-  net::Addresses addresses_;
+  base::Addresses addresses_;
   unsigned searches_ = 0;
   int ticks_to_search_ = 0;
   bool has_search_warning_ = false;

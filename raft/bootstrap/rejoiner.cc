@@ -20,11 +20,11 @@ void Rejoiner::tick() {
 }
 
 void Rejoiner::ask() {
-  const net::Addresses targets = parts_.targets();
+  const base::Addresses targets = parts_.targets();
   if (targets.empty()) return;
 
   if (!leader_) attempts_++;
-  const net::Address target =
+  const base::Address target =
       std::exchange(leader_, std::nullopt).value_or(targets[attempts_ % targets.size()]);
   const auto round = static_cast<unsigned>(attempts_ / targets.size());
 
@@ -43,7 +43,7 @@ void Rejoiner::handle_reply(const Result<net::JoinReply>& reply) {
   if (reply->code == net::JoinCode::kRefused) return report_refusal(reply->message);
 
   if (reply->code == net::JoinCode::kRedirect) {
-    const Result<net::Address> leader = net::parse_address(reply->redirect);
+    const Result<base::Address> leader = base::parse_address(reply->redirect);
     if (leader.is_ok()) leader_ = *leader;
     return;
   }

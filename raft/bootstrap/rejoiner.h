@@ -13,9 +13,9 @@
 #include <optional>
 #include <utility>
 
+#include "codec/base/net/address.h"
 #include "raft/loop/event_loop.h"
 #include "raft/membership/handshake_policy.h"
-#include "raft/net/address.h"
 #include "raft/net/exchange.h"
 
 namespace dqlite::raft {
@@ -28,7 +28,7 @@ class Rejoiner {
     JobQueue& reader;
     net::Context& context;
     const HandshakePolicy& handshake;
-    std::function<net::Addresses()> targets;
+    std::function<base::Addresses()> targets;
     std::function<void()> refused;
     std::function<void(NodeId)> readmitted;  // the new id is durable
   };
@@ -47,8 +47,8 @@ class Rejoiner {
 
   const Parts parts_;
   std::unique_ptr<net::JoinExchange> exchange_;
-  std::optional<net::Address> leader_;  // from a redirect; asked next
-  std::string refusal_;                 // the last one that was logged
+  std::optional<base::Address> leader_;  // from a redirect; asked next
+  std::string refusal_;                  // the last one that was logged
   size_t attempts_ = 0;
   uint64_t next_at_ms_ = 0;
   bool is_storing_ = false;

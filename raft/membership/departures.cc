@@ -24,7 +24,7 @@ void Departures::tick() {
 void Departures::maybe_ask(const Member& member, bool may_repeat) {
   const bool refuses = services_.network.link_refusal(member.id).code() == Code::kRefused;
   if (!refuses || !services_.identify || std::ranges::count(departed_, member.id) != 0) return;
-  const Result<net::Address> address = net::parse_address(services_.network.address_of(member.id));
+  const Result<base::Address> address = base::parse_address(services_.network.address_of(member.id));
   if (!address) return;
   if (const auto [question, is_first] = questions_.try_emplace(member.id, Question::kFirst); !is_first) {
     if (question->second != Question::kAnswered || !may_repeat) return;

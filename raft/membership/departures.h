@@ -34,7 +34,7 @@ class Departures {
     Disk& disk;
     const HandshakePolicy& handshake;
     const std::string& directory;
-    const std::function<void(const net::Address&, net::Probes::Done)>& identify;  // may be empty
+    const std::function<void(const base::Address&, net::Probes::Done)>& identify;  // may be empty
     int retry_ticks;
   };
 

@@ -23,7 +23,7 @@ JoinReply without_success(JoinCode code, const std::string& message) {
 
 void JoinHandler::handle(net::ConnectionId from, const net::JoinRequest& request) {
   if (core_.role() != Role::kLeader) return refer_to_leader(from);
-  if (request.instance == 0 || !net::parse_address(request.address)) {
+  if (request.instance == 0 || !base::parse_address(request.address)) {
     return network_.reply(
         from,
         without_success(JoinCode::kRefused,

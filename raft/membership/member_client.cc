@@ -108,7 +108,7 @@ void MemberClient::handle_reply(NodeId from, const net::MemberReply& reply) {
   }
   ask.hint = reply.leader;
   // The leader may be missing in this node's configuration, which may be old.
-  const Result<net::Address> address = net::parse_address(reply.leader_address);
+  const Result<base::Address> address = base::parse_address(reply.leader_address);
   if (reply.leader != core_.self() && network_.address_of(reply.leader).empty() && address)
     network_.set_peer(reply.leader, *address);
 }

@@ -69,7 +69,7 @@ Status MemberReplacement::make_room(const Member& predecessor, const net::JoinRe
 }
 
 void MemberReplacement::probe(const std::string& address) {
-  const Result<net::Address> where = net::parse_address(address);
+  const Result<base::Address> where = base::parse_address(address);
   if (!where) return;
   address_ = address;
   instance_ = 0;

@@ -23,7 +23,7 @@ class MemberReplacement {
  public:
   struct Services {
     // Finds out which node is at an address. Unset: no member is ever replaced.
-    std::function<void(const net::Address&, net::Probes::Done)> identify{};
+    std::function<void(const base::Address&, net::Probes::Done)> identify{};
     std::function<uint64_t(NodeId)> silent_ms{};     // how long this leader has heard nothing of it
     std::function<Status(NodeId)> may_go_without{};  // ok: the cluster can do without this voter
     uint64_t grace_ms = 0;

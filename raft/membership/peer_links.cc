@@ -49,7 +49,7 @@ void PeerLinks::link_members() {
     // If this node has taken the member's address, the two may have changed places. Each would dial only itself.
     std::string text = handshake_.address_of(member);
     if (text == handshake_.address() && self != nullptr) text = self->address;
-    Result<net::Address> address = net::parse_address(text);
+    Result<base::Address> address = base::parse_address(text);
     if (address) network_.set_peer(member.id, *address);
   }
 }

@@ -32,13 +32,6 @@ Connection& of(uv_handle_t* handle) {
   return *static_cast<Connection*>(handle->data);
 }
 
-std::optional<sockaddr_in> first_ipv4_address(const addrinfo* found) {
-  for (const addrinfo* each = found; each != nullptr; each = each->ai_next) {
-    if (each->ai_family == AF_INET) return *reinterpret_cast<const sockaddr_in*>(each->ai_addr);
-  }
-  return std::nullopt;
-}
-
 void drop_front(std::vector<uv_buf_t>& buffers, size_t bytes) {
   auto first = buffers.begin();
   while (first != buffers.end() && bytes >= first->len) bytes -= (first++)->len;
@@ -73,14 +66,13 @@ Connection::Connection(Context& context, ConnectionOwner& owner)
   began_ms_ = uv_now(context.loop);
 }
 
-Connection* Connection::connect(Context& context, ConnectionOwner& owner, const Address& address,
+Connection* Connection::connect(Context& context, ConnectionOwner& owner, const base::Address& address,
                                 unsigned choice) {
   auto* connection = new Connection(context, owner);
   connection->peer_text_ = address.text();
-  sockaddr_storage numeric;
-  if (numeric_socket_address(address, numeric)) {
-    if (numeric.ss_family == AF_INET6) context.has_ipv6_peer = true;
-    connection->begin_connect(reinterpret_cast<const sockaddr*>(&numeric));
+  if (const std::optional<base::SocketAddress> numeric = base::numeric_socket_address(address)) {
+    if (numeric->family() == AF_INET6) context.has_ipv6_peer = true;
+    connection->begin_connect(*numeric);
   } else {
     connection->resolve(address, choice);
   }
@@ -98,12 +90,7 @@ Connection* Connection::accept(Context& context, ConnectionOwner& owner, int des
 
   connection->note_descriptor();
   connection->is_accepted_ = true;
-  sockaddr_storage from{};
-  socklen_t size = sizeof(from);
-  (void)::getpeername(descriptor, reinterpret_cast<sockaddr*>(&from), &size);
-  connection->peer_text_ = numeric_address(reinterpret_cast<const sockaddr&>(from)).host;
-  constexpr std::string_view kMapped = "::ffff:";  // IPv4 at a socket that listens on [::]
-  if (connection->peer_text_.starts_with(kMapped)) connection->peer_text_.erase(0, kMapped.size());
+  connection->peer_text_ = base::SocketAddress::remote_end(descriptor).numeric().host;
   connection->owner_ = nullptr;  // the owner does not have the pointer yet
   connection->begin_reading();
   if (connection->closing_) return nullptr;
@@ -111,28 +98,24 @@ Connection* Connection::accept(Context& context, ConnectionOwner& owner, int des
   return connection;
 }
 
-void Connection::resolve(const Address& address, unsigned choice) {
+void Connection::resolve(const base::Address& address, unsigned choice) {
   references_++;
-  const auto resolved = [this, address, choice](const Status& failure, const addrinfo* found) {
+  const auto resolved = [this, address, choice](const Result<base::SocketAddresses>& found) {
     is_resolving_ = false;
     began_ms_ = uv_now(context_.loop);
-    sockaddr_storage localhost;
     if (closing_) return release();
-    if (failure.is_ok()) {
-      unsigned count = 0;
-      for (const addrinfo* each = found; each != nullptr; each = each->ai_next) count++;
-      const addrinfo* chosen = found;
-      for (unsigned skip = choice % count; skip > 0; skip--) chosen = chosen->ai_next;
-      if (chosen->ai_family == AF_INET6) {
-        ipv4_fallback_ = first_ipv4_address(found);
-        if (!ipv4_fallback_) context_.has_ipv6_peer = true;
-      }
-      begin_connect(chosen->ai_addr);
-    } else if (unlisted_localhost(address, localhost)) {
-      begin_connect(reinterpret_cast<const sockaddr*>(&localhost));
-    } else {
-      fail(failure);
+    if (!found) {
+      fail(found.status());
+      return release();
     }
+
+    const base::SocketAddress& chosen = (*found)[choice % found->size()];
+    if (chosen.family() == AF_INET6) {
+      const auto ipv4 = std::ranges::find(*found, AF_INET, &base::SocketAddress::family);
+      if (ipv4 != found->end()) ipv4_fallback_ = *ipv4;
+      if (!ipv4_fallback_) context_.has_ipv6_peer = true;
+    }
+    begin_connect(chosen);
     release();
   };
   Status asked = net::resolve(context_.loop, address, resolved);
@@ -142,17 +125,17 @@ void Connection::resolve(const Address& address, unsigned choice) {
   fail_later(asked);
 }
 
-void Connection::begin_connect(const sockaddr* address) {
-  remote_address_ = numeric_address(*address);
-  std::memmove(&socket_address_, address,
-               address->sa_family == AF_INET6 ? sizeof(sockaddr_in6) : sizeof(sockaddr_in));
+void Connection::begin_connect(const base::SocketAddress& address) {
+  remote_address_ = address.numeric();
+  socket_address_ = address;
   connect_request_.data = this;
   const auto connected = [](uv_connect_t* request, int code) {
     Connection& connection = *static_cast<Connection*>(request->data);
     if (connection.closing_) return;
-    const std::optional<sockaddr_in> fallback = std::exchange(connection.ipv4_fallback_, std::nullopt);
+    const std::optional<base::SocketAddress> fallback =
+        std::exchange(connection.ipv4_fallback_, std::nullopt);
     if (code != 0 && fallback) {
-      std::memcpy(&connection.socket_address_, &*fallback, sizeof(*fallback));
+      connection.socket_address_ = *fallback;
       return connection.reconnect();
     }
     if (code != 0) {
@@ -165,7 +148,7 @@ void Connection::begin_connect(const sockaddr* address) {
     if (std::exchange(connection.was_connected_, true)) return connection.flush();
     if (connection.owner_ != nullptr) connection.owner_->on_connected(connection);
   };
-  const int code = uv_tcp_connect(&connect_request_, &handle_, address, connected);
+  const int code = uv_tcp_connect(&connect_request_, &handle_, address.get(), connected);
   note_descriptor();
   if (code == 0) return;
   fail_later({Code::kIo, "cannot connect to " + peer_text_ + ": " + uv_strerror(code)});
@@ -452,7 +435,7 @@ void Connection::reconnect() {
     if (connection.closing_) return connection.release();
     uv_tcp_init(connection.context_.loop, &connection.handle_);
     connection.handle_.data = &connection;
-    connection.begin_connect(reinterpret_cast<const sockaddr*>(&connection.socket_address_));
+    connection.begin_connect(connection.socket_address_);
   });
 }
 

@@ -18,8 +18,8 @@
 
 #include "codec/base/clock.h"
 #include "codec/base/io/descriptors.h"
+#include "codec/base/net/socket_address.h"
 #include "codec/base/status.h"
-#include "raft/net/address.h"
 #include "raft/net/client_arrival.h"
 #include "raft/net/frame.h"
 #include "raft/net/mtu_probes.h"
@@ -67,7 +67,7 @@ class ConnectionOwner {
 class Connection {
  public:
   // A name may have several addresses. `choice` counts the attempts, which take them in turn.
-  static Connection* connect(Context& context, ConnectionOwner& owner, const Address& address,
+  static Connection* connect(Context& context, ConnectionOwner& owner, const base::Address& address,
                              unsigned choice);
   // Takes over a connected socket. Returns null if it is of no use any more.
   static Connection* accept(Context& context, ConnectionOwner& owner, int descriptor);
@@ -105,7 +105,7 @@ class Connection {
   [[nodiscard]] Status check_user() const;
   // The numeric address to which it connects; empty while a name is looked up, and for an accepted
   // connection.
-  [[nodiscard]] const Address& remote_address() const { return remote_address_; }
+  [[nodiscard]] const base::Address& remote_address() const { return remote_address_; }
 
  private:
   struct WriteRequest;
@@ -113,8 +113,8 @@ class Connection {
   Connection(Context& context, ConnectionOwner& owner);
   ~Connection() = default;
 
-  void resolve(const Address& address, unsigned choice);
-  void begin_connect(const sockaddr* address);
+  void resolve(const base::Address& address, unsigned choice);
+  void begin_connect(const base::SocketAddress& address);
   void reconnect();
   void begin_reading();
   size_t read_size(size_t most);
@@ -166,10 +166,10 @@ class Connection {
   bool is_resolving_ = false;
   uint64_t began_ms_ = 0;
   std::string peer_text_;
-  Address remote_address_;
-  sockaddr_storage socket_address_{};  // of `remote_address_`
+  base::Address remote_address_;
+  base::SocketAddress socket_address_;  // of `remote_address_`
   // Tried if an IPv6 address of the name fails, because a node that listens on 0.0.0.0 may accept only IPv4.
-  std::optional<sockaddr_in> ipv4_fallback_;
+  std::optional<base::SocketAddress> ipv4_fallback_;
 };
 
 // True if a connection has failed although the other end runs and can be reached.

@@ -71,8 +71,8 @@ void JoinExchange::on_frame(Connection& connection, const Frame& frame) {
 
 class Probes::Probe final : public Exchange<ProbeAnswer> {
  public:
-  Probe(Context& context, const Address& address, unsigned choice, uint64_t timeout_ms, const Hello& hello,
-        std::optional<FoundingRequest> question, Done done)
+  Probe(Context& context, const base::Address& address, unsigned choice, uint64_t timeout_ms,
+        const Hello& hello, std::optional<FoundingRequest> question, Done done)
       : Exchange(context, address, choice, hello, std::move(done)),
         question_(std::move(question)),
         deadline_ms_(uv_now(context.loop) + timeout_ms) {}
@@ -111,7 +111,7 @@ Probes::Probes(Context& context, uint64_t timeout_ms) : context_(context), timeo
 
 Probes::~Probes() = default;
 
-void Probes::ask(const Address& address, unsigned choice, const Hello& hello,
+void Probes::ask(const base::Address& address, unsigned choice, const Hello& hello,
                  std::optional<FoundingRequest> question, Done done) {
   probes_.push_back(std::make_unique<Probe>(context_, address, choice, timeout_ms_, hello,
                                             std::move(question), std::move(done)));
@@ -126,7 +126,7 @@ void Probes::cancel_unreached() {
   std::erase_if(probes_, [](const std::unique_ptr<Probe>& probe) { return !probe->is_reached(); });
 }
 
-bool Probes::awaits(const Address& address) const {
+bool Probes::awaits(const base::Address& address) const {
   return std::any_of(probes_.begin(), probes_.end(), [&](const std::unique_ptr<Probe>& probe) {
     return !probe->is_done() && probe->is_reached() && probe->target() == address.text();
   });

@@ -32,7 +32,7 @@ class Exchange : private ConnectionOwner {
  protected:
   [[nodiscard]] const Hello& own_hello() const { return hello_; }
   // `choice`: see Connection::connect.
-  Exchange(Context& context, const Address& address, unsigned choice, Hello hello, Done done)
+  Exchange(Context& context, const base::Address& address, unsigned choice, Hello hello, Done done)
       : context_(context),
         hello_(std::move(hello)),
         target_(address.text()),
@@ -49,7 +49,7 @@ class Exchange : private ConnectionOwner {
     finish(refusal ? refusal->reason.in(target_) : refusal.status());
   }
   void time_out() {
-    const Address& address = connection_->remote_address();
+    const base::Address& address = connection_->remote_address();
     if (is_reached_) context_.mtu_probes.watch(address, uv_now(context_.loop));
 
     if (context_.mtu_probes.drops_large_packets(address))
@@ -89,7 +89,7 @@ class Exchange : private ConnectionOwner {
 // would promote it.
 class JoinExchange final : public Exchange<JoinReply> {
  public:
-  JoinExchange(Context& context, const Address& address, unsigned choice, const Hello& hello,
+  JoinExchange(Context& context, const base::Address& address, unsigned choice, const Hello& hello,
                JoinRequest request, uint64_t timeout_ms, Done done)
       : Exchange(context, address, choice, hello, std::move(done)),
         request_(std::move(request)),
@@ -123,13 +123,13 @@ class Probes {
   ~Probes();
 
   // `choice`: see Connection::connect.
-  void ask(const Address& address, unsigned choice, const Hello& hello,
+  void ask(const base::Address& address, unsigned choice, const Hello& hello,
            std::optional<FoundingRequest> question, Done done);
   void cancel();
   // Cancels the probes that have no connection yet.
   void cancel_unreached();
   // True if something accepts connections at the address and has not answered yet.
-  [[nodiscard]] bool awaits(const Address& address) const;
+  [[nodiscard]] bool awaits(const base::Address& address) const;
   // Gives up probes that have waited for too long.
   void tick();
 

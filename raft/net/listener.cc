@@ -24,7 +24,7 @@ constexpr int kAcceptedAtOnce = 64;  // the loop then continues with its other w
 constexpr std::chrono::seconds kOthersEnd{2};
 constexpr std::chrono::milliseconds kPause{10};
 
-Status cannot_listen(const Address& address, int error) {
+Status cannot_listen(const base::Address& address, int error) {
   if (error == EADDRINUSE) {
     return {Code::kBusy,
             "cannot listen on " + address.text() +
@@ -34,38 +34,26 @@ Status cannot_listen(const Address& address, int error) {
   return {Code::kInvalid, "cannot listen on " + address.text() + ": " + std::strerror(error)};
 }
 
-socklen_t size_of(const sockaddr_storage& address) {
-  return address.ss_family == AF_INET6 ? sizeof(sockaddr_in6) : sizeof(sockaddr_in);
-}
-
-uint16_t bound_port(int descriptor) {
-  sockaddr_storage name{};
-  socklen_t size = sizeof(name);
-  if (::getsockname(descriptor, reinterpret_cast<sockaddr*>(&name), &size) != 0) return 0;
-  return ntohs(name.ss_family == AF_INET6 ? reinterpret_cast<sockaddr_in6&>(name).sin6_port
-                                          : reinterpret_cast<sockaddr_in&>(name).sin_port);
-}
-
 bool has_run_out(int error) {
   return error == EMFILE || error == ENFILE || error == ENOMEM || error == ENOBUFS;
 }
 
 }  // namespace
 
-int open_listening_socket(const sockaddr_storage& address, int backlog, bool is_ipv6_only) {
-  const int descriptor = base::open_socket(address.ss_family, SOCK_STREAM | SOCK_NONBLOCK);
+int open_listening_socket(const base::SocketAddress& address, int backlog, bool is_ipv6_only) {
+  const int descriptor = base::open_socket(address.family(), SOCK_STREAM | SOCK_NONBLOCK);
   if (descriptor < 0) return -1;
   const int on = 1;  // connections of an earlier process may linger at the port
   if (::setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) == 0 &&
       (!is_ipv6_only || ::setsockopt(descriptor, IPPROTO_IPV6, IPV6_V6ONLY, &on, sizeof(on)) == 0) &&
-      ::bind(descriptor, reinterpret_cast<const sockaddr*>(&address), size_of(address)) == 0 &&
-      ::listen(descriptor, backlog) == 0)
+      ::bind(descriptor, address.get(), address.length) == 0 && ::listen(descriptor, backlog) == 0)
     return descriptor;
   base::close_descriptor(descriptor);
   return -1;
 }
 
-Status Listener::open(const Address& address, const sockaddr_storage& socket_address, Address& bound) {
+Status Listener::open(const base::Address& address, const base::SocketAddress& socket_address,
+                      base::Address& bound) {
   const auto deadline = std::chrono::steady_clock::now() + kOthersEnd;
   Status status = bind_and_listen(address, socket_address);
   while (status.code() == Code::kBusy && std::chrono::steady_clock::now() < deadline) {
@@ -75,7 +63,7 @@ Status Listener::open(const Address& address, const sockaddr_storage& socket_add
   if (status) status = begin_polling();
   bound = address;
   if (status) {
-    bound.port = bound_port(descriptor_);
+    bound.port = base::SocketAddress::local_end(descriptor_).port();
   } else {
     close();  // the caller may try the name's next address
   }
@@ -83,17 +71,15 @@ Status Listener::open(const Address& address, const sockaddr_storage& socket_add
 }
 
 Status Listener::open_ipv6(uint16_t port) {
-  const Address address{"::", port};
-  sockaddr_storage wildcard{};
-  numeric_socket_address(address, wildcard);
-  DQLITE_TRY(bind_and_listen(address, wildcard, true));
+  const base::Address address{"::", port};
+  DQLITE_TRY(bind_and_listen(address, *base::numeric_socket_address(address), true));
 
   Status polling = begin_polling();
   if (!polling.is_ok()) close();
   return polling;
 }
 
-Status Listener::bind_and_listen(const Address& address, const sockaddr_storage& socket_address,
+Status Listener::bind_and_listen(const base::Address& address, const base::SocketAddress& socket_address,
                                  bool is_ipv6_only) {
   const int descriptor = open_listening_socket(socket_address, kBacklog, is_ipv6_only);
   if (descriptor < 0) return cannot_listen(address, errno);
@@ -152,16 +138,16 @@ void Listener::close() {
 Ipv6Listener::Ipv6Listener(Context& context, Listener::Arrived arrived)
     : context_(context),
       listener_(context, std::move(arrived)),
-      lookup_([this](const Result<Addresses>& found) {
-        advertises_ipv6_ = found.is_ok() && has_only_ipv6(*found);
+      lookup_([this](const Result<base::Addresses>& found) {
+        advertises_ipv6_ = found.is_ok() && base::has_only_ipv6(*found);
       }) {}
 
-void Ipv6Listener::begin(uint16_t port, const Address& advertised) {
-  sockaddr_storage numeric{};
-  if (!numeric_socket_address(advertised, numeric)) {
+void Ipv6Listener::begin(uint16_t port, const base::Address& advertised) {
+  const std::optional<base::SocketAddress> numeric = base::numeric_socket_address(advertised);
+  if (!numeric) {
     pending_port_ = port;
     unresolved_name_ = advertised;
-  } else if (numeric.ss_family == AF_INET6) {
+  } else if (numeric->family() == AF_INET6) {
     pending_port_ = port;
     advertises_ipv6_ = true;
     tick();

@@ -10,15 +10,15 @@
 #include <functional>
 #include <optional>
 
+#include "codec/base/net/socket_address.h"
 #include "codec/base/status.h"
-#include "raft/net/address.h"
 #include "raft/net/connection.h"
 #include "raft/net/lookup.h"
 
 namespace dqlite::raft::net {
 
 // Returns a listening socket that does not block; -1, with errno set, if there is none.
-int open_listening_socket(const sockaddr_storage& address, int backlog, bool is_ipv6_only = false);
+int open_listening_socket(const base::SocketAddress& address, int backlog, bool is_ipv6_only = false);
 
 class Listener {
  public:
@@ -32,7 +32,7 @@ class Listener {
 
   // Binds and listens. If the address is in use it first waits a moment, since the node's previous process
   // may be ending, and then returns kBusy. `bound` gets the port that was chosen for port 0.
-  Status open(const Address& address, const sockaddr_storage& socket_address, Address& bound);
+  Status open(const base::Address& address, const base::SocketAddress& socket_address, base::Address& bound);
   // Listens on all IPv6 addresses, and leaves the port of IPv4 to another socket. Does not wait.
   Status open_ipv6(uint16_t port);
   // Accepts again, if there was no descriptor before.
@@ -40,7 +40,7 @@ class Listener {
   void close();
 
  private:
-  Status bind_and_listen(const Address& address, const sockaddr_storage& socket_address,
+  Status bind_and_listen(const base::Address& address, const base::SocketAddress& socket_address,
                          bool is_ipv6_only = false);
   Status begin_polling();
   void accept_all();
@@ -61,7 +61,7 @@ class Ipv6Listener {
  public:
   Ipv6Listener(Context& context, Listener::Arrived arrived);
 
-  void begin(uint16_t port, const Address& advertised);
+  void begin(uint16_t port, const base::Address& advertised);
   void tick();
   void close();
 
@@ -69,8 +69,8 @@ class Ipv6Listener {
   Context& context_;
   Listener listener_;
   Lookup lookup_;
-  std::optional<Address> unresolved_name_;  // the advertised one, until the loop runs
-  uint16_t pending_port_ = 0;               // 0 if the socket is open, or must stay closed
+  std::optional<base::Address> unresolved_name_;  // the advertised one, until the loop runs
+  uint16_t pending_port_ = 0;                     // 0 if the socket is open, or must stay closed
   bool advertises_ipv6_ = false;
   bool has_logged_failure_ = false;
 };

@@ -1,31 +1,20 @@
 #include "raft/net/lookup.h"
 
+#include "codec/base/net/socket_address.h"
 #include "raft/net/resolver.h"
 
 namespace dqlite::raft::net {
 
-namespace {
-
-std::vector<Address> numeric_addresses(const addrinfo* found, uint16_t port) {
-  std::vector<Address> addresses;
-  for (const addrinfo* each = found; each != nullptr; each = each->ai_next) {
-    const Address address = numeric_address(*each->ai_addr);
-    if (!address.host.empty()) addresses.push_back({address.host, port});
-  }
-  return addresses;
-}
-
-}  // namespace
-
-Status Lookup::begin(uv_loop_t* loop, const Address& name) {
+Status Lookup::begin(uv_loop_t* loop, const base::Address& name) {
   return resolve(loop, name,
-                 [asker = std::weak_ptr<Done>(done_), name](const Status& failure, const addrinfo* found) {
+                 [asker = std::weak_ptr<Done>(done_)](const Result<base::SocketAddresses>& found) {
                    const std::shared_ptr<Done> done = asker.lock();
                    if (done == nullptr) return;
-                   if (!failure.is_ok()) return (*done)(failure);
-                   const std::vector<Address> addresses = numeric_addresses(found, name.port);
-                   if (!addresses.empty()) return (*done)(addresses);
-                   (*done)(Status(Code::kIo, "cannot resolve '" + name.text() + "': no address found"));
+                   if (!found) return (*done)(found.status());
+
+                   base::Addresses addresses;
+                   for (const base::SocketAddress& each : *found) addresses.push_back(each.numeric());
+                   (*done)(addresses);
                  });
 }
 

@@ -10,18 +10,18 @@
 #include <memory>
 #include <vector>
 
-#include "raft/net/address.h"
+#include "codec/base/net/address.h"
 
 namespace dqlite::raft::net {
 
 class Lookup {
  public:
-  using Done = std::function<void(const Result<std::vector<Address>>&)>;
+  using Done = std::function<void(const Result<std::vector<base::Address>>&)>;
 
   explicit Lookup(Done done) : done_(std::make_shared<Done>(std::move(done))) {}
 
   // A failure to begin, for want of a thread: `done` is not called then.
-  Status begin(uv_loop_t* loop, const Address& name);
+  Status begin(uv_loop_t* loop, const base::Address& name);
 
  private:
   std::shared_ptr<Done> done_;

@@ -9,6 +9,7 @@
 #include <algorithm>
 
 #include "codec/base/io/descriptor_table.h"
+#include "codec/base/net/socket_address.h"
 #include "raft/net/frame.h"
 
 namespace dqlite::raft::net {
@@ -37,17 +38,15 @@ void MtuVerdict::add(Outcome outcome) {
 // A socket that is polled at each tick, because no event reports an acknowledgement.
 class MtuProbes::Probe {
  public:
-  Probe(base::Descriptors& descriptors, const sockaddr_storage& address)
-      : descriptors_(descriptors),
-        socket_(base::open_socket(address.ss_family, SOCK_STREAM | SOCK_NONBLOCK)) {
+  Probe(base::Descriptors& descriptors, const base::SocketAddress& address)
+      : descriptors_(descriptors), socket_(base::open_socket(address.family(), SOCK_STREAM | SOCK_NONBLOCK)) {
     if (socket_ < 0) return;
     descriptors_.add(socket_);
 
     // Otherwise the kernel would retransmit a lost segment for minutes after the close.
     const linger reset{.l_onoff = 1, .l_linger = 0};
     (void)::setsockopt(socket_, SOL_SOCKET, SO_LINGER, &reset, sizeof(reset));
-    const socklen_t size = address.ss_family == AF_INET6 ? sizeof(sockaddr_in6) : sizeof(sockaddr_in);
-    (void)::connect(socket_, reinterpret_cast<const sockaddr*>(&address), size);
+    (void)::connect(socket_, address.get(), address.length);
   }
   ~Probe() {
     if (socket_ < 0) return;
@@ -94,8 +93,8 @@ class MtuProbes::Probe {
 };
 
 struct MtuProbes::Path {
-  Address address;
-  sockaddr_storage socket_address{};
+  base::Address address;
+  base::SocketAddress socket_address{};
   uint64_t watched_ms = 0;
   uint64_t due_ms = 0;  // when the newest probe is judged, or the next one begins
   std::list<Probe> probes{};
@@ -106,15 +105,15 @@ MtuProbes::MtuProbes(base::Descriptors& descriptors) : descriptors_(descriptors)
 
 MtuProbes::~MtuProbes() = default;
 
-void MtuProbes::watch(const Address& address, uint64_t now_ms) {
+void MtuProbes::watch(const base::Address& address, uint64_t now_ms) {
   if (const auto known = std::ranges::find(paths_, address, &Path::address); known != paths_.end()) {
     known->watched_ms = now_ms;
     return;
   }
 
-  sockaddr_storage numeric{};
-  if (numeric_socket_address(address, numeric) && !is_loopback(numeric))
-    paths_.push_back({.address = address, .socket_address = numeric, .watched_ms = now_ms});
+  const std::optional<base::SocketAddress> numeric = base::numeric_socket_address(address);
+  if (numeric && !numeric->is_loopback())
+    paths_.push_back({.address = address, .socket_address = *numeric, .watched_ms = now_ms});
 }
 
 void MtuProbes::tick(uint64_t now_ms) {
@@ -152,7 +151,7 @@ void MtuProbes::clear() {
   paths_.clear();
 }
 
-bool MtuProbes::drops_large_packets(const Address& address) const {
+bool MtuProbes::drops_large_packets(const base::Address& address) const {
   const auto path = std::ranges::find(paths_, address, &Path::address);
   return path != paths_.end() && path->verdict.drops_large_packets();
 }

@@ -13,7 +13,7 @@
 #include <string>
 
 #include "codec/base/io/descriptors.h"
-#include "raft/net/address.h"
+#include "codec/base/net/address.h"
 
 namespace dqlite::raft::net {
 
@@ -42,10 +42,10 @@ class MtuProbes {
   ~MtuProbes();
 
   // Probes the numeric `address` regularly, as long as this call is repeated. Ignores loopback addresses.
-  void watch(const Address& address, uint64_t now_ms);
+  void watch(const base::Address& address, uint64_t now_ms);
   void tick(uint64_t now_ms);
   void clear();
-  [[nodiscard]] bool drops_large_packets(const Address& address) const;
+  [[nodiscard]] bool drops_large_packets(const base::Address& address) const;
 
  private:
   class Probe;

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "raft/net/address.h"
+#include "codec/base/net/address.h"
 #include "raft/net/wire.h"
 
 namespace dqlite::raft::net {
@@ -19,7 +19,7 @@ class Network {
  public:
   virtual ~Network() = default;
   // Sets where a member is reached. Creates its link, or moves it.
-  virtual void set_peer(NodeId peer, const Address& address) = 0;
+  virtual void set_peer(NodeId peer, const base::Address& address) = 0;
   // Drops the links of all members that are not in the list. Must not be called from inside a delegate's
   // method.
   virtual void keep_peers(const std::vector<NodeId>& peers) = 0;

@@ -16,9 +16,9 @@
 #include <vector>
 
 #include "codec/base/io/descriptor_table.h"
+#include "codec/base/net/socket_address.h"
 #include "codec/base/text/lists.h"
 #include "codec/base/threads/worker.h"
-#include "raft/net/address.h"
 
 namespace dqlite::raft::net {
 namespace {
@@ -36,26 +36,23 @@ in_addr_t ipv4_number(const sockaddr& address) {
   return copy.sin_addr.s_addr;
 }
 
-std::string host_of(const sockaddr_storage& address) {
-  return numeric_address(reinterpret_cast<const sockaddr&>(address)).host;
+base::SocketAddresses addresses_of(const base::Address& address) {
+  const Result<base::SocketAddresses> found = base::resolve_blocking(address);
+  return found ? *found : base::SocketAddresses();
 }
 
-std::vector<sockaddr_storage> addresses_of(const Address& address) {
-  const Result<std::vector<sockaddr_storage>> found = resolve_blocking(address);
-  return found ? *found : std::vector<sockaddr_storage>();
-}
-
-bool is_this_machine(const sockaddr_storage& address) {
-  return is_loopback(address) || source_towards(address) == host_of(address);
+// A wildcard address leads to this machine too, but the other nodes cannot use it.
+bool can_advertise(const base::SocketAddress& address) {
+  return !address.is_wildcard() && base::is_this_machine(address);
 }
 
 // Returns the name itself if all its addresses are this machine's, and else the one that is, as of a service
 // with several machines. Empty if none is.
-std::string own_host_in(const Address& address) {
-  const std::vector<sockaddr_storage> all = addresses_of(address);
-  const auto own = std::find_if(all.begin(), all.end(), is_this_machine);
+std::string own_host_in(const base::Address& address) {
+  const base::SocketAddresses all = addresses_of(address);
+  const auto own = std::find_if(all.begin(), all.end(), can_advertise);
   if (own == all.end()) return "";
-  return std::all_of(all.begin(), all.end(), is_this_machine) ? address.host : host_of(*own);
+  return std::all_of(all.begin(), all.end(), can_advertise) ? address.host : own->numeric().host;
 }
 
 // Uses the ioctls of netdevice(7). getifaddrs() needs AF_NETLINK, which hardened services do not have.
@@ -79,7 +76,8 @@ std::vector<InterfaceAddress> network_addresses() {
     ifreq copy = each;
     const in_addr_t mask =
         ::ioctl(descriptor, SIOCGIFNETMASK, &copy) == 0 ? ipv4_number(copy.ifr_netmask) : INADDR_NONE;
-    found.push_back({each.ifr_name, numeric_address(each.ifr_addr).host, ipv4_number(each.ifr_addr), mask});
+    found.push_back({each.ifr_name, base::SocketAddress::copy_of(each.ifr_addr).numeric().host,
+                     ipv4_number(each.ifr_addr), mask});
   }
   base::close_descriptor(descriptor);
   return found;
@@ -120,16 +118,17 @@ Result<std::string> only_network_host(uint16_t port) {
                 "cannot choose an address to advertise: this machine has " +
                     (all.empty() ? "no IPv4 network address" : "the addresses " + hosts) +
                     "; specify the address at which the other nodes reach it, for example advertise=" +
-                    Address{all.empty() ? "10.0.0.1" : all.front().host, port}.text());
+                    base::Address{all.empty() ? "10.0.0.1" : all.front().host, port}.text());
 }
 
-std::string host_text(const sockaddr_storage& address) {
-  char text[INET6_ADDRSTRLEN] = "";
-  const void* host = address.ss_family == AF_INET
-                         ? static_cast<const void*>(&reinterpret_cast<const sockaddr_in&>(address).sin_addr)
-                         : &reinterpret_cast<const sockaddr_in6&>(address).sin6_addr;
-  ::inet_ntop(address.ss_family, host, text, sizeof(text));
-  return text;
+// Returns the host from which packets to `target` would leave, or an empty text if there is no route. The zone of a link-local
+// address is left out, because it has no meaning on another machine.
+std::string source_host(const base::SocketAddress& target) {
+  const std::optional<base::SocketAddress> source = base::source_towards(target);
+  if (!source) return "";
+
+  const std::string host = source->numeric().host;
+  return host.substr(0, host.find('%'));
 }
 
 }  // namespace
@@ -137,60 +136,47 @@ std::string host_text(const sockaddr_storage& address) {
 Result<std::string> complete_listen_address(std::string_view typed) {
   const bool is_port = typed.size() > 1 && typed.front() == ':' &&
                        typed.find_first_not_of("0123456789", 1) == std::string_view::npos;
-  return complete_address(is_port ? "0.0.0.0" + std::string(typed) : std::string(typed));
+  return base::complete_address(is_port ? "0.0.0.0" + std::string(typed) : std::string(typed));
 }
 
 bool is_wildcard(const std::string& address) {
-  const Result<Address> parsed = parse_address(address);
-  sockaddr_storage numeric{};
-  return parsed && numeric_socket_address(*parsed, numeric) && is_wildcard(numeric);
+  const Result<base::Address> parsed = base::parse_address(address);
+  return parsed && parsed->is_wildcard();
 }
 
-Result<std::string> guess_own_host(uint16_t port, const std::vector<Address>& members,
+Result<std::string> guess_own_host(uint16_t port, const std::vector<base::Address>& members,
                                    const std::string& earlier) {
-  for (const Address& member : members) {
+  for (const base::Address& member : members) {
     if (std::string own = member.port == port ? own_host_in(member) : ""; !own.empty()) return own;
   }
   if (!earlier.empty() && own_host_in({earlier, port}) == earlier) return earlier;
-  if (std::ranges::count(members, Address{earlier, port}) != 0 && !has_address_in_subnet_of(earlier))
+  if (std::ranges::count(members, base::Address{earlier, port}) != 0 && !has_address_in_subnet_of(earlier))
     return earlier;
-  for (const Address& member : members) {
-    for (const sockaddr_storage& address : addresses_of(member)) {
-      if (std::string source = source_towards(address); !source.empty()) return source;
+  for (const base::Address& member : members) {
+    for (const base::SocketAddress& address : addresses_of(member)) {
+      if (std::string source = source_host(address); !source.empty()) return source;
     }
   }
   return only_network_host(port);
 }
 
-std::string source_towards(const sockaddr_storage& target) {
-  const int descriptor = base::open_socket(target.ss_family, SOCK_DGRAM);
-  if (descriptor < 0) return "";
-  sockaddr_storage source{};
-  socklen_t size = sizeof(source);
-  // To connect a datagram socket sends nothing: it only looks up the route.
-  const bool known = ::connect(descriptor, reinterpret_cast<const sockaddr*>(&target), sizeof(target)) == 0 &&
-                     ::getsockname(descriptor, reinterpret_cast<sockaddr*>(&source), &size) == 0;
-  base::close_descriptor(descriptor);
-  return known ? host_text(source) : "";
-}
-
 namespace {
 
 Status compare_machines(const std::string& target, const std::string& listen) {
-  const Result<Address> own = parse_address(listen);
-  const Result<Address> other = parse_address(target);
+  const Result<base::Address> own = base::parse_address(listen);
+  const Result<base::Address> other = base::parse_address(target);
   if (!own || !other) return Status::ok();
-  const Result<std::vector<sockaddr_storage>> own_socket = resolve_blocking(*own);
-  if (!own_socket || !is_loopback(own_socket->front())) return Status::ok();
-  const Result<std::vector<sockaddr_storage>> other_socket = resolve_blocking(*other);
-  if (!other_socket || is_loopback(other_socket->front())) return Status::ok();
-  const std::string source = source_towards(other_socket->front());
-  if (source.empty() || source == host_text(other_socket->front())) return Status::ok();
+  const Result<base::SocketAddresses> own_socket = base::resolve_blocking(*own);
+  if (!own_socket || !own_socket->front().is_loopback()) return Status::ok();
+  const Result<base::SocketAddresses> other_socket = base::resolve_blocking(*other);
+  if (!other_socket || base::is_this_machine(other_socket->front())) return Status::ok();
+  const std::string source = source_host(other_socket->front());
+  if (source.empty()) return Status::ok();
   return {Code::kInvalid,
           target + " is on another machine, which cannot reach this node at " + listen +
               "; stop this process, and open the database with a network address of this machine, "
               "for example listen=" +
-              Address{source, own->port}.text()};
+              base::Address{source, own->port}.text()};
 }
 
 }  // namespace

@@ -3,16 +3,14 @@
 // Asks the kernel and the resolver, and sends nothing. Blocks as the resolver does: not for the loop thread.
 #pragma once
 
-#include <sys/socket.h>
-
 #include <cstdint>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "codec/base/clock.h"
+#include "codec/base/net/address.h"
 #include "codec/base/status.h"
-#include "raft/net/address.h"
 
 namespace dqlite::raft::net {
 
@@ -28,7 +26,7 @@ bool is_wildcard(const std::string& address);
 //   3. the address from which packets to the first of `members` would leave,
 //   4. this machine's only IPv4 address beside the loopback, or that of its default route.
 // kInvalid: the message asks for `advertise=`.
-Result<std::string> guess_own_host(uint16_t port, const std::vector<Address>& members,
+Result<std::string> guess_own_host(uint16_t port, const std::vector<base::Address>& members,
                                    const std::string& earlier);
 
 // Checks how this machine looks from another one, to find a node that told its cluster an address which only
@@ -39,9 +37,5 @@ Result<std::string> guess_own_host(uint16_t port, const std::vector<Address>& me
 // another machine. Returns ok if that cannot be found out by `deadline`, too. Both must be complete
 // addresses.
 Status check_reachable_from(const std::string& target, const std::string& listen, Deadline deadline);
-
-// Returns the address from which packets to `target` would leave: `target` itself if that is this machine.
-// Empty if there is no route.
-std::string source_towards(const sockaddr_storage& target);
 
 }  // namespace dqlite::raft::net

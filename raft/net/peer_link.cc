@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "codec/base/net/socket_address.h"
+
 namespace dqlite::raft::net {
 
 namespace {
@@ -16,7 +18,7 @@ constexpr size_t kMaxQueuedBytes = 64 << 20;
 
 }  // namespace
 
-PeerLink::PeerLink(Context& context, PeerLinkDelegate& delegate, NodeId peer, Address address)
+PeerLink::PeerLink(Context& context, PeerLinkDelegate& delegate, NodeId peer, base::Address address)
     : context_(context), delegate_(delegate), peer_(peer), address_(std::move(address)) {}
 
 PeerLink::~PeerLink() {
@@ -51,21 +53,20 @@ void PeerLink::wake() {
 }
 
 bool PeerLink::has_name() const {
-  sockaddr_storage ignored;
-  return !numeric_socket_address(address_, ignored);
+  return !base::numeric_socket_address(address_);
 }
 
 void PeerLink::hello_came_from(const std::string& host) {
   if (!has_name()) return wake();
 
   // Behind NAT the source accepts no connection. So it comes first only if the previous source was the right address.
-  const Address source{host, address_.port};
+  const base::Address source{host, address_.port};
   const bool was_found = !found_at_.host.empty();
   const bool has_moved = was_found && hello_source_ == found_at_ && source != found_at_;
   hello_source_ = source;
 
   if (has_moved || (was_found && !is_ready())) {
-    const Address target = has_moved ? source : found_at_;
+    const base::Address target = has_moved ? source : found_at_;
     const bool dials_elsewhere = connection_ != nullptr && connection_->remote_address() != target;
     if (dials_elsewhere && (has_moved || !dials_address_ || connection_->is_resolving())) lose(Status::ok());
     if (connection_ == nullptr) fallbacks_ = {target};
@@ -73,7 +74,7 @@ void PeerLink::hello_came_from(const std::string& host) {
   wake();
 }
 
-void PeerLink::set_address(const Address& address) {
+void PeerLink::set_address(const base::Address& address) {
   if (address == address_) return;
   address_ = address;
   attempts_ = 0;
@@ -122,17 +123,18 @@ void PeerLink::plan_next_attempt(const Connection& failed, const Status& why) {
   } else if (dials_address_) {
     lookup_failure_ = was_resolved ? Status::ok() : why;
     // A name that resolves is newer than the address at which the member was last found.
-    for (const Address& each : {was_resolved ? Address() : found_at_, hello_source_, reported_at_}) {
+    for (const base::Address& each :
+         {was_resolved ? base::Address() : found_at_, hello_source_, reported_at_}) {
       const bool is_untried = each != failed.remote_address() && std::ranges::count(fallbacks_, each) == 0;
       if (!each.host.empty() && is_untried) fallbacks_.push_back(each);
     }
   }
 }
 
-std::vector<Address> PeerLink::lost_at() const {
+std::vector<base::Address> PeerLink::lost_at() const {
   const Code code = last_failure_.code();
   if (code != Code::kIo && code != Code::kTimeout && code != Code::kNoQuorum) return {};
-  std::vector<Address> addresses;
+  std::vector<base::Address> addresses;
   if (!found_at_.host.empty()) addresses.push_back(found_at_);
   if (!tried_at_.host.empty() && tried_at_ != found_at_) addresses.push_back(tried_at_);
   return addresses;

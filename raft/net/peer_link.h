@@ -34,7 +34,7 @@ class PeerLinkDelegate {
 
 class PeerLink final : private ConnectionOwner {
  public:
-  PeerLink(Context& context, PeerLinkDelegate& delegate, NodeId peer, Address address);
+  PeerLink(Context& context, PeerLinkDelegate& delegate, NodeId peer, base::Address address);
   ~PeerLink() override;
 
   // False if a message would be dropped at once, so that it need not be encoded.
@@ -48,13 +48,13 @@ class PeerLink final : private ConnectionOwner {
   // Notes the numeric address at which another member reaches this one.
   void set_reported_host(const std::string& host) { reported_at_ = {host, address_.port}; }
   // Closes the connection if the address is a new one.
-  void set_address(const Address& address);
+  void set_address(const base::Address& address);
   // Replaces the connection by a new one, with the credentials that the keyring has now.
   void renew();
   void close();  // for good
   void tick(uint64_t now_ms);
 
-  [[nodiscard]] const Address& address() const { return address_; }
+  [[nodiscard]] const base::Address& address() const { return address_; }
   [[nodiscard]] bool has_name() const;
   // Returns what the connected member supports.
   [[nodiscard]] const PeerFeatures& features() const { return features_; }
@@ -68,7 +68,7 @@ class PeerLink final : private ConnectionOwner {
   // Why the member's name could not be resolved, until it is resolved or the member is found.
   [[nodiscard]] const Status& lookup_failure() const { return lookup_failure_; }
   // Returns the numeric address of the connection, or `address()` if there is none.
-  [[nodiscard]] const Address& endpoint() const { return is_ready() ? found_at_ : address_; }
+  [[nodiscard]] const base::Address& endpoint() const { return is_ready() ? found_at_ : address_; }
   [[nodiscard]] bool is_ready() const { return state_ == State::kReady; }
   // True if the member has not had a hello with the keyring's newest credentials, and no attempt is under
   // way.
@@ -79,7 +79,7 @@ class PeerLink final : private ConnectionOwner {
   }
   // Where to search for a member that cannot be reached, or at whose address a node without a cluster answers:
   // the numeric addresses at which it was last found and last dialled. For a name these may differ.
-  [[nodiscard]] std::vector<Address> lost_at() const;
+  [[nodiscard]] std::vector<base::Address> lost_at() const;
   // When the peer last took or sent something.
   [[nodiscard]] uint64_t progress_ms() const { return progress_ms_; }
 
@@ -99,16 +99,16 @@ class PeerLink final : private ConnectionOwner {
   Context& context_;
   PeerLinkDelegate& delegate_;
   const NodeId peer_;
-  Address address_;
+  base::Address address_;
   // Numeric addresses: that of the newest hello that was answered, and that of the newest attempt that is
   // over.
-  Address found_at_;
-  Address tried_at_;
-  Address connected_at_;           // where a connection was last accepted, even if its handshake then failed
-  Address hello_source_;           // the host of the member's newest hello, with the port of `address_`
-  Address reported_at_;            // where another member reaches it
-  std::deque<Address> fallbacks_;  // each gets one attempt before `address_` is dialled again
-  bool dials_address_ = true;      // true if the newest attempt took `address_`
+  base::Address found_at_;
+  base::Address tried_at_;
+  base::Address connected_at_;  // where a connection was last accepted, even if its handshake then failed
+  base::Address hello_source_;  // the host of the member's newest hello, with the port of `address_`
+  base::Address reported_at_;   // where another member reaches it
+  std::deque<base::Address> fallbacks_;  // each gets one attempt before `address_` is dialled again
+  bool dials_address_ = true;            // true if the newest attempt took `address_`
   PeerFeatures features_;
   bool has_leader_ = false;
   Status lookup_failure_;

@@ -3,6 +3,7 @@
 #include <atomic>
 #include <cstdint>
 #include <memory>
+#include <new>
 #include <string>
 #include <system_error>
 #include <thread>
@@ -19,22 +20,21 @@ constexpr uint64_t kAnswerPollMs = 5;
 
 struct Question {
   uv_timer_t answered{};
-  Address address;
+  base::Address address;
   Resolved resolved;
-  int code = 0;
-  addrinfo* found = nullptr;
-  // Hands `code` and `found` to the loop.
+  Result<base::SocketAddresses> found = Status(Code::kIo, "out of memory");
+  // Hands `found` to the loop.
   std::atomic<bool> is_answered{false};
 };
 
 // Runs on the question's own thread.
 void look_up(Question* question) {
-  addrinfo hints{};
-  hints.ai_family = AF_UNSPEC;
-  hints.ai_socktype = SOCK_STREAM;
-  const Address& address = question->address;
-  question->code =
-      ::getaddrinfo(address.host.c_str(), std::to_string(address.port).c_str(), &hints, &question->found);
+  try {
+    question->found = base::ask_resolver(question->address);
+  } catch (const std::bad_alloc&) {
+    // An exception would end the application's process. `found` already holds this failure.
+  }
+
   // This is the last use of `question`, because the loop frees it.
   question->is_answered.store(true, std::memory_order_release);
 }
@@ -47,19 +47,18 @@ void close(Question* question) {
 void answer(uv_timer_t* handle) {
   auto* question = static_cast<Question*>(handle->data);
   if (!question->is_answered.load(std::memory_order_acquire)) return;
-  Status failure;
-  if (question->code != 0 || question->found == nullptr) {
-    failure = {Code::kIo, "cannot resolve '" + question->address.text() + "': " +
-                              (question->code != 0 ? ::gai_strerror(question->code) : "no address found")};
+
+  if (!question->found) {
+    const std::string cause = question->found.status().message();
+    question->found = Status(Code::kIo, "cannot resolve '" + question->address.text() + "': " + cause);
   }
-  question->resolved(failure, question->found);
-  if (question->found != nullptr) ::freeaddrinfo(question->found);
+  question->resolved(question->found);
   close(question);
 }
 
 }  // namespace
 
-Status resolve(uv_loop_t* loop, const Address& address, Resolved resolved) {
+Status resolve(uv_loop_t* loop, const base::Address& address, Resolved resolved) {
   auto owned = std::make_unique<Question>();
   owned->address = address;
   owned->resolved = std::move(resolved);

@@ -18,8 +18,8 @@ constexpr uint64_t kNextRefusalMs = 1000;
 constexpr uint64_t kSameRefusalMs = 60000;
 
 bool is_over_loopback(const PeerLink& link) {
-  sockaddr_storage address{};
-  return numeric_socket_address(link.endpoint(), address) && is_loopback(address);
+  const std::optional<base::SocketAddress> address = base::numeric_socket_address(link.endpoint());
+  return address && address->is_loopback();
 }
 
 }  // namespace
@@ -31,7 +31,8 @@ Transport::~Transport() {
   close();
 }
 
-Status Transport::listen(const Address& address, const sockaddr_storage& socket_address, Address& bound) {
+Status Transport::listen(const base::Address& address, const base::SocketAddress& socket_address,
+                         base::Address& bound) {
   return listener_.open(address, socket_address, bound);
 }
 
@@ -139,7 +140,7 @@ void Transport::note_partial(NodeId from) {
     link->second->send(encode_empty(FrameType::kReceiving));
 }
 
-void Transport::set_peer(NodeId peer, const Address& address) {
+void Transport::set_peer(NodeId peer, const base::Address& address) {
   if (closed_) return;
   std::unique_ptr<PeerLink>& link = links_[peer];
   if (link) {
@@ -344,10 +345,10 @@ void Transport::tick() {
   reachability_.observe(is_outbound_only(), now);
 }
 
-std::vector<std::pair<NodeId, Address>> Transport::lost_peers() const {
-  std::vector<std::pair<NodeId, Address>> lost;
+std::vector<std::pair<NodeId, base::Address>> Transport::lost_peers() const {
+  std::vector<std::pair<NodeId, base::Address>> lost;
   for (const auto& [peer, link] : links_) {
-    for (const Address& address : link->lost_at()) lost.emplace_back(peer, address);
+    for (const base::Address& address : link->lost_at()) lost.emplace_back(peer, address);
   }
   return lost;
 }

@@ -12,6 +12,7 @@
 #include <map>
 #include <memory>
 
+#include "codec/base/net/socket_address.h"
 #include "raft/net/inbound.h"
 #include "raft/net/listener.h"
 #include "raft/net/network.h"
@@ -30,9 +31,10 @@ class Transport final : public Network, private PeerLinkDelegate, private Inboun
 
   // Binds and listens. Returns kBusy, with a message, if the address is in use. `bound` gets the port that
   // was chosen for port 0.
-  Status listen(const Address& address, const sockaddr_storage& socket_address, Address& bound);
+  Status listen(const base::Address& address, const base::SocketAddress& socket_address,
+                base::Address& bound);
   // Called after `listen` on 0.0.0.0. See Ipv6Listener.
-  void allow_ipv6(uint16_t port, const Address& advertised) { ipv6_listener_.begin(port, advertised); }
+  void allow_ipv6(uint16_t port, const base::Address& advertised) { ipv6_listener_.begin(port, advertised); }
   // Stops listening and closes every connection. Nothing is sent or received afterwards.
   void close();
   // Closes every connection, but continues to listen: a request of HTTP still reaches the delegate, and any
@@ -42,7 +44,7 @@ class Transport final : public Network, private PeerLinkDelegate, private Inboun
   void reply(ConnectionId to, const FoundingReply& reply);
 
   // --- Network ---
-  void set_peer(NodeId peer, const Address& address) override;
+  void set_peer(NodeId peer, const base::Address& address) override;
   void keep_peers(const std::vector<NodeId>& peers) override;
   [[nodiscard]] std::vector<NodeId> peers() const override;
   [[nodiscard]] std::string address_of(NodeId peer) const override;
@@ -68,7 +70,7 @@ class Transport final : public Network, private PeerLinkDelegate, private Inboun
   [[nodiscard]] Status link_refusal(NodeId peer) const override;
 
   // Members whose links are down, and where to search for them; see PeerLink::lost_at.
-  [[nodiscard]] std::vector<std::pair<NodeId, Address>> lost_peers() const;
+  [[nodiscard]] std::vector<std::pair<NodeId, base::Address>> lost_peers() const;
 
   // See PeerLink for these two. They return an empty text and ok if there is no link.
   [[nodiscard]] std::string endpoint_of(NodeId peer) const;

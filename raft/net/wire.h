@@ -387,7 +387,7 @@ struct FoundingRequest {
   FoundingWish wish = FoundingWish::kIdentify;
   uint64_t instance = 0;
   std::string address;  // the sender's
-  std::string list;     // the sender's machines, as net::text writes them
+  std::string list;     // the sender's machines, as base::list_text writes them
   // Digest of the receiver's summary as the sender knows it (raft/bootstrap/data_summary.h). 0 unless both have
   // kExistingDataVersion.
   uint64_t known_digest = 0;

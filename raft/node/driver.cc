@@ -148,7 +148,7 @@ Driver::Driver(const Parts& parts)
       handshake_(parts.file, parts.reader),
       joiner_({parts.options, parts.disk, parts.file, parts.state_machine, parts.shared, loop_, parts.reader,
                loop_.context(), transport_, handshake_},
-              {[this](const MemberFiles& files, const net::Addresses& list) { become_member(files, list); },
+              {[this](const MemberFiles& files, const base::Addresses& list) { become_member(files, list); },
                [this](StatusCompletion waiter) { member_->when_leading(std::move(waiter)); },
                [this] { details_are_stale_ = true; }, [this](const Status& reason) { poison(reason); }}),
       discovery_(loop_.context(), transport_, handshake_, parts.shared, parts.options.tick_ms,
@@ -278,7 +278,7 @@ Status Driver::judge_hello(const net::Hello& hello) {
   discovery_.hello_received(hello);
   Status judged = handshake_.judge_hello(hello);
   if (!judged || hello.node_id == 0) return judged;
-  Result<net::Address> address = net::parse_address(hello.address);
+  Result<base::Address> address = base::parse_address(hello.address);
   if (address) transport_.set_peer(hello.node_id, *address);
   return judged;
 }
@@ -405,12 +405,12 @@ void Driver::found_without_missing(StatusCompletion completion) {
 }
 
 // A member accepts a repeated join if the target is of the same cluster.
-void Driver::join(const net::Addresses& targets, IndexCompletion completion) {
+void Driver::join(const base::Addresses& targets, IndexCompletion completion) {
   if (has_no_cluster()) return joiner_.join(targets, std::move(completion));
   if (!member()) return completion->complete(refusal());
   if (member_->is_removed()) return completion->complete(refusal_of_removed());
   discovery_.set_addresses(targets);
-  const net::Address& target = targets.front();
+  const base::Address& target = targets.front();
   if (targets.size() > 1 || target.text() == handshake_.address())
     return completion->complete(member_->commit_index());
   if (const std::optional<Status> link = member_->link_to(target.text())) {
@@ -454,7 +454,7 @@ void Driver::set_corruption(const std::string& reason) {
 
 // --- the member ---
 
-void Driver::become_member(const MemberFiles& files, const net::Addresses& list) {
+void Driver::become_member(const MemberFiles& files, const base::Addresses& list) {
   const auto set_identity = [this](const Identity& saved) {
     update_identity([&](Identity& own) { own = saved; });
   };
@@ -472,7 +472,7 @@ void Driver::become_member(const MemberFiles& files, const net::Addresses& list)
                                 [this](const Status& reason) { poison(reason); },
                                 [this] { store_removal(); },
                                 [this](uint64_t start) { renumber(start); },
-                                [this](const net::Address& address, net::Probes::Done done) {
+                                [this](const base::Address& address, net::Probes::Done done) {
                                   discovery_.identify(address, std::move(done));
                                 },
                                 [this](uint32_t level) { return parts_.file.raise_feature_level(level); },
@@ -506,10 +506,10 @@ void Driver::store_removal() {
   });
 }
 
-net::Addresses Driver::rejoin_targets() const {
-  net::Addresses targets = discovery_.addresses();
+base::Addresses Driver::rejoin_targets() const {
+  base::Addresses targets = discovery_.addresses();
   for (const NodeId peer : transport_.peers()) {
-    const Result<net::Address> address = net::parse_address(transport_.address_of(peer));
+    const Result<base::Address> address = base::parse_address(transport_.address_of(peer));
     if (address.is_ok()) targets.push_back(*address);
   }
   return targets;

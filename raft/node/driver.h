@@ -91,7 +91,7 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
       return completion->complete(allowed);
     discovery_.check_unclaimed(has_data, std::move(completion));
   }
-  void join(const net::Addresses& targets, IndexCompletion completion);
+  void join(const base::Addresses& targets, IndexCompletion completion);
   void found_without_missing(StatusCompletion completion);
   void propose(Proposal proposal);
   void recover(bool force, const std::string& damage, const NewClusterCompletion& completion);
@@ -149,9 +149,9 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   void handle_join_as_member(net::ConnectionId from, const net::JoinRequest& request);
   [[nodiscard]] PeerDiscovery::Membership membership() const;
   void describe_links(NodeStatus& status) const;
-  void become_member(const MemberFiles& files, const net::Addresses& list);
+  void become_member(const MemberFiles& files, const base::Addresses& list);
   void store_removal();
-  [[nodiscard]] net::Addresses rejoin_targets() const;
+  [[nodiscard]] base::Addresses rejoin_targets() const;
   void rejoin_as(NodeId id);
   void maybe_accept_location();
   void renumber(uint64_t start);

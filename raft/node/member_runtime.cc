@@ -298,7 +298,7 @@ std::vector<Member> MemberRuntime::reachable_members() const {
 }
 
 void MemberRuntime::ask_survivor(const Member& member, const std::function<void(const Survivor&)>& done) {
-  const Result<net::Address> address = net::parse_address(member.address);
+  const Result<base::Address> address = base::parse_address(member.address);
   if (!address || !services_.identify) return done({member});
   services_.identify(*address, [this, member, done](const Result<net::ProbeAnswer>& answer) {
     const net::Hello hello = answer ? answer->hello : net::Hello();

@@ -55,7 +55,7 @@ struct MemberServices {
   std::function<void(const Status&)> poison;
   std::function<void()> removed;             // this node learned that the cluster removed it
   std::function<void(uint64_t)> renumber{};  // gives this start of the node that number
-  std::function<void(const net::Address&, net::Probes::Done)> identify{};  // see MemberReplacement
+  std::function<void(const base::Address&, net::Probes::Done)> identify{};  // see MemberReplacement
   RaiseDirectoryLevel raise_level{};
   bool may_rejoin = false;  // true if the owner acts on `wants_to_rejoin`
 };

@@ -8,11 +8,11 @@
 #include <type_traits>
 
 #include "codec/base/clock.h"
+#include "codec/base/net/socket_address.h"
 #include "codec/base/text/lists.h"
 #include "codec/base/threads/thread.h"
 #include "raft/bootstrap/founding_client.h"
 #include "raft/loop/completion.h"
-#include "raft/net/address.h"
 #include "raft/node/driver.h"
 
 namespace dqlite::raft {
@@ -273,24 +273,24 @@ Status RealNode::show_as_failed() {
 
 Status RealNode::listen() {
   if (options_.listen.empty()) return Status::ok();
-  Result<net::Address> address = net::parse_address(options_.listen);
+  Result<base::Address> address = base::parse_address(options_.listen);
   if (!address) return address.status().in("listen");
-  const Result<std::vector<sockaddr_storage>> found = net::resolve_blocking(*address);
+  const Result<base::SocketAddresses> found = base::resolve_blocking(*address);
   if (!found) return found.status().in("listen");
-  Result<net::Address> advertised =
-      options_.advertise.empty() ? address : net::parse_address(options_.advertise);
+  Result<base::Address> advertised =
+      options_.advertise.empty() ? address : base::parse_address(options_.advertise);
   if (!advertised) return advertised.status().in("advertise");
-  if (options_.advertise.empty() && net::is_wildcard(found->front())) {
+  if (options_.advertise.empty() && found->front().is_wildcard()) {
     return {Code::kInvalid,
             "listen=" + options_.listen +
                 " is a wildcard address, which other nodes cannot connect to; specify the host name "
                 "or address at which they reach this machine"};
   }
-  net::Address bound;
+  base::Address bound;
   // A name may have an address of another machine, or of a family that this machine does not speak. An
   // address that is in use is this machine's, and the one that is meant.
   Status listening;
-  for (const sockaddr_storage& each : *found) {
+  for (const base::SocketAddress& each : *found) {
     listening = driver_.transport().listen(*address, each, bound);
     if (listening || listening.code() == Code::kBusy) break;
   }
@@ -315,7 +315,7 @@ Status RealNode::begin_as_what_it_is() {
     replay_to_ = files.recovered.commit;
     driver_.joiner().become_member(files);
   } else if (!identity.join_target.empty() && !options_.listen.empty()) {
-    Result<net::Addresses> targets = net::parse_address_list(identity.join_target);
+    Result<base::Addresses> targets = base::parse_address_list(identity.join_target);
     if (!targets) return targets.status().in("the saved join target");
     DQLITE_TRY_VALUE(FoundingPromise promise, read_promise_marker(file_->disk(), options_.directory));
     driver_.joiner().resume_join(*targets, promise);
@@ -342,7 +342,7 @@ Status RealNode::start_threads() {
 // --- membership ---
 
 Status RealNode::join(const std::string& address, Deadline deadline) {
-  Result<net::Addresses> targets = net::parse_address_list(address);
+  Result<base::Addresses> targets = base::parse_address_list(address);
   if (!targets) return targets.status().in("join");
   if (options_.listen.empty()) {
     return {Code::kRefused,
@@ -383,7 +383,7 @@ Status RealNode::found_without_missing(Deadline deadline) {
 }
 
 void RealNode::set_discovery_addresses(const std::string& addresses) {
-  Result<net::Addresses> parsed = net::parse_address_list(addresses);
+  Result<base::Addresses> parsed = base::parse_address_list(addresses);
   if (parsed) driver_.loop().post([this, where = *parsed] { driver_.discovery().set_addresses(where); });
 }
 

@@ -55,7 +55,6 @@ HEADERS_FOR_PROGRAMS = {
     "extension/sql/restore_file.h",
     "extension/sql/script_foreign_keys.h",
     "extension/sql/start_wait.h",
-    "raft/net/address.h",
 }
 
 

@@ -31,7 +31,7 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   [[nodiscard]] Deadline now() const override;
 
   // --- net::Network ---
-  void set_peer(NodeId peer, const net::Address& address) override { peers_[peer] = address.text(); }
+  void set_peer(NodeId peer, const base::Address& address) override { peers_[peer] = address.text(); }
   void keep_peers(const std::vector<NodeId>& peers) override;
   [[nodiscard]] std::vector<NodeId> peers() const override;
   [[nodiscard]] std::string address_of(NodeId peer) const override;

@@ -1,16 +1,11 @@
-#include "raft/net/address.h"
-
-#include <netdb.h>
-#include <netinet/in.h>
-#include <uv.h>
+#include "codec/base/net/address.h"
 
 #include <algorithm>
-#include <array>
-#include <cstring>
 
+#include "codec/base/net/socket_address.h"
 #include "codec/base/text/lists.h"
 
-namespace dqlite::raft::net {
+namespace dqlite::base {
 namespace {
 
 constexpr size_t kMaxHostLength = 255;  // RFC 1035, 2.3.4
@@ -39,6 +34,16 @@ bool parse_port(std::string_view text, uint16_t& port) {
 
 }  // namespace
 
+bool Address::is_wildcard() const {
+  const std::optional<SocketAddress> numeric = numeric_socket_address(*this);
+  return host.empty() || (numeric && numeric->is_wildcard());
+}
+
+bool Address::is_loopback() const {
+  const std::optional<SocketAddress> numeric = numeric_socket_address(*this);
+  return host == "localhost" || (numeric && numeric->is_loopback());
+}
+
 std::string Address::text() const {
   const bool brackets = host.find(':') != std::string::npos;
   return (brackets ? "[" + host + "]" : host) + ":" + std::to_string(port);
@@ -58,8 +63,21 @@ Result<Address> parse_address(std::string_view text) {
   if (has_colon != brackets) return malformed(text);
   Address address{std::string(host), 0};
   if (!parse_port(text.substr(colon + 1), address.port)) return malformed(text);
-  sockaddr_storage ignored;
-  if (brackets && !numeric_socket_address(address, ignored)) return malformed(text);
+  if (brackets && !numeric_socket_address(address)) return malformed(text);
+  return address;
+}
+
+std::optional<Address> parse_host_and_port(std::string_view text) {
+  Address address;
+  const bool is_port = parse_port(text.substr(text.starts_with(':') ? 1 : 0), address.port);
+  if (!is_port) {
+    const Result<Address> whole = parse_address(text);
+    if (!whole) return std::nullopt;
+    address = *whole;
+  }
+
+  const bool has_stray_zone = address.host.find('%') != std::string::npos && !text.starts_with('[');
+  if (!address.is_set() || has_stray_zone) return std::nullopt;
   return address;
 }
 
@@ -73,8 +91,7 @@ std::string_view without_spaces_around(std::string_view text) {
 }
 
 bool is_ipv6(std::string_view text) {
-  sockaddr_storage ignored;
-  return text.find(':') != std::string_view::npos && numeric_socket_address({std::string(text), 0}, ignored);
+  return text.find(':') != std::string_view::npos && numeric_socket_address({std::string(text), 0});
 }
 
 }  // namespace
@@ -104,63 +121,6 @@ Result<std::string> complete_address(std::string_view typed) {
                                       default_port);
   }
   return "[" + std::string(text) + "]" + default_port;
-}
-
-bool numeric_socket_address(const Address& address, sockaddr_storage& out) {
-  std::memset(&out, 0, sizeof(out));
-  return uv_ip4_addr(address.host.c_str(), address.port, reinterpret_cast<sockaddr_in*>(&out)) == 0 ||
-         uv_ip6_addr(address.host.c_str(), address.port, reinterpret_cast<sockaddr_in6*>(&out)) == 0;
-}
-
-Address numeric_address(const sockaddr& socket_address) {
-  const bool is_ipv4 = socket_address.sa_family == AF_INET;
-  const in_port_t port = is_ipv4 ? reinterpret_cast<const sockaddr_in&>(socket_address).sin_port
-                                 : reinterpret_cast<const sockaddr_in6&>(socket_address).sin6_port;
-  std::array<char, NI_MAXHOST> host{};
-  const int code = ::getnameinfo(&socket_address, is_ipv4 ? sizeof(sockaddr_in) : sizeof(sockaddr_in6),
-                                 host.data(), host.size(), nullptr, 0, NI_NUMERICHOST);
-  return code == 0 ? Address{host.data(), ntohs(port)} : Address{};
-}
-
-bool unlisted_localhost(const Address& address, sockaddr_storage& out) {
-  return address.host == "localhost" && numeric_socket_address({"127.0.0.1", address.port}, out);
-}
-
-Result<std::vector<sockaddr_storage>> resolve_blocking(const Address& address) {
-  std::vector<sockaddr_storage> result(1);
-  if (numeric_socket_address(address, result.front())) return result;
-  addrinfo hints{};
-  hints.ai_family = AF_UNSPEC;
-  hints.ai_socktype = SOCK_STREAM;
-  addrinfo* found = nullptr;
-  const int code = getaddrinfo(address.host.c_str(), std::to_string(address.port).c_str(), &hints, &found);
-  if (code != 0 || found == nullptr) {
-    if (unlisted_localhost(address, result.front())) return result;
-    return Status(Code::kInvalid, "cannot resolve host name '" + address.host + "': " + gai_strerror(code));
-  }
-  result.clear();
-  for (const addrinfo* each = found; each != nullptr; each = each->ai_next) {
-    std::memcpy(&result.emplace_back(), each->ai_addr, each->ai_addrlen);
-  }
-  freeaddrinfo(found);
-  return result;
-}
-
-bool is_loopback(const sockaddr_storage& address) {
-  if (address.ss_family == AF_INET) {
-    return ntohl(reinterpret_cast<const sockaddr_in&>(address).sin_addr.s_addr) >> 24 == IN_LOOPBACKNET;
-  }
-  return IN6_IS_ADDR_LOOPBACK(&reinterpret_cast<const sockaddr_in6&>(address).sin6_addr) != 0;
-}
-
-bool is_wildcard(const sockaddr_storage& address) {
-  if (address.ss_family == AF_INET) {
-    return reinterpret_cast<const sockaddr_in&>(address).sin_addr.s_addr == htonl(INADDR_ANY);
-  }
-  if (address.ss_family == AF_INET6) {
-    return IN6_IS_ADDR_UNSPECIFIED(&reinterpret_cast<const sockaddr_in6&>(address).sin6_addr) != 0;
-  }
-  return false;
 }
 
 Result<std::vector<Address>> parse_address_list(std::string_view text) {
@@ -195,8 +155,8 @@ bool has_only_ipv6(const std::vector<Address>& addresses) {
   return !addresses.empty() && std::ranges::all_of(addresses, is_ipv6, &Address::host);
 }
 
-std::string text(const std::vector<Address>& addresses) {
-  return base::join(addresses, ",", &Address::text);
+std::string list_text(const std::vector<Address>& addresses) {
+  return join(addresses, ",", &Address::text);
 }
 
-}  // namespace dqlite::raft::net
+}  // namespace dqlite::base

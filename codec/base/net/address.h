@@ -1,32 +1,41 @@
-// The address at which a node listens or is reached: host:port.
+// A host with a port, as a user types it and as members exchange it: host:port.
 //
 // The host is a name, an IPv4 address, or an IPv6 address in brackets. Names are resolved again at every
-// connect, since they may move; numeric addresses never need the resolver. Pure functions, except
-// `resolve_blocking`, which asks the resolver and must not be called from the loop thread.
+// connect, since they may move; numeric addresses never need the resolver. Any thread may call these functions,
+// and none of them blocks. socket_address.h has the resolver.
 #pragma once
 
-#include <sys/socket.h>
-
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "codec/base/status.h"
 
-namespace dqlite::raft::net {
+namespace dqlite::base {
 
 struct Address {
-  std::string host;  // without brackets
+  std::string host{};  // without brackets; empty if only a port was given
   uint16_t port = 0;
 
+  // True if there is a port.
+  [[nodiscard]] bool is_set() const { return port != 0; }
+  // True for 0.0.0.0, [::] and an empty host.
+  [[nodiscard]] bool is_wildcard() const;
+  // True for localhost and the numeric loopback addresses.
+  [[nodiscard]] bool is_loopback() const;
   // The text that `parse_address` reads.
   [[nodiscard]] std::string text() const;
   bool operator==(const Address&) const = default;
+  static void fields(auto& m, auto& each) { each(m.host, m.port); }
 };
 
 // Returns kInvalid, with an example in the message, if `text` is no address.
 Result<Address> parse_address(std::string_view text);
+
+// Also reads PORT and :PORT, as the options of the programs have them. Returns nothing for the port 0.
+std::optional<Address> parse_host_and_port(std::string_view text);
 
 constexpr uint16_t kDefaultPort = 9001;
 
@@ -34,25 +43,6 @@ constexpr uint16_t kDefaultPort = 9001;
 // is none. An IPv6 address without a port needs no brackets. A complete address stays as it is. Returns
 // kInvalid, with what is missing, if it cannot be completed.
 Result<std::string> complete_address(std::string_view typed);
-
-// Fills `out` and returns true if the host is an IPv4 or IPv6 address.
-bool numeric_socket_address(const Address& address, sockaddr_storage& out);
-
-// Returns the numeric address of a socket address; without a host if the family is another.
-Address numeric_address(const sockaddr& socket_address);
-
-// Returns all addresses that the resolver gives, at least one, in the order in which to try them. Blocks.
-Result<std::vector<sockaddr_storage>> resolve_blocking(const Address& address);
-
-// Fills `out` and returns true for localhost. Used where the resolver does not know that name, as in a root
-// directory without /etc/hosts: it always names the machine itself (RFC 6761, 6.3).
-bool unlisted_localhost(const Address& address, sockaddr_storage& out);
-
-// True for an address that only this machine reaches.
-bool is_loopback(const sockaddr_storage& address);
-
-// True for 0.0.0.0 and [::]: a node can listen there, but no other node can reach anything there.
-bool is_wildcard(const sockaddr_storage& address);
 
 // The machines of a cluster as a user lists them: host:port, host:port, …
 //
@@ -75,6 +65,6 @@ bool is_one_machine(const std::vector<Address>& addresses);
 bool has_only_ipv6(const std::vector<Address>& addresses);
 
 // Text that `parse_address_list` reads, such as "db1:9001,db2:9001". Equal lists have equal texts.
-std::string text(const std::vector<Address>& addresses);
+std::string list_text(const std::vector<Address>& addresses);
 
-}  // namespace dqlite::raft::net
+}  // namespace dqlite::base

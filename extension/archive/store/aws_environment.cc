@@ -37,10 +37,8 @@ Result<std::map<std::string, AwsSection>> read_aws_file(const std::string& path)
 // agent of ECS or EKS.
 bool is_container_agent(const Url& url) {
   const std::string& host = url.server.host;
-  sockaddr_storage numeric{};
-  return url.uses_tls || host == "localhost" || host == "169.254.170.2" || host == "169.254.170.23" ||
-         host == "fd00:ec2::23" ||
-         (raft::net::numeric_socket_address(url.server, numeric) && raft::net::is_loopback(numeric));
+  return url.uses_tls || url.server.is_loopback() || host == "169.254.170.2" || host == "169.254.170.23" ||
+         host == "fd00:ec2::23";
 }
 
 class SettingsCompleter {

@@ -340,7 +340,7 @@ Result<std::unique_ptr<HttpConnection>> HttpClient::connect(const Cancel& is_can
   return connection.status().in("cannot reach " + url_.server.text() + " through HTTPS_PROXY");
 }
 
-Result<std::unique_ptr<HttpConnection>> HttpClient::dial(const raft::net::Address& server,
+Result<std::unique_ptr<HttpConnection>> HttpClient::dial(const base::Address& server,
                                                          const Cancel& is_cancelled) const {
   Result<vfs::HeldDescriptor> socket = connect_to(server.text(), Clock::now() + timeout_, is_cancelled);
   if (socket) return std::make_unique<HttpConnection>(std::move(*socket));
@@ -352,7 +352,7 @@ Result<std::unique_ptr<HttpConnection>> HttpClient::dial(const raft::net::Addres
 // RFC 9110, 9.3.6.
 Result<std::unique_ptr<HttpConnection>> HttpClient::open_tunnel(const Cancel& is_cancelled) const {
   std::string credentials;
-  DQLITE_TRY_VALUE(const raft::net::Address proxy, parse_proxy(settings_.proxy, credentials));
+  DQLITE_TRY_VALUE(const base::Address proxy, parse_proxy(settings_.proxy, credentials));
   DQLITE_TRY_VALUE(std::unique_ptr<HttpConnection> connection, dial(proxy, is_cancelled));
   std::string head = "CONNECT " + url_.server.text() + " HTTP/1.1\r\nhost: " + url_.server.text() + "\r\n";
   if (!credentials.empty())

@@ -12,6 +12,7 @@
 #include <string_view>
 #include <vector>
 
+#include "codec/base/net/address.h"
 #include "codec/base/status.h"
 #include "codec/base/threads/mutex.h"
 #include "codec/base/threads/worker.h"
@@ -19,7 +20,6 @@
 #include "extension/archive/settings/settings.h"
 #include "extension/archive/store/store.h"
 #include "extension/archive/store/url.h"
-#include "raft/net/address.h"
 #include "raft/tls/https_channel.h"
 
 namespace dqlite::extension::archive {
@@ -83,7 +83,7 @@ class HttpClient {
  private:
   std::unique_ptr<HttpConnection> take_idle();
   Result<std::unique_ptr<HttpConnection>> connect(const Cancel& is_cancelled);
-  [[nodiscard]] Result<std::unique_ptr<HttpConnection>> dial(const raft::net::Address& server,
+  [[nodiscard]] Result<std::unique_ptr<HttpConnection>> dial(const base::Address& server,
                                                              const Cancel& is_cancelled) const;
   [[nodiscard]] Result<std::unique_ptr<HttpConnection>> open_tunnel(const Cancel& is_cancelled) const;
   Result<raft::tls::HttpsTrust> trust();

@@ -10,6 +10,7 @@
 #include <string_view>
 #include <utility>
 
+#include "codec/base/net/socket_address.h"
 #include "codec/base/text/utf8.h"
 #include "codec/options/settings.h"
 #include "extension/archive/store/store.h"
@@ -41,10 +42,9 @@ Result<Url> bucket_url(const Settings& settings, const std::string& name, const 
   const bool prefers_host =
       (settings.endpoint.empty() || host == "fly.storage.tigris.dev" || host == "t3.storage.dev") &&
       name.find_first_not_of(kHostLabelLetters) == std::string::npos;
-  sockaddr_storage numeric{};
   const bool is_virtual =
       (settings.addressing_style == "virtual" || (settings.addressing_style != "path" && prefers_host)) &&
-      !raft::net::numeric_socket_address(url->server, numeric);
+      !base::numeric_socket_address(url->server);
   std::string text =
       (url->uses_tls ? "https://" : "http://") + (is_virtual ? name + "." : "") + url->authority;
   std::string_view rest = url->path;

@@ -32,8 +32,8 @@ Result<Url> parse_url(std::string_view text) {
   const std::string scheme = codec::lower_case(take_segment(text));
   const std::string authority = take_segment(text);
   const bool uses_tls = scheme == "https:";
-  Result<raft::net::Address> server = raft::net::parse_address(authority);
-  if (!server) server = raft::net::parse_address(authority + (uses_tls ? ":443" : ":80"));
+  Result<base::Address> server = base::parse_address(authority);
+  if (!server) server = base::parse_address(authority + (uses_tls ? ":443" : ":80"));
   if (!server || (!uses_tls && scheme != "http:"))
     return Status(Code::kInvalid, "expected a URL such as https://host:9000");
   return Url{uses_tls, authority, *server, std::string(text)};
@@ -62,7 +62,7 @@ bool is_header_word(std::string_view text) {
   return std::all_of(text.begin(), text.end(), [](char c) { return c > ' ' && c <= '~'; });
 }
 
-Result<raft::net::Address> parse_proxy(std::string_view text, std::string& credentials) {
+Result<base::Address> parse_proxy(std::string_view text, std::string& credentials) {
   constexpr std::string_view kScheme = "http://";
   const Status invalid(Code::kRefused,
                        "HTTPS_PROXY must have the form http://[user:password@]host:port; correct it, or list "
@@ -84,7 +84,7 @@ Result<raft::net::Address> parse_proxy(std::string_view text, std::string& crede
   return url->server;
 }
 
-bool bypasses_proxy(const raft::net::Address& server, std::string_view no_proxy) {
+bool bypasses_proxy(const base::Address& server, std::string_view no_proxy) {
   const std::string host = codec::lower_case(server.host);
   const std::string in_brackets = "[" + host + "]";
   while (!no_proxy.empty()) {
@@ -92,7 +92,7 @@ bool bypasses_proxy(const raft::net::Address& server, std::string_view no_proxy)
     no_proxy.remove_prefix(std::min(entry.size() + 1, no_proxy.size()));
     if (entry == "*" || (entry.find('/') != std::string::npos && is_in_network(host, entry))) return true;
     entry.erase(0, entry.find_first_not_of("*."));
-    const Result<raft::net::Address> with_port = raft::net::parse_address(entry);
+    const Result<base::Address> with_port = base::parse_address(entry);
     if (with_port && with_port->port == server.port) entry = with_port->host;
     if (!entry.empty() && (("." + host).ends_with("." + entry) || entry == in_brackets)) return true;
   }

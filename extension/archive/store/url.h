@@ -5,15 +5,15 @@
 #include <string>
 #include <string_view>
 
+#include "codec/base/net/address.h"
 #include "codec/base/status.h"
-#include "raft/net/address.h"
 
 namespace dqlite::extension::archive {
 
 struct Url {
   bool uses_tls = true;
   std::string authority{};  // the host, and the port if the URL has one
-  raft::net::Address server{};
+  base::Address server{};
   std::string path{};  // empty, or begins with '/'
 };
 
@@ -26,8 +26,8 @@ std::string percent_encoded(std::string_view text, bool keeps_slashes = false);
 bool is_header_word(std::string_view text);
 
 // Parses a value of HTTPS_PROXY. `credentials` receives its "user:password", if it has one.
-Result<raft::net::Address> parse_proxy(std::string_view text, std::string& credentials);
+Result<base::Address> parse_proxy(std::string_view text, std::string& credentials);
 // True if `no_proxy`, a value of NO_PROXY, lists the server.
-bool bypasses_proxy(const raft::net::Address& server, std::string_view no_proxy);
+bool bypasses_proxy(const base::Address& server, std::string_view no_proxy);
 
 }  // namespace dqlite::extension::archive

@@ -258,7 +258,7 @@ void Formation::note(ArchiveAnswered& answered, Deadline now) {
 // --- committing ---
 
 // A list alone does not stop a cluster that was complete, or was founded by dqlite_found(), because the mistake is on the other machine.
-void Formation::begin_check(const raft::net::Addresses& join) {
+void Formation::begin_check(const base::Addresses& join) {
   knows_join_ = true;
   checks_listed_ = machines_ != 0 || join.size() == 1;
 }
@@ -285,14 +285,14 @@ bool Formation::may_be_second_cluster() const {
 }
 
 // A node with one address founds a cluster only if that is the name of a service with `voters` machines.
-size_t Formation::machines_for(const raft::net::Addresses& targets) const {
+size_t Formation::machines_for(const base::Addresses& targets) const {
   return targets.size() > 1 ? targets.size() : voters_;
 }
 
 size_t Formation::required_voters() const {
   size_t machines = machines_;
   for (const std::string& replica : seen_.replicas) {
-    if (machines > 0 && std::ranges::count(list_, replica, &raft::net::Address::text) != 0) machines--;
+    if (machines > 0 && std::ranges::count(list_, replica, &base::Address::text) != 0) machines--;
   }
 
   return std::min(machines, voters_);

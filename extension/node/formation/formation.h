@@ -123,7 +123,7 @@ class Formation {
   void note(ArchiveAnswered& answered, Deadline now);
   void note(Event& event, Deadline now);
   void begin(const Effect& effect, const Request& request, Deadline now);
-  void begin_check(const raft::net::Addresses& join);
+  void begin_check(const base::Addresses& join);
   void settle();
 
   [[nodiscard]] bool is_member() const { return seen_.state > raft::NodeState::kJoining; }
@@ -132,7 +132,7 @@ class Formation {
   [[nodiscard]] const std::string& asked_location() const;
   [[nodiscard]] bool adopts_beside_archive(const Request& request) const;
   [[nodiscard]] bool may_be_second_cluster() const;
-  [[nodiscard]] size_t machines_for(const raft::net::Addresses& targets) const;
+  [[nodiscard]] size_t machines_for(const base::Addresses& targets) const;
   [[nodiscard]] size_t required_voters() const;
 
   Checks& checks_;
@@ -145,7 +145,7 @@ class Formation {
   Effect storing_;  // the one running effect that stores
 
   // Joining.
-  raft::net::Addresses list_;
+  base::Addresses list_;
   bool must_join_;
   int joins_ = 0;  // running effects
   Status join_failure_;

@@ -35,8 +35,8 @@ formation::Observed observation_of(const raft::Node& node) {
 }
 
 // A spare is never told of a leader, so it does not wait for one.
-Status join_and_find_leader(raft::Node& node, const raft::net::Addresses& targets, Deadline deadline) {
-  DQLITE_TRY(node.join(raft::net::text(targets), deadline));
+Status join_and_find_leader(raft::Node& node, const base::Addresses& targets, Deadline deadline) {
+  DQLITE_TRY(node.join(base::list_text(targets), deadline));
 
   const raft::NodeStatus status = node.status();
   if (status.leader != 0 || is_spare(status)) return Status::ok();
@@ -56,9 +56,9 @@ std::string awaited_machines_text(size_t machines) {
   return machines == 0 ? "" : std::to_string(machines);
 }
 
-raft::net::Addresses addresses_in(const std::string& list) {
-  Result<raft::net::Addresses> parsed = raft::net::parse_address_list(list);
-  return parsed.is_ok() ? std::move(*parsed) : raft::net::Addresses();
+base::Addresses addresses_in(const std::string& list) {
+  Result<base::Addresses> parsed = base::parse_address_list(list);
+  return parsed.is_ok() ? std::move(*parsed) : base::Addresses();
 }
 
 FormationDriver::FormationDriver(Parts parts, const formation::Start& start)
@@ -221,10 +221,10 @@ std::optional<Status> FormationDriver::perform_all(Request& request, Deadline& d
 }
 
 Status FormationDriver::join(const std::string& typed, Deadline deadline, bool is_parameter) {
-  const Result<raft::net::Addresses> targets = raft::net::parse_address_list(typed);
+  const Result<base::Addresses> targets = base::parse_address_list(typed);
   if (!targets.is_ok()) return targets.status().in("cannot join a cluster");
 
-  const std::string list = raft::net::text(*targets);
+  const std::string list = base::list_text(*targets);
   const raft::NodeStatus status = known_node()->recent_status();
   const bool is_own_address = list == parts_.listen || list == status.address;
   DQLITE_TRY(

@@ -111,6 +111,6 @@ class FormationDriver : public raft::FirstState {
 constexpr const char* kAwaitedMachines = "awaited_machines";
 std::string awaited_machines_text(size_t machines);
 // Returns no addresses if the list is empty or invalid.
-raft::net::Addresses addresses_in(const std::string& list);
+base::Addresses addresses_in(const std::string& list);
 
 }  // namespace dqlite::extension

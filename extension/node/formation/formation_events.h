@@ -5,8 +5,8 @@
 #include <variant>
 #include <vector>
 
+#include "codec/base/net/address.h"
 #include "extension/node/start/start_plan.h"
-#include "raft/net/address.h"
 #include "raft/node.h"
 
 namespace dqlite::extension::formation {
@@ -17,10 +17,10 @@ constexpr raft::NodeId kFounderId = 1;
 struct Start {
   StartPlan plan{};
   size_t voters = 0;
-  size_t awaited_machines = 0;    // as stored; see Formation::awaited_machines
-  raft::net::Addresses join{};    // the addresses in `join=`
-  raft::net::Addresses target{};  // those of the stored join target
-  raft::Index downloaded = 0;     // see ArchiveAnswered::outcome
+  size_t awaited_machines = 0;  // as stored; see Formation::awaited_machines
+  base::Addresses join{};       // the addresses in `join=`
+  base::Addresses target{};     // those of the stored join target
+  raft::Index downloaded = 0;   // see ArchiveAnswered::outcome
   bool has_address = true;
   bool takes_over = false;  // true if connections are open already
 };
@@ -43,7 +43,7 @@ struct Request {
   };
 
   Kind kind = Kind::kRead;
-  raft::net::Addresses targets{};
+  base::Addresses targets{};
   RestoreRequest restore{};
   std::string name{};                                // of the database; empty if only the node is opened
   StartFacts::File file = StartFacts::File::kEmpty;  // under that name

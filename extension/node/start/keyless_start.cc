@@ -6,11 +6,11 @@
 #include <system_error>
 #include <vector>
 
+#include "codec/base/net/socket_address.h"
 #include "codec/base/threads/worker.h"
 #include "codec/key_choice.h"
 #include "extension/node/start/remembered_parameters.h"
 #include "raft/log/unchanged_disk.h"
-#include "raft/net/address.h"
 #include "raft/recovery/member_files.h"
 
 namespace dqlite::extension {
@@ -21,19 +21,18 @@ constexpr std::chrono::seconds kKeylessLookupTime{5};
 
 enum class AddressScope : uint8_t { kLoopback, kNetwork, kUnresolved };
 
-AddressScope resolve_scope(const raft::net::Address& address) {
-  const Result<std::vector<sockaddr_storage>> found = raft::net::resolve_blocking(address);
+AddressScope resolve_scope(const base::Address& address) {
+  const Result<base::SocketAddresses> found = base::resolve_blocking(address);
   if (!found.is_ok()) return AddressScope::kUnresolved;
-  return std::ranges::all_of(*found, raft::net::is_loopback) ? AddressScope::kLoopback
-                                                             : AddressScope::kNetwork;
+  return std::ranges::all_of(*found, &base::SocketAddress::is_loopback) ? AddressScope::kLoopback
+                                                                        : AddressScope::kNetwork;
 }
 
 // The resolver has no timeout, so another thread waits for it.
 AddressScope scope_of(const std::string& text, Deadline deadline) {
-  const Result<raft::net::Address> address = raft::net::parse_address(text);
+  const Result<base::Address> address = base::parse_address(text);
   if (!address.is_ok()) return AddressScope::kUnresolved;
-  if (sockaddr_storage numeric{}; raft::net::numeric_socket_address(*address, numeric))
-    return resolve_scope(*address);
+  if (base::numeric_socket_address(*address)) return resolve_scope(*address);
 
   std::future<AddressScope> answer;
   try {
@@ -54,8 +53,8 @@ std::string peer_on_network(const std::vector<std::string>& peers, Deadline dead
 
 std::vector<std::string> listed_peers(const std::string& join) {
   std::vector<std::string> peers;
-  if (const Result<raft::net::Addresses> list = raft::net::parse_address_list(join); list.is_ok()) {
-    for (const raft::net::Address& address : *list) peers.push_back(address.text());
+  if (const Result<base::Addresses> list = base::parse_address_list(join); list.is_ok()) {
+    for (const base::Address& address : *list) peers.push_back(address.text());
   }
   return peers;
 }
@@ -74,10 +73,10 @@ Result<std::string> why_on_network(const StartInspection& inspection, const vfs:
                                    RememberedParameters remembered) {
   const StartFacts& facts = inspection.facts;
   const std::string listen = listen_address(parameters, facts.listen);
-  DQLITE_TRY_VALUE(const raft::net::Address own, raft::net::parse_address(listen));
-  const Result<std::vector<sockaddr_storage>> found = raft::net::resolve_blocking(own);
+  DQLITE_TRY_VALUE(const base::Address own, base::parse_address(listen));
+  const Result<base::SocketAddresses> found = base::resolve_blocking(own);
   if (!found.is_ok()) return found.status().in("listen");
-  if (!std::ranges::all_of(*found, raft::net::is_loopback))
+  if (!std::ranges::all_of(*found, &base::SocketAddress::is_loopback))
     return "other machines could read and change all data at " + listen;
 
   DQLITE_TRY_VALUE(const NodeAddresses addresses, choose_addresses(parameters, facts.listen, remembered));

@@ -4,6 +4,7 @@
 
 #include "codec/base/log/event_log.h"
 #include "codec/base/log/log_queue.h"
+#include "codec/base/net/address.h"
 #include "codec/base/random.h"
 #include "extension/archive/restore_plan.h"
 #include "extension/archive/settings/settings.h"
@@ -12,7 +13,6 @@
 #include "extension/node/start/keyless_start.h"
 #include "extension/node/start/remembered_parameters.h"
 #include "extension/node/start/start_inspection.h"
-#include "raft/net/address.h"
 #include "raft/net/own_address.h"
 #include "vfs/file/directory_tree.h"
 #include "vfs/options/environment.h"
@@ -175,9 +175,9 @@ Result<PreparedStart> prepare_start(const vfs::NodePaths& paths, const StartCall
 }
 
 Status check_reachable(const std::string& join, const std::string& listen, Deadline deadline) {
-  DQLITE_TRY_VALUE(const raft::net::Addresses targets, raft::net::parse_address_list(join));
+  DQLITE_TRY_VALUE(const base::Addresses targets, base::parse_address_list(join));
   const Deadline end = part_of_time(deadline, 1, 2);
-  for (const raft::net::Address& target : targets)
+  for (const base::Address& target : targets)
     DQLITE_TRY(raft::net::check_reachable_from(target.text(), listen, end));
   return Status::ok();
 }

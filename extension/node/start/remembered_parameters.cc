@@ -9,11 +9,11 @@
 
 #include "codec/base/io/node_names.h"
 #include "codec/base/log/log_queue.h"
+#include "codec/base/net/address.h"
 #include "codec/key_choice.h"
 #include "codec/options/amounts.h"
 #include "codec/options/parameters.h"
 #include "raft/log/node_files.h"
-#include "raft/net/address.h"
 #include "raft/net/own_address.h"
 
 namespace dqlite::extension {
@@ -42,7 +42,7 @@ Result<std::vector<raft::CheckedContent>> read_checked_parameters(const std::str
   return copies;
 }
 
-using raft::net::Address;
+using base::Address;
 
 // True if the user has typed the port that `complete` ends with.
 bool has_typed_port(const std::string& typed, const std::string& complete) {
@@ -52,7 +52,7 @@ bool has_typed_port(const std::string& typed, const std::string& complete) {
 
 // An address without a port gets 0, which stands for the one that the node binds.
 Result<std::string> complete_advertised(const std::string& typed) {
-  Result<std::string> complete = raft::net::complete_address(typed);
+  Result<std::string> complete = base::complete_address(typed);
   if (!complete) return complete;
   if (raft::net::is_wildcard(*complete))
     return Status(Code::kInvalid, typed + " is a wildcard address, which other nodes cannot connect to");
@@ -79,9 +79,9 @@ bool was_cut_off(const std::string& listened, const RememberedParameters& rememb
 Result<std::string> guess(const std::string& listen, const vfs::OpenParameters& parameters,
                           RememberedParameters& remembered) {
   const std::vector<Address> members =
-      parameters.join ? *raft::net::parse_address_list(*parameters.join) : std::vector<Address>();
-  const Result<std::string> host = raft::net::guess_own_host(raft::net::parse_address(listen)->port, members,
-                                                             remembered.value("guessed_host"));
+      parameters.join ? *base::parse_address_list(*parameters.join) : std::vector<Address>();
+  const Result<std::string> host =
+      raft::net::guess_own_host(base::parse_address(listen)->port, members, remembered.value("guessed_host"));
   if (!host) return host.status().in("listen=" + listen);
   remembered.set("guessed_host", *host);
   return Address{*host, 0}.text();
@@ -178,7 +178,7 @@ Status check_addresses(const vfs::OpenParameters& parameters) {
     return typed ? complete(*typed).status().in(std::string(name) + "= in the URI") : Status::ok();
   };
   Status status = check("listen", parameters.listen, raft::net::complete_listen_address);
-  if (status) status = check("join", parameters.join, raft::net::parse_address_list);
+  if (status) status = check("join", parameters.join, base::parse_address_list);
   if (status && parameters.advertise != "")
     status = check("advertise", parameters.advertise, complete_advertised);
   return status ? check("http", parameters.http, complete_http) : status;

@@ -4,10 +4,10 @@
 #include <utility>
 
 #include "codec/base/io/node_names.h"
+#include "codec/base/net/address.h"
 #include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
 #include "extension/node/start/remembered_parameters.h"
-#include "raft/net/address.h"
 
 namespace dqlite::extension {
 namespace {
@@ -341,8 +341,8 @@ class StartPlanner {
   }
 
   Status plan_join(const std::string& typed, const std::string& listen) {
-    DQLITE_TRY_VALUE(const raft::net::Addresses targets, raft::net::parse_address_list(typed));
-    const std::string list = raft::net::text(targets);
+    DQLITE_TRY_VALUE(const base::Addresses targets, base::parse_address_list(typed));
+    const std::string list = base::list_text(targets);
     const Status possible = check_join(list, listen, list == listen);
     if (!is_for(Kind::kLauncher) && !is_in_use()) DQLITE_TRY(possible);
     if (possible.is_ok() && facts_.node != Node::kJoining) plan_.join_target = list;

@@ -1,13 +1,11 @@
 #include "extension/programs/common/forward_route.h"
 
-#include <arpa/inet.h>
-#include <netinet/in.h>
-
 #include <algorithm>
 #include <cerrno>
-#include <charconv>
 #include <cstring>
 #include <limits>
+
+#include "codec/base/net/socket_address.h"
 
 namespace dqlite::launcher {
 namespace {
@@ -15,45 +13,25 @@ namespace {
 // The epoch of a route to a program that has taken the port over. It differs from that of any answer.
 constexpr uint64_t kYieldedEpoch = std::numeric_limits<uint64_t>::max();
 
-std::optional<in6_addr> parse_ipv6_host(const std::string& host) {
-  const std::string without_zone = host.substr(0, host.find('%'));
-  in6_addr address{};
-  if (::inet_pton(AF_INET6, without_zone.c_str(), &address) != 1) return std::nullopt;
-  return address;
-}
-
-bool is_name_or_ipv4_host(std::string_view host) {
-  constexpr size_t kMaxLength = 255;
-  constexpr std::string_view kCharacters =
-      "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-";
-  return host.size() <= kMaxLength && host.find_first_not_of(kCharacters) == std::string_view::npos;
-}
-
-bool is_wildcard_host(const std::string& host) {
-  if (const std::optional<in6_addr> ipv6 = parse_ipv6_host(host)) return IN6_IS_ADDR_UNSPECIFIED(&*ipv6);
-  return host.empty() || host == "0.0.0.0";
-}
-
 bool is_ipv4_host(const std::string& host) {
-  in_addr address{};
-  return ::inet_pton(AF_INET, host.c_str(), &address) == 1;
+  const std::optional<base::SocketAddress> numeric = base::numeric_socket_address({host});
+  return numeric && numeric->family() == AF_INET;
 }
 
 bool is_loopback_host(const std::string& host) {
-  if (const std::optional<in6_addr> ipv6 = parse_ipv6_host(host)) return IN6_IS_ADDR_LOOPBACK(&*ipv6);
-  return host == "localhost" || (host.starts_with("127.") && is_ipv4_host(host));
+  return base::Address{host}.is_loopback();
 }
 
 // Returns nothing if the host is a number, and so is meant as a port. The host "0" is short for 0.0.0.0.
-std::optional<HostAndPort> parse_forward_listener(std::string_view text) {
-  std::optional<HostAndPort> address = parse_host_and_port(text);
+std::optional<base::Address> parse_forward_listener(std::string_view text) {
+  std::optional<base::Address> address = base::parse_host_and_port(text);
   if (!address || address->host.empty() || address->host == "0") return address;
   if (address->host.find_first_not_of("0123456789") == std::string::npos) return std::nullopt;
   return address;
 }
 
 std::string host_of_member(const std::string& address) {
-  return parse_host_and_port(address).value_or(HostAndPort{}).host;
+  return base::parse_host_and_port(address).value_or(base::Address{}).host;
 }
 
 std::vector<ForwardRule> parse_advertised_rules(std::string_view text) {
@@ -72,8 +50,8 @@ int rule_similarity(const ForwardRule& one, const ForwardRule& other) {
 }
 
 // Returns the address that the holder advertises for `own[index]`. During a rollout, its rules differ from this launcher's.
-HostAndPort advertised_address(const std::vector<ForwardRule>& own, size_t index,
-                               const std::string& advertised) {
+base::Address advertised_address(const std::vector<ForwardRule>& own, size_t index,
+                                 const std::string& advertised) {
   const std::vector<ForwardRule> offered = parse_advertised_rules(advertised);
   const auto similarity = [&](const ForwardRule& each) { return rule_similarity(own[index], each); };
   const auto best = std::ranges::max_element(offered, {}, similarity);
@@ -89,7 +67,8 @@ HostAndPort advertised_address(const std::vector<ForwardRule>& own, size_t index
 }
 
 void add_target_host(ForwardTarget& target, const std::string& host) {
-  if (!is_wildcard_host(host) && std::ranges::count(target.hosts, host) == 0) target.hosts.push_back(host);
+  if (!base::Address{host}.is_wildcard() && std::ranges::count(target.hosts, host) == 0)
+    target.hosts.push_back(host);
 }
 
 std::string remedy_for_refusal(const ForwardRule& rule, const ForwardTarget& target) {
@@ -112,46 +91,15 @@ std::string remedy_for_refusal(const ForwardRule& rule, const ForwardTarget& tar
 
 }  // namespace
 
-bool HostAndPort::is_wildcard() const {
-  return is_wildcard_host(host);
-}
-
-bool HostAndPort::is_loopback() const {
-  return is_loopback_host(host);
-}
-
-std::string HostAndPort::text() const {
-  const bool is_ipv6 = host.find(':') != std::string::npos;
-  return (is_ipv6 ? "[" + host + "]" : host) + ":" + std::to_string(port);
-}
-
-std::optional<HostAndPort> parse_host_and_port(std::string_view text) {
-  HostAndPort address;
-  if (const size_t colon = text.rfind(':'); colon != std::string_view::npos) {
-    address.host = text.substr(0, colon);
-    text.remove_prefix(colon + 1);
-  }
-
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), address.port);
-  if (error != std::errc() || end != text.data() + text.size() || !address.is_set()) return std::nullopt;
-  if (is_name_or_ipv4_host(address.host)) return address;
-
-  if (!address.host.starts_with('[') || !address.host.ends_with(']')) return std::nullopt;
-  address.host = address.host.substr(1, address.host.size() - 2);
-  const std::string zone = address.host.substr(address.host.find_last_of(":%") + 1);
-  if (!parse_ipv6_host(address.host) || !is_name_or_ipv4_host(zone)) return std::nullopt;
-  return address;
-}
-
 std::optional<ForwardRule> parse_forward_rule(std::string_view text) {
-  if (const std::optional<HostAndPort> shared = parse_forward_listener(text))
+  if (const std::optional<base::Address> shared = parse_forward_listener(text))
     return ForwardRule{ForwardRule::Form::kShared, *shared, *shared};
 
   const size_t colon = text.rfind(':');
   if (colon == std::string_view::npos) return std::nullopt;
 
-  const std::optional<HostAndPort> listen = parse_forward_listener(text.substr(0, colon));
-  const std::optional<HostAndPort> program = parse_host_and_port(text.substr(colon));
+  const std::optional<base::Address> listen = parse_forward_listener(text.substr(0, colon));
+  const std::optional<base::Address> program = base::parse_host_and_port(text.substr(colon));
   if (!listen || !program) return std::nullopt;
   return ForwardRule{ForwardRule::Form::kMapped, *listen, *program};
 }
@@ -170,7 +118,7 @@ std::string advertise_forward_rules(const std::vector<ForwardRule>& rules) {
 
 std::string mapped_option(const ForwardRule& rule, uint16_t port, uint16_t program_port) {
   const bool keeps_host = !rule.listen.is_wildcard() && !rule.listen.is_loopback();
-  const std::string listen = keeps_host ? HostAndPort{rule.listen.host, port}.text() : std::to_string(port);
+  const std::string listen = keeps_host ? base::Address{rule.listen.host, port}.text() : std::to_string(port);
   return "--forward " + listen + ":" + std::to_string(program_port);
 }
 
@@ -231,7 +179,7 @@ void ForwardRouter::follow(const codec::LockAnswer& answer, uint64_t claim, bool
     // The target of an epoch is kept, because a new leader does not know at once that the program runs.
     ForwardRoute& route = routes_[index];
     if (holder_.epoch != route.epoch) route = {};
-    route.listen = rule.shares_port() && is_other_launcher_here ? HostAndPort{} : listen_address(rule);
+    route.listen = rule.shares_port() && is_other_launcher_here ? base::Address{} : listen_address(rule);
     if (!lock.is_running || (is_own && rule.shares_port())) continue;
 
     route.target = is_own && rule.is_mapped() ? local_target(rule) : target_of(index, lock);
@@ -240,11 +188,11 @@ void ForwardRouter::follow(const codec::LockAnswer& answer, uint64_t claim, bool
   }
 }
 
-std::vector<HostAndPort> ForwardRouter::yield_shared_ports() {
+std::vector<base::Address> ForwardRouter::yield_shared_ports() {
   if (claim_ == 0) return {};
   started_claim_ = claim_;
 
-  std::vector<HostAndPort> addresses;
+  std::vector<base::Address> addresses;
   for (size_t index = 0; index < rules_.size(); index++) {
     if (!rules_[index].shares_port()) continue;
 
@@ -254,7 +202,7 @@ std::vector<HostAndPort> ForwardRouter::yield_shared_ports() {
   return addresses;
 }
 
-HostAndPort ForwardRouter::listen_address(const ForwardRule& rule) const {
+base::Address ForwardRouter::listen_address(const ForwardRule& rule) const {
   if (rule.listen.host.empty() && is_loopback_host(own_host_)) return {own_host_, rule.listen.port};
   return rule.listen;
 }
@@ -281,7 +229,7 @@ ForwardTarget ForwardRouter::target_of(size_t index, const codec::LockView& lock
 
   // Of two launchers on one machine, either may have the port.
   const ForwardRule& rule = rules_[index];
-  const HostAndPort address = advertised_address(rules_, index, lock.forward);
+  const base::Address address = advertised_address(rules_, index, lock.forward);
   const bool is_here = own_host_.empty() || member_host == own_host_;
   if (is_here && !rule.shares_port() && address == rule.listen) return local_target(rule);
 

@@ -13,24 +13,10 @@
 #include <string_view>
 #include <vector>
 
+#include "codec/base/net/address.h"
 #include "codec/cluster_lock.h"
 
 namespace dqlite::launcher {
-
-struct HostAndPort {
-  std::string host{};  // without brackets; may be empty
-  uint16_t port = 0;   // 0 if there is no address
-
-  [[nodiscard]] bool is_set() const { return port != 0; }
-  [[nodiscard]] std::string text() const;
-  [[nodiscard]] bool is_wildcard() const;
-  [[nodiscard]] bool is_loopback() const;
-  bool operator==(const HostAndPort&) const = default;
-  static void fields(auto& m, auto& each) { each(m.host, m.port); }
-};
-
-// Reads PORT, :PORT, HOST:PORT or [IPv6]:PORT.
-std::optional<HostAndPort> parse_host_and_port(std::string_view text);
 
 // One `--forward`.
 struct ForwardRule {
@@ -41,8 +27,8 @@ struct ForwardRule {
   };
 
   Form form = Form::kMapped;
-  HostAndPort listen{};
-  HostAndPort program{};
+  base::Address listen{};
+  base::Address program{};
   bool is_remote = true;  // false if the program may see the clients of a mapped port as 127.0.0.1
 
   [[nodiscard]] bool is_mapped() const { return form == Form::kMapped; }
@@ -66,7 +52,7 @@ struct ForwardTarget {
 
   [[nodiscard]] bool is_set() const { return !hosts.empty(); }
   // Returns the first address. The target must be set.
-  [[nodiscard]] std::string text() const { return HostAndPort{hosts.front(), port}.text(); }
+  [[nodiscard]] std::string text() const { return base::Address{hosts.front(), port}.text(); }
   bool operator==(const ForwardTarget&) const = default;
   static void fields(auto& m, auto& each) {
     each(m.hosts, m.port, m.is_local, m.may_be_relay, m.needs_source, m.source);
@@ -74,7 +60,7 @@ struct ForwardTarget {
 };
 
 struct ForwardRoute {
-  HostAndPort listen{};              // unset if the port must be free
+  base::Address listen{};            // unset if the port must be free
   ForwardTarget target{};            // unset if new connections must be held
   uint64_t epoch = 0;                // of the target
   bool is_program_stopping = false;  // true if a closed target is expected
@@ -111,14 +97,14 @@ class ForwardRouter {
   void follow(const codec::LockAnswer& answer, uint64_t claim, bool is_waiting);
   // Called when the last claim that was passed to `follow` starts its program. Routes the shared ports to that program, and
   // returns the addresses that must become free.
-  std::vector<HostAndPort> yield_shared_ports();
+  std::vector<base::Address> yield_shared_ports();
   // Called when this launcher's program has ended. No answer may follow, if the node is cut off.
   void expect_closed_targets() {
     for (ForwardRoute& route : routes_) route.is_program_stopping = true;
   }
 
  private:
-  [[nodiscard]] HostAndPort listen_address(const ForwardRule& rule) const;
+  [[nodiscard]] base::Address listen_address(const ForwardRule& rule) const;
   [[nodiscard]] ForwardTarget local_target(const ForwardRule& rule) const;
   [[nodiscard]] ForwardTarget target_of(size_t index, const codec::LockView& lock) const;
 

@@ -13,14 +13,14 @@ namespace dqlite::launcher {
 namespace {
 
 struct KernelSocket {
-  HostAndPort local;
-  HostAndPort remote;
+  base::Address local;
+  base::Address remote;
   unsigned state = 0;
   uint64_t inode = 0;  // 0 if no process has the socket
 };
 
 // Reads a text such as "0100007F:1F90", whose host consists of words in the machine's byte order.
-HostAndPort read_kernel_address(const std::string& text) {
+base::Address read_kernel_address(const std::string& text) {
   constexpr size_t kWordDigits = 8;
   constexpr size_t kIpv4InIpv6 = 3;
   const size_t colon = std::min(text.find(':'), text.size());
@@ -33,7 +33,7 @@ HostAndPort read_kernel_address(const std::string& text) {
   ::inet_ntop(colon == kWordDigits || is_mapped ? AF_INET : AF_INET6, &words[is_mapped ? kIpv4InIpv6 : 0],
               host.data(), host.size());
 
-  HostAndPort address{host.data()};
+  base::Address address{host.data()};
   if (colon < text.size()) std::from_chars(&text[colon + 1], text.data() + text.size(), address.port, 16);
   return address;
 }
@@ -64,8 +64,8 @@ bool read_socket_tables(const std::function<bool(const KernelSocket&)>& take) {
 
 }  // namespace
 
-std::optional<std::vector<HostAndPort>> listening_addresses() {
-  std::vector<HostAndPort> addresses;
+std::optional<std::vector<base::Address>> listening_addresses() {
+  std::vector<base::Address> addresses;
   const bool is_known = read_socket_tables([&addresses](const KernelSocket& socket) {
     if (socket.state == TCP_LISTEN) addresses.push_back(socket.local);
     return socket.state == TCP_LISTEN;
@@ -73,8 +73,8 @@ std::optional<std::vector<HostAndPort>> listening_addresses() {
   return is_known ? std::optional(addresses) : std::nullopt;
 }
 
-std::map<uint64_t, HostAndPort> listening_sockets() {
-  std::map<uint64_t, HostAndPort> sockets;
+std::map<uint64_t, base::Address> listening_sockets() {
+  std::map<uint64_t, base::Address> sockets;
   read_socket_tables([&sockets](const KernelSocket& socket) {
     if (socket.state == TCP_LISTEN) sockets.emplace(socket.inode, socket.local);
     return socket.state == TCP_LISTEN;
@@ -83,7 +83,7 @@ std::map<uint64_t, HostAndPort> listening_sockets() {
 }
 
 // A socket that its process has closed has no inode either, but is in another state.
-bool is_in_backlog(const HostAndPort& client, uint16_t port) {
+bool is_in_backlog(const base::Address& client, uint16_t port) {
   bool is_waiting = false;
   read_socket_tables([&](const KernelSocket& socket) {
     if (socket.remote != client || socket.local.port != port) return true;

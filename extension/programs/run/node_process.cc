@@ -172,13 +172,15 @@ Status serve(const std::string& database, const std::string& extension, NodeUse 
 bool await_own_address(const char* parameter, int until) {
   const std::string typed = codec::settings_in(environ)[parameter];
   const std::string host = host_with_port(typed, 0).host;
-  if (host.empty() || codec::is_switch_word(codec::lower_case(typed)) || is_own_host(host)) return true;
+  // With ip_nonlocal_bind=1, the node can listen on a floating address that another machine has now, and so must not wait for it.
+  const auto can_listen = [&host] { return has_address({host, 0}, base::can_bind); };
+  if (host.empty() || codec::is_switch_word(codec::lower_case(typed)) || can_listen()) return true;
 
   const std::string wait =
       "waiting for the address " + host + " of --" + parameter + ", which this machine does not have";
   print_problem(LOG_WARNING, wait + "; if the address has changed, correct that option");
   notify_service_manager("STATUS=" + base::one_line(wait));
-  while (!is_own_host(host)) {
+  while (!can_listen()) {
     if (is_readable(until, kAddressPollMs)) return false;
   }
   return true;

@@ -5,6 +5,7 @@
 #include <filesystem>
 #include <list>
 
+#include "codec/base/net/address.h"
 #include "codec/base/text/lists.h"
 #include "codec/command.h"
 #include "extension/archive/archiver.h"
@@ -14,7 +15,6 @@
 #include "extension/node/json_text.h"
 #include "extension/node/local_node.h"
 #include "raft/core/configuration.h"
-#include "raft/net/address.h"
 #include "vfs/file/move_aside.h"
 #include "vfs/replica/checkpointer.h"
 #include "vfs/replica/verification.h"
@@ -270,7 +270,7 @@ Status name_member(const SqlRow& arguments, const char* function, MemberChange& 
     return Status::ok();
   }
   if (const std::string address = text_at(arguments, 0); !address.empty()) {
-    const Result<std::string> whole = raft::net::complete_address(address);
+    const Result<std::string> whole = base::complete_address(address);
     change.address = whole ? *whole : address;
     return Status::ok();
   }

@@ -13,10 +13,10 @@
 #include "codec/base/fork.h"
 #include "codec/base/io/descriptor_table.h"
 #include "codec/base/log/log_queue.h"
+#include "codec/base/net/socket_address.h"
 #include "codec/base/threads/memory_retry.h"
 #include "codec/base/threads/thread.h"
 #include "extension/node/start/backoff.h"
-#include "raft/net/address.h"
 #include "raft/net/listener.h"
 
 namespace dqlite::extension::http {
@@ -30,7 +30,7 @@ constexpr milliseconds kHttpPortTimeout{300};  // the node's previous process ma
 constexpr int kAcceptsAtOnce = 16;
 
 // Returns the value of errno.
-int open_listener(const sockaddr_storage& address, std::optional<vfs::HeldDescriptor>& out) {
+int open_listener(const base::SocketAddress& address, std::optional<vfs::HeldDescriptor>& out) {
   const base::NoFork no_fork;
   const int descriptor = raft::net::open_listening_socket(address, SOMAXCONN);
   if (descriptor < 0) return errno;
@@ -97,13 +97,12 @@ bool Exchange::receive() {
 }
 
 Status Server::listen(const std::string& address) {
-  const Result<raft::net::Address> parsed = raft::net::parse_address(address);
-  const Result<std::vector<sockaddr_storage>> found =
-      parsed ? raft::net::resolve_blocking(*parsed) : parsed.status();
+  const Result<base::Address> parsed = base::parse_address(address);
+  const Result<base::SocketAddresses> found = parsed ? base::resolve_blocking(*parsed) : parsed.status();
   if (!found) return found.status().in("http=" + address);
   const Deadline deadline = Clock::now() + kHttpPortTimeout;
   int error = 0;
-  for (const sockaddr_storage& each : *found) {
+  for (const base::SocketAddress& each : *found) {
     for (Backoff backoff;
          (error = open_listener(each, listener_)) == EADDRINUSE && backoff.pause(deadline);) {
     }

@@ -8,31 +8,19 @@
 #include <vector>
 
 #include "codec/base/fork.h"
-#include "codec/base/io/descriptor_table.h"
-#include "raft/net/address.h"
+#include "codec/base/net/socket_address.h"
 
 namespace dqlite::extension {
 namespace {
 
-// The socket never listens, so with SO_REUSEADDR it is in the way of no process that starts the node.
-bool can_bind(const std::string& listen) {
-  const Result<raft::net::Address> parsed = raft::net::parse_address(listen);
+bool is_free_address(const std::string& listen) {
+  const Result<base::Address> parsed = base::parse_address(listen);
   if (!parsed) return false;
-  sockaddr_storage address{};
-  if (!raft::net::numeric_socket_address(*parsed, address)) {
-    const Result<std::vector<sockaddr_storage>> found = raft::net::resolve_blocking(*parsed);
-    if (!found) return false;
-    address = found->front();
-  }
+  const Result<base::SocketAddresses> found = base::resolve_blocking(*parsed);
+  if (!found) return false;
+
   const base::NoFork no_fork;
-  const int descriptor = base::open_socket(address.ss_family, SOCK_STREAM);
-  if (descriptor < 0) return false;
-  const int on = 1;
-  const socklen_t size = address.ss_family == AF_INET ? sizeof(sockaddr_in) : sizeof(sockaddr_in6);
-  const bool is_bound = ::setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) == 0 &&
-                        ::bind(descriptor, reinterpret_cast<const sockaddr*>(&address), size) == 0;
-  base::close_descriptor(descriptor);
-  return is_bound;
+  return base::can_bind(found->front());
 }
 
 }  // namespace
@@ -66,7 +54,7 @@ const char* describe(ResignationCause cause) {
 
 bool might_do_better(ResignationCause cause, const std::string& listen) {
   if (cause == ResignationCause::kNone) return false;
-  return cause == ResignationCause::kCannotServe || can_bind(listen);
+  return cause == ResignationCause::kCannotServe || is_free_address(listen);
 }
 
 void ResignationBackoff::note_resignation(ResignationCause cause, Deadline now) {

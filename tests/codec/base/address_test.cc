@@ -1,10 +1,9 @@
-#include "raft/net/address.h"
+#include "codec/base/net/address.h"
 
 #include <CppUTest/TestHarness.h>
 
-using namespace dqlite::raft;
 using namespace dqlite;
-using namespace dqlite::raft::net;
+using namespace dqlite::base;
 
 TEST_GROUP(Address){
     void reads(const char* text, const char* host, int port){Result<Address> address = parse_address(text);
@@ -69,32 +68,27 @@ TEST(Address, what_is_missing_or_could_be_two_things_is_said) {
   }
 }
 
-TEST(Address, numbers_need_no_resolver_and_names_do) {
-  sockaddr_storage out;
-  CHECK(numeric_socket_address(*parse_address("127.0.0.1:9001"), out));
-  CHECK(numeric_socket_address(*parse_address("[::1]:9001"), out));
-  CHECK(!numeric_socket_address(*parse_address("localhost:9001"), out));
-  CHECK(resolve_blocking(*parse_address("localhost:9001")).is_ok());
+TEST(Address, an_option_of_a_program_may_have_only_a_port) {
+  CHECK(parse_host_and_port("80") == Address({"", 80}));
+  CHECK(parse_host_and_port(":80") == Address({"", 80}));
+  CHECK(parse_host_and_port("db1:80") == Address({"db1", 80}));
+  CHECK(parse_host_and_port("[fe80::1%eth0]:80") == Address({"fe80::1%eth0", 80}));
+  for (const char* text : {"", ":", "0", ":0", "db1:0", "db1", "65536", "::1:80", "a%b:80", "[db1]:80"})
+    CHECK_TEXT(!parse_host_and_port(text), text);
 }
 
-TEST(Address, a_socket_address_has_a_text) {
-  for (const char* text : {"127.0.0.1:9001", "[::1]:9002"}) {
-    sockaddr_storage socket_address;
-    CHECK(numeric_socket_address(*parse_address(text), socket_address));
-    STRCMP_EQUAL(text, numeric_address(reinterpret_cast<const sockaddr&>(socket_address)).text().c_str());
-  }
-}
-
-TEST(Address, wildcards_are_told_from_addresses) {
-  CHECK(is_wildcard(resolve_blocking(*parse_address("0.0.0.0:1"))->front()));
-  CHECK(is_wildcard(resolve_blocking(*parse_address("[::]:1"))->front()));
-  CHECK(!is_wildcard(resolve_blocking(*parse_address("127.0.0.1:1"))->front()));
-  CHECK(!is_wildcard(resolve_blocking(*parse_address("[::1]:1"))->front()));
+TEST(Address, wildcard_and_loopback_hosts_are_recognized_without_the_resolver) {
+  for (const char* host : {"", "0.0.0.0", "::", "0:0::0"})
+    CHECK_TEXT(Address{host}.is_wildcard() && !Address{host}.is_loopback(), host);
+  for (const char* host : {"localhost", "127.0.0.1", "127.8.9.10", "::1"})
+    CHECK_TEXT(Address{host}.is_loopback() && !Address{host}.is_wildcard(), host);
+  for (const char* host : {"db1", "127.example.org", "10.0.0.1", "::2"})
+    CHECK_TEXT(!Address{host}.is_loopback() && !Address{host}.is_wildcard(), host);
 }
 
 TEST_GROUP(AddressList){static std::string read(const char* given){
-    const Result<std::vector<net::Address>> list = net::parse_address_list(given);
-return list ? net::text(*list) : list.status().message();
+    const Result<std::vector<Address>> list = parse_address_list(given);
+return list ? list_text(*list) : list.status().message();
 }
 }
 ;

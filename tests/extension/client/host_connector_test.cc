@@ -3,6 +3,7 @@
 
 #include "codec/base/clock.h"
 #include "codec/base/io/descriptor_table.h"
+#include "codec/base/net/socket_address.h"
 
 // clang-format off
 #include <arpa/inet.h>
@@ -25,7 +26,7 @@ constexpr std::chrono::milliseconds kShort{100};
 
 struct Port {
   int socket = -1;
-  sockaddr_storage address{};
+  base::SocketAddress address{};
 };
 
 }  // namespace
@@ -42,15 +43,12 @@ TEST_GROUP(HostConnector) {
   }
   Port bound() {
     Port port{new_socket(0)};
-    auto& name = reinterpret_cast<sockaddr_in&>(port.address);
-    name.sin_family = AF_INET;
-    name.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-    socklen_t size = sizeof(name);
-    CHECK(bind(port.socket, reinterpret_cast<sockaddr*>(&name), size) == 0);
-    CHECK(getsockname(port.socket, reinterpret_cast<sockaddr*>(&name), &size) == 0);
+    const base::SocketAddress any = *base::numeric_socket_address({"127.0.0.1", 0});
+    CHECK(bind(port.socket, any.get(), any.length) == 0);
+    port.address = base::SocketAddress::local_end(port.socket);
     return port;
   }
-  sockaddr_storage refusing() {
+  base::SocketAddress refusing() {
     return bound().address;
   }
   Port listening(int backlog = 8) {
@@ -59,23 +57,19 @@ TEST_GROUP(HostConnector) {
     return port;
   }
   // Returns an address that does not answer: its listen queue is full, so the kernel drops new connections.
-  sockaddr_storage silent() {
+  base::SocketAddress silent() {
     const Port port = listening(0);
     for (int i = 0; i < 3; i++) {
-      (void)connect(new_socket(SOCK_NONBLOCK), reinterpret_cast<const sockaddr*>(&port.address),
-                    sizeof(sockaddr_in));
+      (void)connect(new_socket(SOCK_NONBLOCK), port.address.get(), port.address.length);
     }
     return port.address;
   }
   // Checks that a connection to `addresses` ends at `port`.
-  void reaches(const Port& port, std::vector<sockaddr_storage> addresses) {
+  void reaches(const Port& port, base::SocketAddresses addresses) {
     const Result<vfs::HeldDescriptor> connected =
         connect_to_any("db1:9001", std::move(addresses), Clock::now() + kLong, {});
     CHECK_TEXT(connected.is_ok(), connected.status().message().c_str());
-    sockaddr_in peer{};
-    socklen_t size = sizeof(peer);
-    CHECK(getpeername(connected->number(), reinterpret_cast<sockaddr*>(&peer), &size) == 0);
-    LONGS_EQUAL(reinterpret_cast<const sockaddr_in&>(port.address).sin_port, peer.sin_port);
+    LONGS_EQUAL(port.address.port(), base::SocketAddress::remote_end(connected->number()).port());
   }
   void fails(Code code, const char* message, const Result<vfs::HeldDescriptor>& result) {
     CHECK(!result);
@@ -96,8 +90,7 @@ TEST(HostConnector, an_address_that_is_silent_is_skipped) {
 
 TEST(HostConnector, a_family_that_the_machine_may_lack_is_skipped) {
   const Port port = listening();
-  sockaddr_storage nowhere{};
-  nowhere.ss_family = AF_INET6;  // [::]:0
+  const base::SocketAddress nowhere = *base::numeric_socket_address({"::", 0});
   reaches(port, {nowhere, port.address});
 }
 
@@ -114,7 +107,7 @@ TEST(HostConnector, stops_when_the_caller_cancels) {
 }
 
 TEST(HostConnector, a_forked_child_closes_a_socket_that_is_still_connecting) {
-  const sockaddr_storage address = silent();
+  const base::SocketAddress address = silent();
   const int next_descriptor = base::open_socket(AF_INET, SOCK_STREAM);
   base::close_descriptor(next_descriptor);
 
@@ -139,7 +132,7 @@ TEST(HostConnector, a_forked_child_closes_a_socket_that_is_still_connecting) {
 
 TEST(HostConnector, an_address_is_taken_as_people_write_it) {
   const Port port = listening();
-  const uint16_t number = ntohs(reinterpret_cast<const sockaddr_in&>(port.address).sin_port);
+  const uint16_t number = port.address.port();
   const Result<vfs::HeldDescriptor> connected =
       connect_to("127.0.0.1:" + std::to_string(number), Clock::now() + kLong, {});
   CHECK(connected.is_ok());

@@ -146,7 +146,7 @@ TEST(ForwardRoutes, launchers_may_use_different_forms) {
 
   // Launchers up to 0.20 read an address, and must not mistake a list for one.
   CHECK(advertise_forward_rules(forward_rules({"80:8000"})) == ":80");
-  CHECK_FALSE(parse_host_and_port(advertise_forward_rules(forward_rules({"80", "25"}))).has_value());
+  CHECK_FALSE(base::parse_host_and_port(advertise_forward_rules(forward_rules({"80", "25"}))).has_value());
 }
 
 TEST(ForwardRoutes, holder_is_reached_where_the_node_has_last_reached_it) {

@@ -7,11 +7,13 @@
 
 #include <array>
 
+#include "codec/base/net/socket_address.h"
+
 namespace dqlite::launcher {
 
 TEST_GROUP(HealthCheck) {
   int listener = bind_tcp_socket(numeric_tcp_addresses({"127.0.0.1", 0}));
-  TcpAddress address = TcpAddress::local_end(listener);
+  base::SocketAddress address = base::SocketAddress::local_end(listener);
   Deadline now = Clock::now();
 
   void setup() override {

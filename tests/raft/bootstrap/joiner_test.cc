@@ -1,6 +1,7 @@
 // A new node founds or joins a cluster. Its reader runs only when the test says so.
 #include "raft/bootstrap/joiner.h"
 
+#include "codec/base/net/socket_address.h"
 #include "raft/recovery/first_state.h"
 #include "tests/raft/net/transport_fixture.h"
 #include "tests/raft/node/member_fixture.h"
@@ -15,13 +16,13 @@ namespace {
 class JoinTarget final : public NullDelegate {
  public:
   explicit JoinTarget(net::Context& context) : transport(context, *this) {
-    const net::Address any = *net::parse_address("127.0.0.1:0");
-    WORKS(transport.listen(any, net::resolve_blocking(any)->front(), address));
+    const base::Address any = *base::parse_address("127.0.0.1:0");
+    WORKS(transport.listen(any, base::resolve_blocking(any)->front(), address));
   }
   void handle_request(net::ConnectionId from, net::Request) override { transport.reply(from, answer); }
 
   net::Transport transport;
-  net::Address address;
+  base::Address address;
   net::JoinReply answer;
 };
 
@@ -72,7 +73,7 @@ TEST_GROUP_BASE(Joiner, net::fixtures::TransportFixture) {
     joiner = std::make_unique<Joiner>(
         Joiner::Parts{options, disk, *file, state_machine, shared, jobs, reader, *context, network,
                       handshake},
-        Joiner::Events{[this](const MemberFiles& files, const net::Addresses&) { member = files.identity; },
+        Joiner::Events{[this](const MemberFiles& files, const base::Addresses&) { member = files.identity; },
                        [](const StatusCompletion& waiter) { waiter->complete(Status::ok()); }, [] {},
                        [this](const Status& reason) { poisoned = reason; }});
   }
@@ -90,7 +91,7 @@ TEST_GROUP_BASE(Joiner, net::fixtures::TransportFixture) {
     joiner->bootstrap(false, completion);
     return completion;
   }
-  IndexCompletion join(const net::Addresses& targets) {
+  IndexCompletion join(const base::Addresses& targets) {
     auto completion = std::make_shared<Completion<Result<Index>>>();
     joiner->join(targets, completion);
     return completion;

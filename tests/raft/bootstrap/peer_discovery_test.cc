@@ -1,6 +1,7 @@
 // Discovery of members over loopback, and claims on the address of a new node.
 #include "raft/bootstrap/peer_discovery.h"
 
+#include "codec/base/net/socket_address.h"
 #include "tests/raft/net/transport_fixture.h"
 #include "tests/raft/node/member_fixture.h"
 #include "tests/raft/node/null_delegate.h"
@@ -14,8 +15,8 @@ namespace {
 class HelloKeeper final : public NullDelegate {
  public:
   HelloKeeper(net::Context& context, NodeId id) : transport(context, *this), id_(id) {
-    const net::Address any = *net::parse_address("127.0.0.1:0");
-    WORKS(transport.listen(any, net::resolve_blocking(any)->front(), address));
+    const base::Address any = *base::parse_address("127.0.0.1:0");
+    WORKS(transport.listen(any, base::resolve_blocking(any)->front(), address));
   }
   net::Hello make_hello(NodeId) override {
     return {.cluster_id = {7, 1},
@@ -31,7 +32,7 @@ class HelloKeeper final : public NullDelegate {
   }
 
   net::Transport transport;
-  net::Address address;
+  base::Address address;
   std::vector<net::Hello> hellos;
   Status verdict;
 

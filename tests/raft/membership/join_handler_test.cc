@@ -1,6 +1,7 @@
 // The leader answers a node that asks to join, over loopback.
 #include "raft/membership/join_handler.h"
 
+#include "codec/base/net/socket_address.h"
 #include "raft/net/exchange.h"
 #include "raft/net/transport.h"
 #include "tests/raft/node/null_delegate.h"
@@ -56,7 +57,7 @@ TEST_GROUP(JoinHandler) {
   uv_loop_t loop;
   net::Context context;
   JoinDelegate delegate;
-  net::Address address;
+  base::Address address;
   std::unique_ptr<net::Transport> transport;
   Core core{options_of_handler(), of_two_voters()};
   std::unique_ptr<JoinHandler> handler;
@@ -67,8 +68,8 @@ TEST_GROUP(JoinHandler) {
     uv_loop_init(&loop);
     context.loop = &loop;
     transport = std::make_unique<net::Transport>(context, delegate);
-    const net::Address any = *net::parse_address("127.0.0.1:0");
-    WORKS(transport->listen(any, net::resolve_blocking(any)->front(), address));
+    const base::Address any = *base::parse_address("127.0.0.1:0");
+    WORKS(transport->listen(any, base::resolve_blocking(any)->front(), address));
     handler = std::make_unique<JoinHandler>(core, *transport, ClusterId{7, 7});
     delegate.handler = handler.get();
   }
@@ -160,7 +161,7 @@ TEST(JoinHandler, a_member_that_does_not_lead_names_the_leader) {
 }
 
 TEST(JoinHandler, a_member_names_a_leader_that_its_configuration_lacks) {
-  transport->set_peer(12, *net::parse_address("127.0.0.1:12"));
+  transport->set_peer(12, *base::parse_address("127.0.0.1:12"));
   core.step({12, kHandler, core.term() + 1, AppendRequest{}});
   ask();
   const net::JoinReply reply = answered();

@@ -51,7 +51,7 @@ TEST(MemberClient, leadership_that_was_taken_over_late_is_not_handed_on) {
 }
 
 TEST(MemberClient, the_answer_names_a_leader_that_the_configuration_lacks) {
-  network.set_peer(4, *net::parse_address("newcomer:4"));
+  network.set_peer(4, *base::parse_address("newcomer:4"));
   cluster.core(1).step({4, 1, cluster.core(1).term() + 1, AppendRequest{}});
   refuse();
   client.tick();

@@ -38,7 +38,7 @@ TEST_GROUP(MemberReplacement) {
     cluster.settle();
     request.address = cluster.core(1).configuration().find(3)->address;
     MemberReplacement::Services services;
-    services.identify = [this](const net::Address&, const net::Probes::Done& done) {
+    services.identify = [this](const base::Address&, const net::Probes::Done& done) {
       probes++;
       net::ProbeAnswer answer;
       answer.hello.instance = at_address;

@@ -56,7 +56,7 @@ TEST_GROUP(Connection) {
 TEST(Connection, one_that_ends_when_all_is_sent_does_not_wait_for_ever_for_a_side_that_does_not_read) {
   const SilentListener listener;
   Owner owner;
-  Connection* connection = Connection::connect(context, owner, *parse_address(listener.address()), 0);
+  Connection* connection = Connection::connect(context, owner, *base::parse_address(listener.address()), 0);
   CHECK(run_until([&] { return owner.connected; }));
   connection->send(Bytes(64 << 20, uint8_t{1}));
   connection->flush();
@@ -72,7 +72,7 @@ TEST(Connection, one_that_ends_when_all_is_sent_does_not_wait_for_ever_for_a_sid
 TEST(Connection, one_that_ends_when_all_is_sent_leaves_no_timer_that_a_loop_would_wait_for) {
   const SilentListener listener;
   Owner owner;
-  Connection* connection = Connection::connect(context, owner, *parse_address(listener.address()), 0);
+  Connection* connection = Connection::connect(context, owner, *base::parse_address(listener.address()), 0);
   CHECK(run_until([&] { return owner.connected; }));
   connection->send(Bytes(10, uint8_t{1}));
   connection->flush();

@@ -16,7 +16,7 @@ TEST_GROUP(Probes) {
   Context context;
   int answers = 0;
   const SilentListener silent;
-  const Address address = *parse_address(silent.address());
+  const base::Address address = *base::parse_address(silent.address());
 
   void setup() override {
     uv_loop_init(&loop);

@@ -9,6 +9,7 @@
 #include <chrono>
 #include <vector>
 
+#include "codec/base/net/socket_address.h"
 #include "tests/lib/sanitizers.h"
 #include "tests/lib/skip.h"
 
@@ -40,11 +41,10 @@ TEST_GROUP(Listener) {
     };
     return ::poll(&events, 1, 0) > 0;
   }
-  int connect_to(const Address& address) {
-    sockaddr_storage to{};
-    CHECK(numeric_socket_address(address, to));
+  int connect_to(const base::Address& address) {
+    const base::SocketAddress to = *base::numeric_socket_address(address);
     const int client = ::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    CHECK_EQUAL(0, ::connect(client, reinterpret_cast<sockaddr*>(&to), sizeof(sockaddr_in)));
+    CHECK_EQUAL(0, ::connect(client, to.get(), to.length));
     return client;
   }
   void run_until_arrived(size_t count) {
@@ -58,10 +58,9 @@ TEST_GROUP(Listener) {
 TEST(Listener, without_a_descriptor_it_pauses_and_continues_with_the_next_tick) {
   skip_if(kHasAddressSanitizer, "UndefinedBehaviorSanitizer needs descriptors itself");
   Listener listener(context, [this](int descriptor) { arrived.push_back(descriptor); });
-  Address bound;
-  sockaddr_storage any{};
-  CHECK(numeric_socket_address(*parse_address("127.0.0.1:0"), any));
-  CHECK(listener.open(*parse_address("127.0.0.1:0"), any, bound).is_ok());
+  base::Address bound;
+  const base::SocketAddress any = *base::numeric_socket_address({"127.0.0.1", 0});
+  CHECK(listener.open(*base::parse_address("127.0.0.1:0"), any, bound).is_ok());
   std::vector<int> clients = {connect_to(bound)};
   run_until_arrived(1);
   clients.push_back(connect_to(bound));

@@ -25,7 +25,7 @@ auto count_threads() {
 
 TEST_GROUP(Lookup) {
   uv_loop_t loop{};
-  std::optional<Result<std::vector<Address>>> found;
+  std::optional<Result<std::vector<base::Address>>> found;
 
   void setup() override {
     uv_loop_init(&loop);
@@ -35,7 +35,7 @@ TEST_GROUP(Lookup) {
   }
 
   void look_up(const std::string& host) {
-    Lookup lookup([this](const Result<std::vector<Address>>& addresses) { found = addresses; });
+    Lookup lookup([this](const Result<std::vector<base::Address>>& addresses) { found = addresses; });
     STRCMP_EQUAL("", lookup.begin(&loop, {host, 9001}).message().c_str());
     uv_run(&loop, UV_RUN_DEFAULT);
   }
@@ -56,7 +56,7 @@ TEST(Lookup, says_that_there_is_no_such_name) {
 
 TEST(Lookup, a_destroyed_one_is_not_answered) {
   {
-    Lookup lookup([this](const Result<std::vector<Address>>& addresses) { found = addresses; });
+    Lookup lookup([this](const Result<std::vector<base::Address>>& addresses) { found = addresses; });
     STRCMP_EQUAL("", lookup.begin(&loop, {kName, 9001}).message().c_str());
   }
   uv_run(&loop, UV_RUN_DEFAULT);

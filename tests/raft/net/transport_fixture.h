@@ -9,6 +9,7 @@
 #include <chrono>
 #include <functional>
 
+#include "codec/base/net/socket_address.h"
 #include "raft/net/transport.h"
 
 namespace dqlite::raft::net::fixtures {
@@ -20,8 +21,8 @@ class End final : public TransportDelegate {
  public:
   End(Context& context, NodeId id, uint64_t cluster)
       : id_(id), cluster_{cluster, 1}, transport(context, *this) {
-    const Address any = *parse_address("127.0.0.1:0");
-    Status listening = transport.listen(any, resolve_blocking(any)->front(), address);
+    const base::Address any = *base::parse_address("127.0.0.1:0");
+    Status listening = transport.listen(any, base::resolve_blocking(any)->front(), address);
     CHECK_TEXT(listening.is_ok(), listening.message().c_str());
   }
 
@@ -92,7 +93,7 @@ class End final : public TransportDelegate {
 
  public:
   Transport transport;
-  Address address;
+  base::Address address;
   std::vector<Message> messages;
   std::vector<ForwardReply> replies;
   std::vector<MemberReply> member_replies;
@@ -109,14 +110,12 @@ class End final : public TransportDelegate {
 class UnauthenticatedPeer {
  public:
   // `from`: a loopback address.
-  explicit UnauthenticatedPeer(const Address& address, const std::string& from = "127.0.0.1") {
-    sockaddr_storage to{};
-    numeric_socket_address(address, to);
+  explicit UnauthenticatedPeer(const base::Address& address, const std::string& from = "127.0.0.1") {
+    const base::SocketAddress to = *base::numeric_socket_address(address);
     socket_ = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    sockaddr_storage own{};
-    numeric_socket_address({from, 0}, own);
-    CHECK(bind(socket_, reinterpret_cast<sockaddr*>(&own), sizeof(sockaddr_in)) == 0);
-    CHECK(connect(socket_, reinterpret_cast<sockaddr*>(&to), sizeof(sockaddr_in)) == 0);
+    const base::SocketAddress own = *base::numeric_socket_address({from, 0});
+    CHECK(bind(socket_, own.get(), own.length) == 0);
+    CHECK(connect(socket_, to.get(), to.length) == 0);
     fcntl(socket_, F_SETFL, O_NONBLOCK);
   }
   ~UnauthenticatedPeer() { close(socket_); }

@@ -8,6 +8,7 @@
 
 #include <chrono>
 
+#include "codec/base/net/socket_address.h"
 #include "tests/raft/net/transport_fixture.h"
 
 using namespace dqlite;
@@ -75,7 +76,7 @@ TEST(Transport, a_peer_that_cannot_be_reached_refuses_nothing) {
 TEST(Transport, a_peer_that_is_lost_has_a_numeric_address) {
   End a(*context, 1, 7);
   auto b = std::make_unique<End>(*context, 2, 7);
-  const Address number = b->address;
+  const base::Address number = b->address;
   a.transport.set_peer(2, {"localhost", number.port});
   const auto try_again = [&] { a.send_to(*b, TimeoutNow{}); };
   CHECK(eventually(
@@ -329,15 +330,15 @@ TEST(Transport, N8_a_node_of_another_version_is_refused_with_a_message) {
 TEST(Transport, an_address_in_use_is_named) {
   End a(*context, 1, 7);
   Transport second(*context, a);
-  Address bound;
-  const Status listening = second.listen(a.address, resolve_blocking(a.address)->front(), bound);
+  base::Address bound;
+  const Status listening = second.listen(a.address, base::resolve_blocking(a.address)->front(), bound);
   CHECK(listening.code() == Code::kBusy);
   STRCMP_CONTAINS("cannot listen on 127.0.0.1:", listening.message().c_str());
 }
 
 TEST(Transport, a_name_is_resolved_at_each_connect) {
   End a(*context, 1, 7), b(*context, 2, 7);
-  Address by_name = b.address;
+  base::Address by_name = b.address;
   by_name.host = "localhost";
   a.transport.set_peer(2, by_name);
   // One address of the name may be [::1], where nobody listens. The next attempt takes the other address.

@@ -6,6 +6,7 @@
 #include <list>
 
 #include "codec/base/log/log_queue.h"
+#include "codec/base/net/socket_address.h"
 #include "codec/client_response.h"
 #include "tests/raft/net/transport_fixture.h"
 #include "tests/raft/tls/key_folder.h"
@@ -123,8 +124,8 @@ TEST(TransportTls, K14_K24_who_closes_or_answers_in_plain_text_gets_nothing_in_p
   std::vector<Bytes> heard;
   std::list<int> sockets;
   Listener listener(*context, [&](int socket) { sockets.push_back(socket); });
-  Address at;
-  CHECK(listener.open({"127.0.0.1", 0}, resolve_blocking({"127.0.0.1", 0})->front(), at).is_ok());
+  base::Address at;
+  CHECK(listener.open({"127.0.0.1", 0}, base::resolve_blocking({"127.0.0.1", 0})->front(), at).is_ok());
   a.transport.set_peer(2, at);
   const auto hear = [&](size_t count) {
     a.transport.wake(2);

@@ -44,7 +44,7 @@ class ManualEventLoop final : public EventLoop {
 
 class KeepingNetwork final : public net::Network {
  public:
-  void set_peer(NodeId peer, const net::Address& address) override { addresses[peer] = address.text(); }
+  void set_peer(NodeId peer, const base::Address& address) override { addresses[peer] = address.text(); }
   void keep_peers(const std::vector<NodeId>& peers) override { kept = peers; }
   [[nodiscard]] std::vector<NodeId> peers() const override { return {}; }
   [[nodiscard]] std::string address_of(NodeId peer) const override {

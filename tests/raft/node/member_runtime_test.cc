@@ -109,7 +109,7 @@ TEST(MemberRuntime, a_promoted_spare_still_replays_history_after_a_restart) {
 
 // Member 4 joined and was elected while this one was away. The entries that name it are still to come.
 TEST(MemberRuntime, a_follower_names_a_leader_that_its_configuration_lacks) {
-  network.set_peer(4, *net::parse_address("newcomer:4"));
+  network.set_peer(4, *base::parse_address("newcomer:4"));
   member->step(append(4, 1, 5, {9, 5}, {}, 0));
   settle();
   NodeStatus status;
@@ -126,7 +126,7 @@ TEST(MemberRuntime, a_leader_that_removes_itself_is_named_until_that_is_committe
   Configuration changed = Cluster(3).first_configuration;
   changed.members.pop_back();
   const Entry removal{4, 5, EntryKind::kConfiguration, std::make_shared<const Bytes>(encode(changed))};
-  network.set_peer(3, *net::parse_address("leaver:3"));
+  network.set_peer(3, *base::parse_address("leaver:3"));
   member->step(
       append(3, 1, 5, {0, 0}, {command_entry(1, 5), command_entry(2, 5), command_entry(3, 5), removal}, 3));
   settle();

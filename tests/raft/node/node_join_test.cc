@@ -51,7 +51,7 @@ net::JoinReply ask_to_join(const std::string& target, uint64_t instance, const s
     hello.address = address;
     hello.feature_level = feature_level;
     bool done = false;
-    net::JoinExchange exchange(context, *net::parse_address(target), 0, hello, {instance, address, target},
+    net::JoinExchange exchange(context, *base::parse_address(target), 0, hello, {instance, address, target},
                                10000, [&](const Result<net::JoinReply>& reply) {
                                  done = true;
                                  if (reply) answer = *reply;

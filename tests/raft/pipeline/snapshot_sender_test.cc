@@ -1,6 +1,7 @@
 // The sender of snapshots sends to itself over loopback, so that the test sees the chunks.
 #include "raft/pipeline/snapshot_sender.h"
 
+#include "codec/base/net/socket_address.h"
 #include "codec/checksum.h"
 #include "raft/loop/completion.h"
 #include "raft/loop/uv_loop.h"
@@ -71,9 +72,9 @@ TEST_GROUP(SnapshotSender) {
   void setup() override {
     WORKS(loop.open());
     WORKS(reader.start("reader", [](const Status&) {}));
-    const net::Address any = *net::parse_address("127.0.0.1:0");
-    net::Address bound;
-    WORKS(transport.listen(any, net::resolve_blocking(any)->front(), bound));
+    const base::Address any = *base::parse_address("127.0.0.1:0");
+    base::Address bound;
+    WORKS(transport.listen(any, base::resolve_blocking(any)->front(), bound));
     transport.set_peer(kPeer, bound);
     while (core.role() != Role::kLeader) {
       core.tick();

@@ -57,7 +57,7 @@ void World::begin_asking(Machine& machine) {
   if (process.founding == nullptr) {
     process.founding = std::make_unique<Founding>(machine.instance, machine.address, machine.promise);
     std::vector<std::string> list;
-    for (const raft::net::Address& address : addresses_in(machine.target)) list.push_back(address.text());
+    for (const base::Address& address : addresses_in(machine.target)) list.push_back(address.text());
     process.founding->set_list(list, 2);
     if (machine.has_file) process.founding->set_summary(raft::DataSummary::of({{kDatabase}}));
   }

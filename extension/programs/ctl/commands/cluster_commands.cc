@@ -9,6 +9,7 @@
 #include <thread>
 
 #include "codec/base/clock.h"
+#include "codec/base/net/address.h"
 #include "codec/base/text/quoting.h"
 #include "codec/base/text/utf8.h"
 #include "codec/cluster_lock.h"
@@ -17,7 +18,6 @@
 #include "extension/programs/ctl/subcommand.h"
 #include "extension/programs/ctl/terminal/terminal.h"
 #include "extension/programs/ctl/terminal/wording.h"
-#include "raft/net/address.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -162,7 +162,7 @@ Result<Table> change_member(Target& target, const std::string& function, const s
   std::vector<std::string> addresses;
   for (size_t row = 0; health && row < health->rows.size(); row++) {
     const std::string& address = addresses.emplace_back(health->at(row, "address").text);
-    if (address == member || address == member + ":" + std::to_string(raft::net::kDefaultPort)) return result;
+    if (address == member || address == member + ":" + std::to_string(base::kDefaultPort)) return result;
   }
   const std::string nearest =
       function == "dqlite_remove" ? mistyped_name(member, addresses) : nearest_name(member, addresses);

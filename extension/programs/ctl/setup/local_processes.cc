@@ -54,7 +54,7 @@ void read_process_status(const std::string& directory, LocalProcess& process) {
   }
 }
 
-void read_descriptors(const std::string& directory, const std::map<uint64_t, launcher::HostAndPort>& sockets,
+void read_descriptors(const std::string& directory, const std::map<uint64_t, base::Address>& sockets,
                       LocalProcess& process) {
   constexpr std::string_view kSocketPrefix = "socket:[";
   const std::string descriptors = directory + "/fd/";
@@ -140,7 +140,7 @@ std::string LocalProcess::why_unreachable() const {
 }
 
 std::vector<LocalProcess> local_processes() {
-  const std::map<uint64_t, launcher::HostAndPort> sockets = launcher::listening_sockets();
+  const std::map<uint64_t, base::Address> sockets = launcher::listening_sockets();
   std::vector<LocalProcess> processes;
   int ignored = 0;
   for (const std::string& id : base::names_in("/proc", ignored)) {
@@ -158,7 +158,7 @@ std::vector<LocalProcess> local_processes() {
 std::vector<std::string> ports_of(const std::vector<LocalProcess>& processes, const std::string& unit) {
   std::set<uint16_t> ports;
   for (const LocalProcess& process : processes) {
-    for (const launcher::HostAndPort& listener : process.listeners) {
+    for (const base::Address& listener : process.listeners) {
       if (listener.port < kFirstEphemeralPort && process.is_program_of(unit)) ports.insert(listener.port);
     }
   }

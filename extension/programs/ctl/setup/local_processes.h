@@ -29,7 +29,7 @@ struct LocalProcess {
   std::string control_groups{};
   Credentials credentials{};
   std::map<std::string, std::string> files{};  // the number of a descriptor for each open path
-  std::vector<launcher::HostAndPort> listeners{};
+  std::vector<base::Address> listeners{};
 
   [[nodiscard]] bool belongs_to(const std::string& unit) const;
   [[nodiscard]] bool belongs_to_any(const std::vector<std::string>& units) const;

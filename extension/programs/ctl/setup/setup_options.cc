@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <functional>
 
+#include "codec/base/net/address.h"
 #include "codec/base/text/lists.h"
 #include "codec/base/text/utf8.h"
 #include "codec/cluster_lock.h"
@@ -13,7 +14,6 @@
 #include "extension/programs/ctl/setup/token.h"
 #include "extension/programs/ctl/terminal/wording.h"
 #include "extension/programs/run/single/single_options.h"
-#include "raft/net/address.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -268,10 +268,10 @@ RunOptions::Words RunOptions::erased() const {
   return names;
 }
 
-std::vector<launcher::HostAndPort> RunOptions::machines() const {
-  std::vector<launcher::HostAndPort> addresses;
+std::vector<base::Address> RunOptions::machines() const {
+  std::vector<base::Address> addresses;
   for (const std::string& item : base::parts_of(value("join"), ", "))
-    addresses.push_back(launcher::host_with_port(item, raft::net::kDefaultPort));
+    addresses.push_back(launcher::host_with_port(item, base::kDefaultPort));
   return addresses;
 }
 
@@ -376,7 +376,7 @@ Result<RunOptions> complete_options(RunOptions options) {
         Code::kInvalid,
         "no database was specified; give the service's file, as in --database /var/lib/wiki/wiki.db");
 
-  const std::vector<launcher::HostAndPort> machines = options.machines();
+  const std::vector<base::Address> machines = options.machines();
   if (machines.empty() && (options.has("listen") || !options.has("archive"))) {
     return Status(
         Code::kInvalid,
@@ -386,7 +386,7 @@ Result<RunOptions> complete_options(RunOptions options) {
   if (machines.empty() || options.has("listen")) return options;
 
   const uint16_t port = machines.front().port;
-  if (std::ranges::count(machines, port, &launcher::HostAndPort::port) != std::ssize(machines))
+  if (std::ranges::count(machines, port, &base::Address::port) != std::ssize(machines))
     return Status(Code::kInvalid,
                   "the addresses in --join have different ports; add --listen with this machine's address");
 

@@ -50,7 +50,7 @@ class RunOptions {
   // True if the setup has to provide the cluster key.
   [[nodiscard]] bool needs_key() const { return has("join") && !has("tls"); }
   // Returns the addresses in `join`, each with a port.
-  [[nodiscard]] std::vector<launcher::HostAndPort> machines() const;
+  [[nodiscard]] std::vector<base::Address> machines() const;
   // Returns the values of `forward` that are valid.
   [[nodiscard]] std::vector<launcher::ForwardRule> forward_rules() const;
   [[nodiscard]] std::string lock_name() const;

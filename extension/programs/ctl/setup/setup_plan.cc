@@ -48,8 +48,8 @@ std::string why_program_unreachable(const Service& service) {
   return found.reach == kUnreachable ? std::string(found.file) + " " + found.explanation : "";
 }
 
-bool overlaps(const launcher::HostAndPort& one, const launcher::HostAndPort& other) {
-  const auto is_any = [](const launcher::HostAndPort& address) {
+bool overlaps(const base::Address& one, const base::Address& other) {
+  const auto is_any = [](const base::Address& address) {
     return address.host.empty() || address.is_wildcard();
   };
   return one.port == other.port && (is_any(one) || is_any(other) || one.host == other.host);
@@ -332,9 +332,7 @@ Status Planner::check_data(const ServiceData& data) const {
 Status Planner::check_ports() {
   for (const LocalProcess& process : processes_) {
     for (const launcher::ForwardRule& rule : setup_.options.forward_rules()) {
-      const auto takes_port = [&](const launcher::HostAndPort& listener) {
-        return overlaps(listener, rule.listen);
-      };
+      const auto takes_port = [&](const base::Address& listener) { return overlaps(listener, rule.listen); };
       if (std::ranges::none_of(process.listeners, takes_port) || process.belongs_to(setup_.service)) continue;
       return refusal(process.description() + " listens on " + rule.listen.text() +
                      ", which --forward needs; stop it, or choose another port");
@@ -349,7 +347,7 @@ Status Planner::check_ports() {
 
 // Prevents a second cluster.
 Status Planner::check_first_machine() {
-  const std::vector<launcher::HostAndPort> machines = setup_.options.machines();
+  const std::vector<base::Address> machines = setup_.options.machines();
   if (const std::string running = first_running_machine(machines); !running.empty()) {
     return {
         Code::kRefused,
@@ -369,7 +367,7 @@ Status Planner::check_first_machine() {
 
 // Requires a running machine, so that no cluster is formed only of machines that have renamed their databases.
 Status Planner::check_further_machine(const Token& token) const {
-  const std::vector<launcher::HostAndPort> machines = setup_.options.machines();
+  const std::vector<base::Address> machines = setup_.options.machines();
   if (first_running_machine(machines).empty()) {
     return {Code::kRefused,
             "no machine of the cluster can be reached at " + setup_.options.value("join") +

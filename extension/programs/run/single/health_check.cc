@@ -38,7 +38,8 @@ int http_status_of(std::string_view answer) {
 }
 
 std::string http_request_of(const HealthCheck& check) {
-  const HostAndPort host{check.address.is_wildcard() ? "localhost" : check.address.host, check.address.port};
+  const base::Address host{check.address.is_wildcard() ? "localhost" : check.address.host,
+                           check.address.port};
   const std::string text = host.text();
   return "GET " + check.path +
          " HTTP/1.1\r\nHost: " + (host.port == 80 ? text.substr(0, text.rfind(':')) : text) +
@@ -66,9 +67,9 @@ Result<HealthCheck> HealthCheck::parse(std::string_view text) {
     return Status(Code::kInvalid, "UDP is not supported; give a TCP port or an http:// URL");
   if (scheme == "http" ? !path.starts_with('/') : path.starts_with('?')) path.insert(0, "/");
 
-  std::optional<HostAndPort> address = parse_host_and_port(authority);
+  std::optional<base::Address> address = base::parse_host_and_port(authority);
   const bool has_host = authority.find_first_not_of("0123456789") != std::string::npos;
-  if (!address && scheme == "http" && has_host) address = parse_host_and_port(authority + ":80");
+  if (!address && scheme == "http" && has_host) address = base::parse_host_and_port(authority + ":80");
 
   const bool has_scheme = scheme.empty() || scheme == "http" || (scheme == "tcp" && path.empty());
   const bool is_printable = std::ranges::all_of(path, [](char each) { return each > ' ' && each <= '~'; });

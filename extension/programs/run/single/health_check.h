@@ -5,14 +5,15 @@
 #include <string>
 #include <vector>
 
+#include "codec/base/net/socket_address.h"
 #include "codec/base/status.h"
 #include "extension/programs/run/single/relay_sockets.h"
 
 namespace dqlite::launcher {
 
 struct HealthCheck {
-  HostAndPort address;  // its host may be empty, and never leads to another machine
-  std::string path{};   // of a GET; empty if only the port is checked
+  base::Address address;  // its host may be empty, and never leads to another machine
+  std::string path{};     // of a GET; empty if only the port is checked
 
   // Reads [HOST:]PORT[/tcp], or an HTTP URL whose scheme and host may be missing. Returns kInvalid with a remedy.
   static Result<HealthCheck> parse(std::string_view text);
@@ -21,7 +22,7 @@ struct HealthCheck {
 class HealthAttempt {
  public:
   // Connects to the first of `addresses` that accepts.
-  HealthAttempt(const HealthCheck& check, std::vector<TcpAddress> addresses, Deadline now)
+  HealthAttempt(const HealthCheck& check, base::SocketAddresses addresses, Deadline now)
       : check_(check), untried_(std::move(addresses)), began_at_(now) {}
 
   // Returns the result once: the failure, or an empty text.
@@ -35,7 +36,7 @@ class HealthAttempt {
   [[nodiscard]] bool is_accepted(Deadline now);
 
   const HealthCheck& check_;
-  std::vector<TcpAddress> untried_;  // begins with the address of the socket
+  base::SocketAddresses untried_;  // begins with the address of the socket
   const Deadline began_at_;
   std::optional<OutgoingSocket> socket_;
   bool is_connected_ = false;

@@ -10,6 +10,7 @@
 #include <cstring>
 #include <utility>
 
+#include "codec/base/net/socket_address.h"
 #include "codec/fields.h"
 #include "extension/programs/run/messages.h"
 #include "extension/programs/run/single/relay_process.h"
@@ -28,8 +29,8 @@ constexpr auto kListTime = 3 * codec::kIdleClaimInterval;
 constexpr std::chrono::milliseconds kStopReportTimeout{1000};
 
 // For a name, all addresses are probed, because a lookup could block.
-bool is_port_taken(const HostAndPort& address) {
-  std::vector<TcpAddress> addresses = numeric_tcp_addresses(address);
+bool is_port_taken(const base::Address& address) {
+  base::SocketAddresses addresses = numeric_tcp_addresses(address);
   if (addresses.empty()) addresses = numeric_tcp_addresses({.port = address.port});
 
   const int probe = bind_tcp_socket(addresses);
@@ -62,7 +63,7 @@ void PortForwarder::follow(const codec::LockAnswer& answer, uint64_t claim, bool
 }
 
 void PortForwarder::yield_port() {
-  const std::vector<HostAndPort> shared = router_.yield_shared_ports();
+  const std::vector<base::Address> shared = router_.yield_shared_ports();
   if (shared.empty()) return;
 
   const Deadline deadline = Clock::now() + kYieldPortTimeout;

@@ -10,6 +10,7 @@
 #include <cerrno>
 #include <utility>
 
+#include "codec/base/net/socket_address.h"
 #include "codec/checksum.h"
 #include "codec/fields.h"
 
@@ -27,7 +28,7 @@ constexpr std::chrono::milliseconds kReturnListTimeout{4000};
 // After this many system calls, the other connections have their turn.
 constexpr int kRelayCallsPerTurn = 16;
 
-uint64_t connection_id(const TcpAddress& client, const TcpAddress& server) {
+uint64_t connection_id(const base::SocketAddress& client, const base::SocketAddress& server) {
   return codec::checksum(write_fields(client.numeric(), server.numeric()));
 }
 
@@ -118,7 +119,7 @@ bool RelayConnection::take_back(const std::vector<uint64_t>& returned) {
 }
 
 uint64_t RelayConnection::give_back() const {
-  return connection_id(TcpAddress::remote_end(client_), TcpAddress::local_end(client_));
+  return connection_id(base::SocketAddress::remote_end(client_), base::SocketAddress::local_end(client_));
 }
 
 // --- passing bytes on ---

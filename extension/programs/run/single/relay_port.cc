@@ -133,7 +133,7 @@ void RelayPort::connect_held() {
   }
 
   std::optional<OutgoingSocket> probe = target_.probe(!held_.empty(), context_.now);
-  const std::optional<TcpAddress>& address = target_.open_address();
+  const std::optional<base::SocketAddress>& address = target_.open_address();
   if (!address) return;
 
   for (const int client : held_) {
@@ -158,7 +158,7 @@ void RelayPort::report_target() {
     return;
   }
 
-  const std::optional<TcpAddress>& address = target_.open_address();
+  const std::optional<base::SocketAddress>& address = target_.open_address();
   if (address && !target_problem_.empty())
     print_problem(LOG_INFO, "forwarding to " + address->text() + " works now");
   target_problem_.clear();
@@ -172,7 +172,7 @@ const std::string& RelayPort::problem() const {
 // --- the listener ---
 
 // A failure is retried at the next command and not by a timer, because only a fresh answer shows that the port may be taken.
-void RelayPort::listen_on(const HostAndPort& address) {
+void RelayPort::listen_on(const base::Address& address) {
   if (address != listen_address_) {
     close_listener();
     listen_address_ = address;
@@ -194,7 +194,7 @@ void RelayPort::listen_on(const HostAndPort& address) {
 }
 
 Status RelayPort::open_listener() {
-  const std::vector<TcpAddress>& addresses = listen_lookup_.addresses();
+  const base::SocketAddresses& addresses = listen_lookup_.addresses();
   if (addresses.empty()) return {Code::kNotFound, "the name does not resolve; correct it, or omit the host"};
 
   const int socket = bind_tcp_socket(addresses);
@@ -205,7 +205,7 @@ Status RelayPort::open_listener() {
   }
 
   listener_ = socket;
-  context_.listeners.push_back(TcpAddress::local_end(listener_));
+  context_.listeners.push_back(base::SocketAddress::local_end(listener_));
   watch_socket(context_.epoll, listener_, EPOLLIN | EPOLLET, listener_);
   return Status::ok();
 }
@@ -216,7 +216,7 @@ void RelayPort::close_listener() {
   may_accept_ = true;
   accept_up_to(held_.size() + SOMAXCONN);
   may_accept_ = false;
-  std::erase(context_.listeners, TcpAddress::local_end(listener_));
+  std::erase(context_.listeners, base::SocketAddress::local_end(listener_));
   ::close(std::exchange(listener_, -1));
 }
 

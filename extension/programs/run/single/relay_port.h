@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "codec/base/net/socket_address.h"
 #include "extension/programs/run/single/relay_connection.h"
 #include "extension/programs/run/single/relay_target.h"
 
@@ -17,7 +18,7 @@ struct RelayContext {
   size_t max_connections = 0;  // of each port
   std::string barrier_path{};
   Deadline now{};
-  std::vector<TcpAddress> listeners{};
+  base::SocketAddresses listeners{};
 };
 
 class RelayPort {
@@ -42,7 +43,7 @@ class RelayPort {
   [[nodiscard]] const std::string& problem() const;
 
  private:
-  void listen_on(const HostAndPort& address);
+  void listen_on(const base::Address& address);
   Status open_listener();
   void close_listener();
   void accept_up_to(size_t max_held);
@@ -57,7 +58,7 @@ class RelayPort {
   ForwardRoute route_;
   bool is_stopping_ = false;
 
-  HostAndPort listen_address_;
+  base::Address listen_address_;
   HostLookup listen_lookup_;
   int listener_ = -1;
   bool may_accept_ = false;  // true if the backlog may have connections

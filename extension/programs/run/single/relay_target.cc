@@ -19,7 +19,7 @@ constexpr size_t kMaxTargetHosts = 16;
 // A port in TIME_WAIT is used again after this time, as with the sysctl tcp_tw_reuse.
 constexpr std::chrono::seconds kPortReuseDelay{1};
 
-void add_distinct_address(std::vector<TcpAddress>& addresses, const TcpAddress& address) {
+void add_distinct_address(base::SocketAddresses& addresses, const base::SocketAddress& address) {
   if (std::ranges::count(addresses, address) == 0) addresses.push_back(address);
 }
 
@@ -28,7 +28,7 @@ void add_distinct_address(std::vector<TcpAddress>& addresses, const TcpAddress& 
 void RelayTarget::reset(const ForwardTarget& target) {
   target_ = target;
   lookups_.clear();
-  for (const std::string& host : target.hosts) lookups_.emplace_back(HostAndPort{host, target.port});
+  for (const std::string& host : target.hosts) lookups_.emplace_back(base::Address{host, target.port});
   source_lookup_ = target.source.empty() ? HostLookup() : HostLookup({target.source, target.port});
 
   open_address_.reset();
@@ -42,8 +42,8 @@ void RelayTarget::reset(const ForwardTarget& target) {
 void RelayTarget::note_client(int client) {
   if (!target_.is_local) return;
 
-  const TcpAddress arrival = TcpAddress::local_end(client);
-  if (target_.needs_source && !TcpAddress::remote_end(client).numeric().is_loopback()) {
+  const base::SocketAddress arrival = base::SocketAddress::local_end(client);
+  if (target_.needs_source && !base::SocketAddress::remote_end(client).is_loopback()) {
     // A probe that began without this address may have a loopback source, and this client would use it.
     if (!visited_address_) probe_.reset();
     visited_address_ = arrival;
@@ -54,21 +54,21 @@ void RelayTarget::note_client(int client) {
   if (std::ranges::count(target_.hosts, host) != 0) return;
 
   target_.hosts.push_back(host);
-  lookups_.emplace_back(HostAndPort{host, target_.port});
+  lookups_.emplace_back(base::Address{host, target_.port});
 }
 
 // Returns nothing if a client from the network would appear as a local one.
-std::optional<TcpAddress> RelayTarget::remote_source(const TcpAddress& address) {
-  const int family = address.storage.ss_family;
-  const auto is_usable = [family](const TcpAddress& each) {
-    return each.storage.ss_family == family && !each.numeric().is_loopback() && each.is_local();
+std::optional<base::SocketAddress> RelayTarget::remote_source(const base::SocketAddress& address) {
+  const int family = address.family();
+  const auto is_usable = [family](const base::SocketAddress& each) {
+    return each.family() == family && !each.is_loopback() && base::is_this_machine(each);
   };
-  for (const TcpAddress& each : source_lookup_.addresses()) {
+  for (const base::SocketAddress& each : source_lookup_.addresses()) {
     if (is_usable(each)) return each;
   }
 
-  const std::optional<TcpAddress> routed = TcpAddress::routed_source(family);
-  if (routed && !routed->numeric().is_loopback()) return routed;
+  const std::optional<base::SocketAddress> routed = routed_source(family);
+  if (routed && !routed->is_loopback()) return routed;
 
   // A machine without a network has only loopback addresses. All its clients are local, so they may appear as such.
   if (!visited_address_) return address.wildcard();
@@ -77,8 +77,9 @@ std::optional<TcpAddress> RelayTarget::remote_source(const TcpAddress& address) 
 
 // The kernel would not choose a port in TIME_WAIT, so that 470 connections a second would take them all. It lets a bound socket replace
 // one, if TCP timestamps make that safe.
-OutgoingSocket RelayTarget::connect(const TcpAddress& address, Deadline now) {
-  const std::optional<TcpAddress> source = target_.needs_source ? remote_source(address) : address.wildcard();
+OutgoingSocket RelayTarget::connect(const base::SocketAddress& address, Deadline now) {
+  const std::optional<base::SocketAddress> source =
+      target_.needs_source ? remote_source(address) : address.wildcard();
   if (!source) return {ForwardFailure::kNoSource, now};
 
   if (!closed_ports_.empty() && now >= closed_ports_.front().second + kPortReuseDelay) {
@@ -144,17 +145,18 @@ void RelayTarget::begin_round(Deadline now) {
   has_round_failed_ = false;
 
   for (HostLookup& lookup : lookups_) {
-    for (const TcpAddress& address : lookup.addresses()) add_distinct_address(untried_, address);
+    for (const base::SocketAddress& address : lookup.addresses()) add_distinct_address(untried_, address);
     lookup.refresh();
   }
   source_lookup_.refresh();
 
   // A member's own address may be that of a NAT gateway, or a name with a stale record.
-  if (target_.is_local) std::erase_if(untried_, [](const TcpAddress& each) { return !each.is_local(); });
+  if (target_.is_local)
+    std::erase_if(untried_, [](const base::SocketAddress& each) { return !base::is_this_machine(each); });
 
-  const size_t loops = std::erase_if(untried_, [this](const TcpAddress& each) {
+  const size_t loops = std::erase_if(untried_, [this](const base::SocketAddress& each) {
     return std::ranges::any_of(listeners_,
-                               [&](const TcpAddress& listener) { return each.leads_to(listener); });
+                               [&](const base::SocketAddress& listener) { return leads_to(each, listener); });
   });
   if (untried_.empty())
     return note_error(target_.text(), loops > 0 ? ForwardFailure::kLoop : ForwardFailure::kUnresolved);

@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "codec/base/net/socket_address.h"
 #include "extension/programs/run/single/relay_sockets.h"
 
 namespace dqlite::launcher {
@@ -14,7 +15,7 @@ namespace dqlite::launcher {
 class RelayTarget {
  public:
   // The probe reports its events to `epoll`. `listeners` are the addresses of this process, to which it must not connect.
-  RelayTarget(int epoll, const std::vector<TcpAddress>& listeners) : epoll_(epoll), listeners_(listeners) {}
+  RelayTarget(int epoll, const base::SocketAddresses& listeners) : epoll_(epoll), listeners_(listeners) {}
 
   void reset(const ForwardTarget& target);
   // Notes the address at which `client` has arrived, because a local program may listen only there, and because it can be
@@ -22,9 +23,9 @@ class RelayTarget {
   void note_client(int client);
 
   // Returns the address that has accepted the last probe, or nothing if the target must be probed.
-  [[nodiscard]] const std::optional<TcpAddress>& open_address() const { return open_address_; }
+  [[nodiscard]] const std::optional<base::SocketAddress>& open_address() const { return open_address_; }
   // Begins a connection to an address of the target.
-  OutgoingSocket connect(const TcpAddress& address, Deadline now);
+  OutgoingSocket connect(const base::SocketAddress& address, Deadline now);
   // Called when a connection has left its source port in TIME_WAIT.
   void note_closed(uint16_t port, Deadline now) { closed_ports_.emplace_back(port, now); }
   // Called when a connection to the open address, which began at `began_at`, has failed.
@@ -38,28 +39,28 @@ class RelayTarget {
   [[nodiscard]] std::optional<ForwardFailure> lasting_failure(Deadline now) const;
 
  private:
-  std::optional<TcpAddress> remote_source(const TcpAddress& address);
+  std::optional<base::SocketAddress> remote_source(const base::SocketAddress& address);
   void prefer_first_address(Deadline now);
   void begin_round(Deadline now);
   void note_error(std::string address, int error);
 
   const int epoll_;
-  const std::vector<TcpAddress>& listeners_;
+  const base::SocketAddresses& listeners_;
 
   ForwardTarget target_;
   std::vector<HostLookup> lookups_;
   HostLookup source_lookup_;
-  std::optional<TcpAddress> visited_address_;  // where the last client from the network has arrived
+  std::optional<base::SocketAddress> visited_address_;  // where the last client from the network has arrived
   std::deque<std::pair<uint16_t, Deadline>> closed_ports_;  // the oldest first
-  std::optional<TcpAddress> open_address_;
+  std::optional<base::SocketAddress> open_address_;
   std::optional<Deadline> closed_since_;
   std::optional<ForwardFailure> failure_;
 
   // A round tries each address once.
   Deadline round_began_at_{};
   bool has_round_failed_ = false;
-  TcpAddress first_address_;
-  std::vector<TcpAddress> untried_;  // begins with the address of the probe
+  base::SocketAddress first_address_;
+  base::SocketAddresses untried_;  // begins with the address of the probe
   std::optional<OutgoingSocket> probe_;
 };
 

@@ -22,7 +22,7 @@ constexpr std::chrono::milliseconds kHiddenPortDelay{10000};
 
 ServiceWatch::ServiceWatch(const SingleOptions& options, const std::string& own_address, Deadline now)
     : options_(options),
-      own_host_(parse_host_and_port(own_address).value_or(HostAndPort{}).host),
+      own_host_(base::parse_host_and_port(own_address).value_or(base::Address{}).host),
       began_at_(now),
       attempt_at_(options.health_check ? now : Deadline::max()),
       ports_at_(options.forward.empty() ? Deadline::max() : now),
@@ -39,19 +39,20 @@ Deadline ServiceWatch::next_deadline(Deadline now) const {
 }
 
 // The forwarder may have the program's port at an address that is not loopback.
-bool ServiceWatch::is_forwarder(const HostAndPort& address) const {
+bool ServiceWatch::is_forwarder(const base::Address& address) const {
   return std::ranges::any_of(options_.forward, [&address](const ForwardRule& rule) {
     return rule.is_mapped() && rule.listen.port == address.port && !address.is_loopback();
   });
 }
 
 // Names are not looked up, because that could block. Members on one machine each have a loopback address of their own.
-std::vector<TcpAddress> ServiceWatch::local_addresses(const HostAndPort& address) const {
-  std::vector<TcpAddress> found;
+base::SocketAddresses ServiceWatch::local_addresses(const base::Address& address) const {
+  base::SocketAddresses found;
   const auto add = [&](const std::string& host) {
-    if (HostAndPort{host}.is_wildcard()) return;
-    for (const TcpAddress& each : numeric_tcp_addresses({host, address.port})) {
-      if (each.is_local() && !is_forwarder(each.numeric()) && std::ranges::count(found, each) == 0)
+    if (base::Address{host}.is_wildcard()) return;
+    for (const base::SocketAddress& each : numeric_tcp_addresses({host, address.port})) {
+      if (base::is_this_machine(each) && !is_forwarder(each.numeric()) &&
+          std::ranges::count(found, each) == 0)
         found.push_back(each);
     }
   };
@@ -59,7 +60,7 @@ std::vector<TcpAddress> ServiceWatch::local_addresses(const HostAndPort& address
   add(address.host);
   if (!found.empty()) return found;
 
-  if (HostAndPort{own_host_}.is_loopback()) add(own_host_);
+  if (base::Address{own_host_}.is_loopback()) add(own_host_);
   for (const std::string& host : {std::string("127.0.0.1"), std::string("::1"), own_host_}) add(host);
   return found;
 }
@@ -87,13 +88,13 @@ void ServiceWatch::check_health(const HealthCheck& check, Claimant& claimant, De
 
 // A connection would reach the program as an empty request.
 bool ServiceWatch::has_listener() const {
-  const std::optional<std::vector<HostAndPort>> listeners = listening_addresses();
+  const std::optional<std::vector<base::Address>> listeners = listening_addresses();
   if (!listeners) return true;
 
-  return std::ranges::any_of(*listeners, [this](const HostAndPort& listener) {
+  return std::ranges::any_of(*listeners, [this](const base::Address& listener) {
     return std::ranges::any_of(options_.forward, [&](const ForwardRule& rule) {
       const bool is_of_other_member = listener.host.starts_with("127.") &&
-                                      HostAndPort{own_host_}.is_loopback() && listener.host != own_host_ &&
+                                      base::Address{own_host_}.is_loopback() && listener.host != own_host_ &&
                                       listener.host != "127.0.0.1" && listener.host != rule.program.host &&
                                       listener.host != rule.listen.host;
       return listener.port == rule.program.port && !is_of_other_member && !is_forwarder(listener);
@@ -104,7 +105,7 @@ bool ServiceWatch::has_listener() const {
 // A firewall's rule may lead a port into a container. The kernel completes such a local connection at once.
 bool ServiceWatch::accepts_connection(Deadline now) const {
   for (const ForwardRule& rule : options_.forward) {
-    for (const TcpAddress& address : local_addresses(rule.program)) {
+    for (const base::SocketAddress& address : local_addresses(rule.program)) {
       const OutgoingSocket probe(address, now);
       if (probe.connect_result(now) != 0) continue;
 

@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "codec/base/net/socket_address.h"
 #include "extension/programs/run/single/claimant.h"
 #include "extension/programs/run/single/health_check.h"
 #include "extension/programs/run/single/single_options.h"
@@ -24,8 +25,8 @@ class ServiceWatch {
   [[nodiscard]] Deadline next_deadline(Deadline now) const;
 
  private:
-  [[nodiscard]] bool is_forwarder(const HostAndPort& address) const;
-  [[nodiscard]] std::vector<TcpAddress> local_addresses(const HostAndPort& address) const;
+  [[nodiscard]] bool is_forwarder(const base::Address& address) const;
+  [[nodiscard]] base::SocketAddresses local_addresses(const base::Address& address) const;
   void check_health(const HealthCheck& check, Claimant& claimant, Deadline now);
   [[nodiscard]] bool has_listener() const;
   [[nodiscard]] bool accepts_connection(Deadline now) const;

@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <cstdlib>
 
+#include "codec/base/net/address.h"
 #include "codec/cluster_lock.h"
 #include "codec/options/amounts.h"
 #include "codec/options/parameters.h"
-#include "raft/net/address.h"
 
 namespace dqlite::launcher {
 namespace {
@@ -31,7 +31,7 @@ std::string suggest_forward(std::string_view typed) {
   std::vector<std::string> ports;
   while (!typed.empty()) {
     const std::string_view word = typed.substr(0, typed.find_first_of(":,;=->/ "));
-    if (parse_host_and_port(word)) ports.emplace_back(word);
+    if (base::parse_host_and_port(word)) ports.emplace_back(word);
     typed.remove_prefix(std::min(word.size() + 1, typed.size()));
   }
   if (ports.empty() || ports.size() % 2 != 0 || ports[0] == ports[1]) ports = {"8080", "8000"};
@@ -42,7 +42,7 @@ std::string suggest_forward(std::string_view typed) {
   return options;
 }
 
-bool do_addresses_overlap(const HostAndPort& one, const HostAndPort& other) {
+bool do_addresses_overlap(const base::Address& one, const base::Address& other) {
   return one.port == other.port && (one.is_wildcard() || other.is_wildcard() || one.host == other.host);
 }
 
@@ -53,13 +53,13 @@ bool takes_program_port(const ForwardRule& rule, const ForwardRule& other) {
 }
 
 // The node and the relay of --forward, or the program, would take the port from each other.
-Status check_port_of_node(const CommandLine& line, const HostAndPort& address, const std::string& invalid) {
+Status check_port_of_node(const CommandLine& line, const base::Address& address, const std::string& invalid) {
   for (const char* name : {"listen", "http"}) {
     if (!line.values.contains(name)) continue;
 
     const std::string& typed = line.values.at(name);
-    HostAndPort node = parse_host_and_port(typed).value_or(HostAndPort{});
-    if (!node.is_set() && std::string_view(name) == "listen") node = {typed, raft::net::kDefaultPort};
+    base::Address node = base::parse_host_and_port(typed).value_or(base::Address{});
+    if (!node.is_set() && std::string_view(name) == "listen") node = {typed, base::kDefaultPort};
 
     const bool is_other_host = !address.host.empty() && !node.host.empty() && address.host != node.host;
     if (node.port != address.port || is_other_host) continue;

@@ -222,7 +222,7 @@ TEST_GROUP(S3Proxy){};
 TEST(S3Proxy, a_proxy_may_lack_its_scheme_and_have_a_password) {
   const auto parsed = [](const char* text) {
     std::string credentials;
-    const Result<raft::net::Address> proxy = archive::parse_proxy(text, credentials);
+    const Result<base::Address> proxy = archive::parse_proxy(text, credentials);
     return proxy ? proxy->text() + " " + credentials : proxy.status().message();
   };
   STRCMP_EQUAL("p:3128 ", parsed("p:3128").c_str());

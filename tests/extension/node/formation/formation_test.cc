@@ -9,7 +9,7 @@ TEST_GROUP(Formation) {
   using Kind = Request::Kind;
   using State = raft::NodeState;
 
-  const raft::net::Addresses list{{"a", 1}, {"b", 1}, {"c", 1}};
+  const base::Addresses list{{"a", 1}, {"b", 1}, {"c", 1}};
   Checks checks;
   std::optional<Formation> node;
   Deadline now{};
@@ -77,7 +77,7 @@ TEST(Formation, a_listed_replica_is_not_awaited_as_a_voter) {
 }
 
 TEST(Formation, a_list_of_two_awaits_both_voters_also_after_a_restart) {
-  const raft::net::Addresses pair{{"a", 1}, {"b", 1}};
+  const base::Addresses pair{{"a", 1}, {"b", 1}};
   for (const Start& start :
        {Start{.plan = {.action = StartPlan::Action::kJoin}, .voters = 3, .target = pair},
         Start{.voters = 3, .awaited_machines = 2, .join = pair}, Start{.voters = 3, .awaited_machines = 2}}) {
