@@ -61,12 +61,12 @@ Result<void*> open_system_sqlite() {
   return library;
 }
 
-Result<void*> load_system_sqlite(const std::string& extension) {
+Status load_system_sqlite(const std::string& extension) {
   DQLITE_TRY_VALUE(void* const library, open_system_sqlite());
   std::array<char, 1024> reason{};
   if (load_extension_with(routines_of_library(library), extension.c_str(), reason.data(), reason.size()) != 0)
-    return library;
-  return Status(Code::kRefused, reason.data());
+    return Status::ok();
+  return {Code::kRefused, reason.data()};
 }
 
 std::string file_uri(const std::string& path) {

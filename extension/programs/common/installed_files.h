@@ -14,19 +14,11 @@ namespace dqlite::launcher {
 Result<std::string> find_library(const std::string& name);
 // Returns the handle of libsqlite3.so.0 or, if that is missing or too old, of a copy that was installed with this program.
 Result<void*> open_system_sqlite();
-// Opens that SQLite, loads the library `extension` into it, and returns the handle of dlopen().
-Result<void*> load_system_sqlite(const std::string& extension);
+// Opens that SQLite, and loads the library `extension` into it.
+Status load_system_sqlite(const std::string& extension);
 // Returns the URI of a file, to which `?` and parameters may be appended.
 std::string file_uri(const std::string& path);
 // Gives this process and its children the fence of a run under --single. Must precede the loading of the extension.
 void export_fence(const std::string& directory, const codec::Fence& fence);
 
 }  // namespace dqlite::launcher
-
-// Returns a function of the SQLite `library`. The extension has refused a SQLite that lacks any of those that the commands use.
-#define DQLITE_SQLITE_IN(library, name)                                                  \
-  [] {                                                                                   \
-    static const auto function =                                                         \
-        reinterpret_cast<decltype(&sqlite3_##name)>(::dlsym(library, "sqlite3_" #name)); \
-    return function;                                                                     \
-  }()

@@ -77,7 +77,7 @@ bool print_open_plan(const std::string& extension, bool has_program) {
     std::cout << "The options cannot be checked: " << base::one_line(found.message()) << "\n";
     return has_program;
   }
-  const Status loaded = load_system_sqlite(extension).status();
+  const Status loaded = load_system_sqlite(extension);
   if (loaded && planner != nullptr)
     return planner->describe(has_program,
                              [](const char* line) { std::cout << base::one_line(line) << "\n"; });

@@ -1,6 +1,5 @@
 #include "extension/programs/run/first_import.h"
 
-#include <dlfcn.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -28,11 +27,11 @@ void warn_of_import(const std::string& cause) {
 [[noreturn]] void import_in_child(pid_t parent, const std::string& database, const std::string& extension) {
   die_with_parent(parent);
 
-  const Result<void*> library = load_system_sqlite(extension);
-  if (library.is_ok()) {
-    maybe_import(*library, database);
+  const Status loaded = load_system_sqlite(extension);
+  if (loaded.is_ok()) {
+    maybe_import(database);
   } else {
-    warn_of_import(library.status().message());
+    warn_of_import(loaded.message());
   }
   std::exit(0);
 }
@@ -61,16 +60,11 @@ void note_import_done() {
   ::unsetenv("DQLITE_IMPORT");
 }
 
-void maybe_import(void* library, const std::string& database) {
+void maybe_import(const std::string& database) {
   if (!wants_import()) return;
 
-  const auto open = reinterpret_cast<int (*)(const char*, void**)>(::dlsym(library, "sqlite3_open"));
-  const std::string directory = codec::without_links(database).parent_path();
-  void* handle = nullptr;
-  const bool is_done =
-      open(":memory:", &handle) == 0 && start_directory(library, handle, directory, "import");
-  if (has_import_ended.exchange(true) || is_done) return;
-  warn_of_import(run_sql(library, handle, "SELECT dqlite_last_error()").value_or("out of memory"));
+  const Status imported = start_directory(codec::without_links(database).parent_path(), "import");
+  if (!has_import_ended.exchange(true) && !imported.is_ok()) warn_of_import(imported.message());
 }
 
 void warn_if_importing() {

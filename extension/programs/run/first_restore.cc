@@ -20,17 +20,17 @@ enum class PlanOutcome : uint8_t { kFollowed, kRefused, kUnavailable };
 
 // No database is opened, because a program may take a missing file as the sign of its first start.
 PlanOutcome follow_plan(const std::string& directory, const std::string& extension) {
-  const Result<void*> library =
+  const Status loaded =
       load_with_only(extension, {"archive", "restore", "restore_from", "join", "subdirectories", "timeout",
                                  "commit_timeout", "log", "tls", "plaintext"});
   // The program may have another SQLite, and its own open follows the plan.
-  if (!library.is_ok() || loaded_planner() == nullptr) return PlanOutcome::kUnavailable;
+  if (!loaded.is_ok() || loaded_planner() == nullptr) return PlanOutcome::kUnavailable;
 
   const FirstStep step = loaded_planner()->first_step([](const char* line) { print_problem(LOG_ERR, line); });
   if (step == FirstStep::kRunProgram) return PlanOutcome::kFollowed;
   if (step == FirstStep::kRefuse) return PlanOutcome::kRefused;
 
-  const Status restored = start_loaded(*library, directory, "restore");
+  const Status restored = start_directory(directory, "restore");
   if (!restored.is_ok()) print_problem(LOG_ERR, restored.message());
   return restored.is_ok() ? PlanOutcome::kFollowed : PlanOutcome::kRefused;
 }

@@ -1,6 +1,5 @@
 #include "extension/programs/run/node_process.h"
 
-#include <dlfcn.h>
 #include <poll.h>
 #include <sys/eventfd.h>
 #include <sys/signalfd.h>
@@ -25,6 +24,7 @@
 #include "codec/options/settings.h"
 #include "extension/programs/common/installed_files.h"
 #include "extension/programs/common/own_address.h"
+#include "extension/programs/common/sqlite_client.h"
 #include "extension/programs/run/check.h"
 #include "extension/programs/run/first_import.h"
 #include "extension/programs/run/messages.h"
@@ -66,10 +66,21 @@ int watch_ending_signals() {
 
 // A new node that joins nobody founds a cluster with its first write, and serves no client before. There is
 // no program to make that write. dqlite_found() would not ask whether another cluster misses this node.
-bool found_if_new(void* library, void* handle) {
-  const auto state = run_sql(library, handle, "SELECT value FROM dqlite_status WHERE name = 'state'");
-  if (state != "new" || codec::settings_in(environ).contains("join")) return true;
-  return run_sql(library, handle, "BEGIN IMMEDIATE; COMMIT").has_value();
+Status found_if_new(SqliteClient& connection) {
+  const Result<int64_t> is_new =
+      connection.number("SELECT value = 'new' FROM dqlite_status WHERE name = 'state'");
+  if (!is_new.is_ok() || *is_new == 0 || codec::settings_in(environ).contains("join")) return Status::ok();
+  return connection.run_script("BEGIN IMMEDIATE; COMMIT");
+}
+
+// Starts the node by opening one of its databases.
+Status open_file(SqliteClient& connection, const std::string& database, bool founds) {
+  Status opened = connection.connect(database);
+  connection.keep_open();
+  if (opened.is_ok() && founds) opened = found_if_new(connection);
+  if (opened.is_ok()) return opened;
+
+  return {Code::kRefused, connection.last_dqlite_error().value_or("cannot open " + database)};
 }
 
 // Only a node without a cluster adopts an existing database without copying it, when a program first opens it.
@@ -85,14 +96,12 @@ void notify_when_ready() {
   notify_service_manager("READY=1\nSTATUS=");
 }
 
-void open_database(void* library, const std::string& database, NodeUse use,
-                   const std::shared_ptr<BackgroundOpen>& outcome,
+void open_database(const std::string& database, NodeUse use, const std::shared_ptr<BackgroundOpen>& outcome,
                    const std::function<void(NodeProgress)>& report) {
-  maybe_import(library, database);
+  maybe_import(database);
   const bool awaits_readiness = use == NodeUse::kBesideProgram && loaded_planner() != nullptr;
   const bool was_member = awaits_readiness && loaded_planner()->is_member();
 
-  const auto open = reinterpret_cast<int (*)(const char*, void**)>(::dlsym(library, "sqlite3_open"));
   const std::filesystem::path path = codec::without_links(database);
   const bool founds = use == NodeUse::kAlone;
   // A program under --single may take a missing file as the sign of its first start. Only a launcher may create the store of --files.
@@ -100,29 +109,25 @@ void open_database(void* library, const std::string& database, NodeUse use,
   const bool may_create = use != NodeUse::kClaims && !(founds && is_store);
   const bool is_file = path.has_filename() && (may_create || awaits_adoption());
   const std::string directory = path.has_filename() ? path.parent_path().string() : database;
-  void* handle = nullptr;
-  const bool is_open = open(is_file ? database.c_str() : ":memory:", &handle) == 0;
-  if (is_open &&
-      (is_file ? !founds || found_if_new(library, handle)
-               : start_directory(library, handle, directory, founds && !awaits_adoption() ? "found" : ""))) {
-    std::cerr << "dqlite-run: the node of " + base::one_line(is_store ? directory : database) +
-                     " is running\n";
-    ::eventfd_write(outcome->done, 1);
-    if (awaits_readiness) loaded_planner()->await_readiness(was_member);
-    if (use == NodeUse::kBesideProgram) report(NodeProgress::kReady);
-    if (use == NodeUse::kAlone) notify_when_ready();
 
-    // If another process runs the node, this one is next. The signals stay blocked.
-    if (is_file) run_sql(library, handle, "SELECT dqlite_serve()");
+  SqliteClient connection;
+  const Status opened = is_file ? open_file(connection, database, founds)
+                                : start_directory(directory, founds && !awaits_adoption() ? "found" : "");
+  if (!opened.is_ok()) {
+    outcome->failure = opened.message();
+    outcome->has_failed = true;
+    ::eventfd_write(outcome->done, 1);
     return;
   }
 
-  // After a failed open, SQLite itself says only "unable to open database file".
-  if (is_open || open(":memory:", &handle) == 0)
-    outcome->failure = run_sql(library, handle, "SELECT dqlite_last_error()").value_or("");
-  if (outcome->failure.empty()) outcome->failure = "cannot open " + database;
-  outcome->has_failed = true;
+  std::cerr << "dqlite-run: the node of " + base::one_line(is_store ? directory : database) + " is running\n";
   ::eventfd_write(outcome->done, 1);
+  if (awaits_readiness) loaded_planner()->await_readiness(was_member);
+  if (use == NodeUse::kBesideProgram) report(NodeProgress::kReady);
+  if (use == NodeUse::kAlone) notify_when_ready();
+
+  // If another process runs the node, this one is next. The signals stay blocked.
+  if (is_file) (void)connection.run_script("SELECT dqlite_serve()");
 }
 
 bool has_created_files(const std::filesystem::path& database) {
@@ -146,9 +151,9 @@ Status serve(const std::string& database, const std::string& extension, NodeUse 
   if (until < 0 || open->done < 0)
     return {Code::kFull, std::string("cannot start the node: ") + std::strerror(errno)};
 
-  DQLITE_TRY_VALUE(void* const library, load_system_sqlite(extension));
+  DQLITE_TRY(load_system_sqlite(extension));
   bool watches_files = use != NodeUse::kClaims && may_program_precede_open(database);
-  std::thread(open_database, library, database, use, open, report).detach();
+  std::thread(open_database, database, use, open, report).detach();
 
   const Deadline quick_end = Clock::now() + kQuickOpenTime;
   pollfd watched[] = {{until, POLLIN, 0}, {open->done, POLLIN, 0}};

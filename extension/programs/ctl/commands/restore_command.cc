@@ -171,7 +171,8 @@ Status copy_with_progress(Backup& backup, SqlConnection& database) {
                           [&copied] { return copied == 100 ? "committing" : std::to_string(copied) + " %"; });
   // Only SQLite can read a file together with its WAL, and it then writes all pages.
   if (!backup.is_complete)
-    return database.copy_from(backup.connection, [&copied](int percent) { copied = percent; });
+    return database.copy_from(
+        backup.connection, [&copied](int percent) { copied = percent; }, check_not_stopped);
 
   Status restored =
       database.query_with_progress("SELECT dqlite_ctl_restore(?, ?)", {backup.path, backup.version}, copied)

@@ -57,11 +57,12 @@ class LocalLink : public ShellLink {
 class RemoteLink : public ShellLink {
  public:
   explicit RemoteLink(Target& target) : target_(target), members_(target.location().addresses) {
-    target_.connection().set_cancel(&is_cancelled_);
+    target_.connection().set_progress_handler(
+        [this](int64_t, int64_t) { return stop_signal() == 0 && Clock::now() < attempt_deadline_; });
   }
   ~RemoteLink() override {
     (void)call("close", "");
-    target_.connection().set_cancel(nullptr);
+    target_.connection().set_progress_handler({});
   }
   RemoteLink(const RemoteLink&) = delete;
   RemoteLink& operator=(const RemoteLink&) = delete;
@@ -114,7 +115,7 @@ class RemoteLink : public ShellLink {
     if (!is_done) (void)call("close", "");
   }
 
-  void interrupt() override {}  // the library asks `is_cancelled_`
+  void interrupt() override {}  // the library calls the progress handler
 
   [[nodiscard]] const char* idle_rule() const override {
     return "the leader rolls it back after 10 s without a statement (the node's idle=)";
@@ -167,9 +168,6 @@ class RemoteLink : public ShellLink {
   Target& target_;
   std::vector<std::string> members_;
   Deadline attempt_deadline_ = Deadline::max();
-  std::function<bool()> is_cancelled_ = [this] {
-    return stop_signal() != 0 || Clock::now() >= attempt_deadline_;
-  };
 };
 
 }  // namespace
@@ -178,7 +176,7 @@ Result<std::unique_ptr<ShellLink>> ShellLink::open(Target& target) {
   if (target.location().is_local()) {
     // A connection on the leader has the same settings.
     DQLITE_TRY(target.connection().query("PRAGMA foreign_keys = ON"));
-    target.connection().set_interruptible_busy_timeout(target.wait_ms());
+    target.connection().set_busy_timeout(target.wait_ms(), check_not_stopped);
     return std::unique_ptr<ShellLink>(std::make_unique<LocalLink>(target.connection()));
   }
 

@@ -72,7 +72,7 @@ Status load_extension_for_files(const FilesTask& task, const codec::Fence& fence
   ::setenv(extension::kClaimVariable, "1", 1);
   if (fence.is_set()) export_fence(task.directory, fence);
   silence_node_warnings();
-  return load_system_sqlite(task.extension).status();
+  return load_system_sqlite(task.extension);
 }
 
 Result<std::unique_ptr<Session>> Session::open(const FilesTask& task) {

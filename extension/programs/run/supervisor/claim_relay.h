@@ -10,6 +10,7 @@
 #include "codec/bytes.h"
 #include "codec/cluster_lock.h"
 #include "codec/file_store.h"
+#include "extension/programs/common/sqlite_client.h"
 
 namespace dqlite::launcher {
 
@@ -42,8 +43,7 @@ class ClaimRelay {
 
   const std::string directory_;
   const std::string name_;  // of the database; empty if a directory is selected
-  void* library_ = nullptr;
-  void* handle_ = nullptr;
+  SqliteClient memory_;
 };
 
 }  // namespace dqlite::launcher
