@@ -1,8 +1,5 @@
 // The requests and replies about the locks of `dqlite-run --single` (raft/locks/README.md). They travel from a launcher through
 // its node to the leader. `fields` gives the order of the bytes (codec/fields.h). Plain data.
-//
-// The *details* are fields at the end of a message that versions up to 0.20 would refuse. A request has them only if its receiver
-// knows them, and a reply only if its request had them. The *report* follows them in the same way, from version 0.28 on.
 #pragma once
 
 #include <algorithm>
@@ -22,7 +19,7 @@ inline constexpr const char* kLockNameRule = "a name has 1 to 64 letters, digits
 
 // A launcher repeats its claim this often. If it were longer, a successor would start later.
 inline constexpr std::chrono::milliseconds kClaimInterval{200};
-// Replaces that interval while the program runs undisturbed, to save wake-ups. Older leaders forget a waiter after a second.
+// Replaces that interval while the program runs undisturbed, to save wake-ups.
 inline constexpr std::chrono::milliseconds kIdleClaimInterval{500};
 inline constexpr uint32_t kMinTakeoverMs = 1000;
 inline constexpr uint32_t kMaxTakeoverMs = 3600 * 1000;
@@ -47,18 +44,6 @@ inline std::chrono::milliseconds time_to_kill(uint32_t takeover_ms) {
   return std::chrono::milliseconds(takeover_ms / 10 * 9);
 }
 
-// True if the details of `message` come next. A reader sets `has_details` if bytes are left.
-bool details_follow(auto& message, auto& each) {
-  if constexpr (requires { each.remaining(); }) message.has_details = each.remaining() != 0;
-  return message.has_details;
-}
-
-// The same for the report. Must be called after the details.
-bool report_follows(auto& message, auto& each) {
-  if constexpr (requires { each.remaining(); }) message.has_report = each.remaining() != 0;
-  return message.has_report;
-}
-
 // What a launcher says about its program and its files.
 struct RunReport {
   enum class Service : uint8_t {
@@ -68,7 +53,8 @@ struct RunReport {
     kFailing,
   };
 
-  bool is_known = false;  // false if the launcher, its node or the leader is older than 0.28
+  bool is_known =
+      true;  // always true, because version 0.30.0 would otherwise take the launcher for an old one
   Service service = Service::kUnknown;
   bool has_health_check = false;
   uint32_t failed_runs = 0;  // how many runs in a row, on any machine, have ended because they did not serve
@@ -113,27 +99,22 @@ struct LockRequest {
   uint64_t member = 0;
   uint64_t weight = 0;
 
-  bool has_details = false;
   bool is_stopping = false;       // true in a renewal after the program was asked to stop
   bool has_finished = false;      // true in a release after the program has exited by itself, with status 0
   std::string forward_problem{};  // why the launcher cannot pass connections on; may be empty
   bool comes_last = false;        // in a release; see LastRun
-  bool obeys_force = false;       // true if the launcher knows LockView::is_forced
+  bool obeys_force = true;        // always true, because a leader of version 0.30.0 would otherwise not force
   bool is_forced = false;         // true in a switchover that kills the program
   LastRun last_run{};             // set by the node
 
-  bool has_report = false;
   RunReport report{};
   std::vector<uint64_t> returned{};  // in a release; see LockView
 
   static void fields(auto& m, auto& each) {
     each(m.action, m.name, m.fence, m.successor, m.takeover_ms, m.waited_ms, m.unix_time_ms, m.forward,
          m.is_ready, m.member, m.weight);
-    if (details_follow(m, each)) {
-      each(m.is_stopping, m.has_finished, m.forward_problem, m.comes_last, m.obeys_force, m.is_forced,
-           m.last_run);
-      if (report_follows(m, each)) each(m.report, m.returned);
-    }
+    each(m.is_stopping, m.has_finished, m.forward_problem, m.comes_last, m.obeys_force, m.is_forced,
+         m.last_run, m.report, m.returned);
 
     each.require(m.action >= Action::kList && m.action <= Action::kSwitchover);
     each.require(m.action == Action::kList || is_lock_name(m.name));
@@ -142,7 +123,8 @@ struct LockRequest {
   }
 };
 
-// One lock as the leader sees it.
+// One lock as the leader sees it. Its fields are encoded in three groups, because a reply with several locks has one group of all
+// locks before the next group.
 struct LockView {
   struct Waiter {
     uint64_t member = 0;
@@ -173,10 +155,11 @@ struct LockView {
   // The connections that exiting launchers have lately reset without passing them on (extension/programs/run/single/relay_connection.h).
   // The list is sorted.
   std::vector<uint64_t> returned{};
-  bool knows_returned = false;  // true if the leader and all waiting launchers know that list
+  bool knows_returned =
+      true;  // always true, because launchers of version 0.30.0 would otherwise send urgent data
 
   [[nodiscard]] bool is_failing() const { return report.service == RunReport::Service::kFailing; }
-  // True if the holder has been asked to stop its program. An older launcher does not report `is_stopping`.
+  // True if the holder has been asked to stop its program, even if it has not reported that yet.
   [[nodiscard]] bool is_program_stopping() const { return is_stopping || is_switching; }
   [[nodiscard]] size_t ready_waiters() const {
     return static_cast<size_t>(std::ranges::count(waiters, true, &Waiter::is_ready));
@@ -202,19 +185,14 @@ struct LockAnswer {
   bool is_ready = false;  // as in the request
   uint64_t applied_index = 0;
   std::string own_address{};
-
-  bool has_details = false;
   // The numeric address at which this node is connected to the holder's node, or else `lock.address`.
   std::string holder_endpoint{};
-  bool has_report = false;
 
   static void fields(auto& m, auto& each) {
     each(m.status, m.lock, m.is_ready, m.applied_index, m.own_address);
-    if (!details_follow(m, each)) return;
-
     LockView::details(m.lock, each);
     each(m.holder_endpoint);
-    if (report_follows(m, each)) LockView::report_fields(m.lock, each);
+    LockView::report_fields(m.lock, each);
   }
 };
 

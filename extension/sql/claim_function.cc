@@ -20,17 +20,6 @@ std::string bytes_of_value(sqlite3_value* value) {
   return bytes == nullptr ? "" : std::string(bytes, static_cast<size_t>(sqlite3_value_bytes(value)));
 }
 
-// Returns the request as an older host reads it. A malformed request stays unchanged.
-std::string without_report(const std::string& encoded, bool keeps_details) {
-  codec::LockRequest request;
-  if (!read_fields(Bytes(encoded.begin(), encoded.end()), request)) return encoded;
-
-  request.has_details &= keeps_details;
-  request.has_report = false;
-  const Bytes bytes = write_fields(request);
-  return {bytes.begin(), bytes.end()};
-}
-
 Result<SqlRows> run_in_directory(sqlite3_value* value, const AdminCommand& command, const CommandCall& call) {
   const std::string directory = bytes_of_value(value);
   const std::shared_ptr<vfs::NodeAccess> node = node_registry().find(directory);
@@ -42,8 +31,7 @@ Result<SqlRows> run_claim(int count, sqlite3_value** values) {
   const std::string request = bytes_of_value(values[3]);
   const int64_t readiness = count > 4 ? sqlite3_value_int64(values[4]) : 0;
   return run_in_directory(values[0], kClaimCommand,
-                          {.arguments = {without_report(request, false), bytes_of_value(values[1]),
-                                         without_report(request, true), readiness, request},
+                          {.arguments = {nullptr, bytes_of_value(values[1]), nullptr, readiness, request},
                            .timeout_ms = sqlite3_value_int(values[2])});
 }
 

@@ -135,7 +135,6 @@ Status LockArbiter::claim(const codec::LockRequest& request, Deadline now) {
     lock.tenure.forward_problem = request.forward_problem;
     lock.tenure.report = request.report;
     lock.tenure.is_stopping = request.is_stopping;
-    lock.tenure.obeys_force = request.obeys_force;
     return Status::ok();
   }
   if (has_started) return Status::ok();  // the reply shows that the lock is lost
@@ -298,15 +297,13 @@ std::vector<codec::LockView> LockArbiter::views(const Configuration& configurati
       view.report = lock.tenure.report;
       view.is_stopping = lock.tenure.is_stopping;
       view.is_switching = lock.tenure.is_switching;
-      view.is_forced = lock.tenure.is_forced && lock.tenure.obeys_force;
+      view.is_forced = lock.tenure.is_forced;
       view.successor = lock.successor;
     }
 
     for (const auto& [connection, forgotten_at] : lock.returned) view.returned.push_back(connection);
-    view.knows_returned = true;
     for (const Waiter* waiter : queue_of(lock)) {
       const codec::LockRequest& request = waiter->request;
-      view.knows_returned &= request.report.is_known;
       view.waiters.push_back({request.member, address_in(configuration, request.member), request.is_ready});
       if (view.forward_problem.empty()) view.forward_problem = request.forward_problem;
     }

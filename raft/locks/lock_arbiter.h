@@ -81,7 +81,6 @@ class LockArbiter {
     bool is_stopping = false;
     bool is_switching = false;
     bool is_forced = false;
-    bool obeys_force = false;
     bool is_released = false;
   };
   struct Lock {

@@ -54,8 +54,6 @@ void LockClient::send(uint64_t id) {
   const NodeId leader = core_.leader();
   if (leader == 0 || (call.asked == leader && call.asked_in == core_.term())) return;
 
-  call.request.has_details = handshake_.features_of(leader).knows_leaving;
-  call.request.has_report = handshake_.features_of(leader).takes_run_reports;
   if (leader != core_.self() && !network_.send_lock_call(leader, {id, call.request})) return;
 
   call.asked = leader;

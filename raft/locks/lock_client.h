@@ -13,7 +13,6 @@
 #include "raft/core/core.h"
 #include "raft/loop/completion.h"
 #include "raft/loop/event_loop.h"
-#include "raft/membership/handshake_policy.h"
 #include "raft/net/network.h"
 #include "raft/node.h"
 
@@ -27,14 +26,9 @@ class LockClient {
   using AskHere = std::function<void(const net::LockCall&)>;
 
   // `first_id` must differ from the IDs of this member's earlier processes; a random number will do.
-  LockClient(const Core& core, net::Network& network, const EventLoop& loop, const HandshakePolicy& handshake,
-             AskHere ask_here, uint64_t first_id)
-      : core_(core),
-        network_(network),
-        loop_(loop),
-        handshake_(handshake),
-        ask_here_(std::move(ask_here)),
-        next_id_(first_id) {}
+  LockClient(const Core& core, net::Network& network, const EventLoop& loop, AskHere ask_here,
+             uint64_t first_id)
+      : core_(core), network_(network), loop_(loop), ask_here_(std::move(ask_here)), next_id_(first_id) {}
 
   void begin(codec::LockRequest request, Deadline deadline, LocksCompletion completion);
   void handle_reply(const net::LockReply& reply);
@@ -61,7 +55,7 @@ class LockClient {
   struct LocalRun {
     codec::Fence fence;
     Deadline until;
-    bool is_stopping = false;  // an older leader does not report it
+    bool is_stopping = false;  // for a status without the leader's view
   };
 
   void send(uint64_t id);
@@ -71,7 +65,6 @@ class LockClient {
   const Core& core_;
   net::Network& network_;
   const EventLoop& loop_;
-  const HandshakePolicy& handshake_;
   const AskHere ask_here_;
   uint64_t next_id_;
   std::map<uint64_t, Call> calls_;

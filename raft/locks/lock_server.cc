@@ -32,7 +32,7 @@ void LockServer::handle(net::ConnectionId from, const net::LockCall& call) {
   advance();
 
   const uint64_t ticket = next_ticket_++;
-  pending_[ticket] = {from, call.id, call.request.has_details, call.request.has_report};
+  pending_[ticket] = {from, call.id};
   confirm_([this, ticket](const Status& confirmed) {
     const auto found = pending_.find(ticket);
     if (found != pending_.end()) found->second.is_confirmed = confirmed.is_ok();
@@ -67,8 +67,7 @@ bool LockServer::answer_confirmed() {
     return each.second.is_confirmed;
   });
   for (const Pending& pending : confirmed)
-    answer(pending.from, {pending.id, Status::ok(), arbiter_->views(core_.configuration(), loop_.now()),
-                          pending.wants_details, pending.wants_report});
+    answer(pending.from, {pending.id, Status::ok(), arbiter_->views(core_.configuration(), loop_.now())});
   return false;
 }
 

@@ -44,8 +44,6 @@ class LockServer {
   struct Pending {
     net::ConnectionId from = 0;
     uint64_t id = 0;
-    bool wants_details = false;
-    bool wants_report = false;
     bool is_confirmed = false;
   };
 

@@ -345,13 +345,9 @@ struct LockReply {
   uint64_t id = 0;
   Status status;
   std::vector<codec::LockView> locks{};
-  bool has_details = false;  // for these two, see codec/cluster_lock.h
-  bool has_report = false;
   static void fields(auto& m, auto& each) {
     each(m.id, StatusCode(m.status), m.locks, StatusText(m.status));
-    if (!codec::details_follow(m, each)) return;
     for (auto& lock : m.locks) codec::LockView::details(lock, each);
-    if (!codec::report_follows(m, each)) return;
     for (auto& lock : m.locks) codec::LockView::report_fields(lock, each);
   }
 };

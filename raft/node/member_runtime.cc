@@ -96,7 +96,7 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
           [this](const net::LockReply& reply) { lock_client_.handle_reply(reply); },
           [this](NodeId id) { return services_.handshake.placement_of(id).value_or(Placement{}).weight; }),
       lock_client_(
-          core_, services.network, services.loop, services.handshake,
+          core_, services.network, services.loop,
           [this](const net::LockCall& call) { lock_server_.handle(0, call); }, identity.boot_nonce),
       space_(files.log, services.writer, services.options),
       peer_records_(

@@ -99,8 +99,7 @@ TEST(ClaimantHealth, each_failed_run_doubles_the_timeout_until_one_is_stable) {
 TEST(ClaimantHealth, a_waiter_continues_the_count_of_the_holder) {
   claim({kLimits, false});
   codec::LockAnswer other{.lock = {"app", {10, 8}}, .is_ready = true};
-  other.lock.report = {
-      .is_known = true, .service = Service::kFailing, .has_health_check = true, .failed_runs = 2};
+  other.lock.report = {.service = Service::kFailing, .has_health_check = true, .failed_runs = 2};
   exchange(other);
 
   second++;

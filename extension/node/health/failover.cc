@@ -42,7 +42,7 @@ std::string quorum_obstacle(const raft::NodeStatus& status, raft::NodeId lost) {
   return "the database would have no majority, because " + causes;
 }
 
-std::string program_obstacle(const raft::LockStatus& lock, bool may_have_files) {
+std::string program_obstacle(const raft::LockStatus& lock) {
   const codec::LockView& view = lock.view;
   const std::string name = "the lock '" + view.name + "'";
   if (!lock.is_from_leader) return "the leader has not said who waits for " + name;
@@ -62,9 +62,6 @@ std::string program_obstacle(const raft::LockStatus& lock, bool may_have_files) 
     return "the launcher on " + successor->address + " waits for " + name +
            ", but its node or its files are not ready";
 
-  if (may_have_files && view.is_running && !view.report.is_known)
-    return "the state of the files of " + name +
-           " is unknown, because its holder or the leader is older than 0.28";
   return view.forward_problem.empty() ? "" : "a launcher of " + name + " " + view.forward_problem;
 }
 
@@ -81,9 +78,7 @@ std::string failover_obstacle(const HealthFacts& facts) {
   for (const raft::LockStatus& lock : status.locks) {
     const raft::NodeId active = lock.view.fence.is_set() ? lock.view.member : status.leader;
     if (std::string obstacle = quorum_obstacle(status, active); !obstacle.empty()) return obstacle;
-    if (std::string obstacle = program_obstacle(lock, status.feature_level >= raft::kFeatureLevelFiles);
-        !obstacle.empty())
-      return obstacle;
+    if (std::string obstacle = program_obstacle(lock); !obstacle.empty()) return obstacle;
   }
   return "";
 }

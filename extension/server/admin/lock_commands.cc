@@ -70,7 +70,7 @@ raft::Index catch_up_with_grant(LocalNode& node, const LockView& lock, const std
   return Clock::now() < deadline ? node.consensus().status().applied_index : 0;
 }
 
-// Ends the leader's waits at a first start and after a restart (raft/locks/lock_arbiter.h), in terms that older leaders know.
+// Ends the leader's waits at a first start and after a restart (raft/locks/lock_arbiter.h).
 void await_no_other_member(LockRequest& claim, raft::NodeId self) {
   claim.successor = self;
   claim.last_run.is_witnessed = true;
@@ -127,14 +127,12 @@ Status ask_for_launcher(LocalNode& node, LockRequest request, const std::string&
 }
 
 Result<SqlRows> answer_launcher(LocalNode& node, const CommandCall& call) {
-  // Each version of the launcher's library has appended a longer form of the request.
-  const size_t count = call.arguments.size();
-  const std::string encoded = text_at(call.arguments, count > 4 ? 4 : count > 2 ? 2 : 0);
+  const std::string encoded = text_at(call.arguments, 4);
   LockRequest request;
   if (!read_fields(Bytes(encoded.begin(), encoded.end()), request))
     return Status(Code::kInvalid, "malformed lock request: dqlite-run and the node have different versions");
 
-  codec::LockAnswer answer{.has_details = request.has_details, .has_report = request.has_report};
+  codec::LockAnswer answer;
   const auto* readiness = value_at<int64_t>(call.arguments, 3);
   const auto files = static_cast<codec::FilesReadiness>(readiness != nullptr ? *readiness : 0);
   const Status asked =
@@ -269,12 +267,6 @@ Result<LockView> await_successor(LocalNode& node, const LockRequest& order, cons
     DQLITE_TRY_VALUE(const std::vector<LockView> locks, node.consensus().ask_locks(order, call.deadline()));
     const LockView lock = codec::lock_named(locks, order.name);
     if (lock.fence != order.fence && lock.is_running) return lock;
-    if (order.is_forced && lock.is_running && !lock.is_forced) {
-      return Status(
-          Code::kRefused,
-          "cannot force the switchover: the leader or the holder runs a version before 0.21, so the program gets only SIGTERM; if it does not exit, kill it on " +
-              lock.address);
-    }
 
     if (call.is_cancelled()) return interrupted();
     if (!backoff.pause(deadline)) return switchover_timed_out(order, lock);

@@ -6,8 +6,8 @@
 
 namespace dqlite::extension {
 
-// Takes an encoded codec::LockRequest of a launcher without its details, the name of its database, which may be empty, and the
-// whole request, which versions up to 0.20 neither send nor read. A codec::FilesReadiness may follow.
+// Takes five arguments: NULL, the name of the launcher's database or an empty text, NULL, a codec::FilesReadiness, and an encoded
+// codec::LockRequest. Guests and hosts of version 0.30.0 use these positions.
 // Returns an encoded codec::LockAnswer.
 extern const AdminCommand kClaimCommand;
 // Fails with kNotCommitted if this node knows that the fence of the call is out of date.

@@ -30,6 +30,7 @@ class NodeForFilesTest(ScratchTest):
     def request(self, action, claim, readiness):
         """Sends a request of a launcher on n1, and returns the epochs of the held locks."""
         encoded = struct.pack("<BI7sQQQIQQI?QQ", action, 7, b"default", 0, claim, 0, 600_000, 0, 0, 0, False, 0, 0)
+        encoded += bytes(46)  # the remaining fields are zero or empty
         node = self.cluster.nodes["n1"]
         answer, = node.sql("SELECT dqlite_run_claim(?, 'app.db', 60000, ?, ?)", str(self.directory / "n1"), encoded, readiness)
         self.assertNotIn(b"malformed", answer)

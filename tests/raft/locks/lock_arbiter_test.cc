@@ -408,14 +408,9 @@ TEST(LockArbiter, view_has_the_forward_problem_of_the_holder_or_else_of_a_waiter
   STRCMP_EQUAL("waiter", view().forward_problem.c_str());
 }
 
-TEST(LockArbiter, returned_connections_are_listed_briefly_and_only_newer_waiters_know_the_list) {
+TEST(LockArbiter, returned_connections_are_listed_briefly) {
   Request release = release_of(start_on(1));
-  Request waiter = claim_of(2);
-  accept(waiter);
-  CHECK_FALSE(view().knows_returned);
-  waiter.report.is_known = true;
-  accept(waiter);
-  CHECK(view().knows_returned);
+  accept(claim_of(2));
 
   release.returned = {7, 8};
   accept(release);
@@ -441,8 +436,8 @@ TEST(LockArbiter, switchover_prefers_the_successor_after_the_release) {
   CHECK_FALSE(view().is_switching);
 }
 
-TEST(LockArbiter, force_keeps_the_successor_and_needs_a_launcher_that_obeys) {
-  Request holder = start_on(1);
+TEST(LockArbiter, force_keeps_the_successor) {
+  const Request holder = start_on(1);
   accept(claim_of(3));
   CHECK(switch_over(holder, 3).is_ok());
   accept({.action = Request::Action::kSwitchover,
@@ -450,10 +445,6 @@ TEST(LockArbiter, force_keeps_the_successor_and_needs_a_launcher_that_obeys) {
           .fence = holder.fence,
           .member = 1,
           .is_forced = true});
-  CHECK_FALSE(view().is_forced);
-
-  holder.obeys_force = true;
-  accept(holder);
   CHECK(view().is_forced);
   LONGS_EQUAL(3, view().successor);
 }

@@ -120,10 +120,7 @@ std::optional<codec::LockRequest> Claimant::take_request(Deadline now) {
   request.action =
       is_release_open_ ? codec::LockRequest::Action::kRelease : codec::LockRequest::Action::kClaim;
   request.waited_ms = static_cast<uint64_t>((now - waits_since_) / std::chrono::milliseconds(1));
-  request.has_details = true;
-  request.has_report = true;
   request.report = service_.report();
-  request.obeys_force = true;
   request.is_stopping = now < stopping_until_;
   request.has_finished = is_release_open_ && has_finished_;
   request.comes_last = is_release_open_ && comes_last_;

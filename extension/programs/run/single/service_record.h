@@ -57,7 +57,7 @@ class ServiceRecord {
 
   std::optional<HealthLimits> health_;
   bool has_ports_ = false;
-  codec::RunReport report_{.is_known = true};
+  codec::RunReport report_;
   bool must_replace_ = false;
 
   std::optional<Deadline> judged_at_;  // set during a run
