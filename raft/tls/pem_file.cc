@@ -26,77 +26,79 @@
 namespace dqlite::raft::tls {
 namespace {
 
+// One block as PEM_read_bio_ex() returns it.
 struct PemBlock {
-  std::string_view label;  // such as "CERTIFICATE"
-  std::string_view body;   // base64 with white space; an encrypted key has headers before it
+  ~PemBlock() {
+    OPENSSL_secure_free(label);
+    OPENSSL_secure_free(headers);
+    OPENSSL_secure_clear_free(der, static_cast<size_t>(der_size));
+  }
+
+  char* label = nullptr;    // such as "CERTIFICATE"
+  char* headers = nullptr;  // empty, except in the old form of an encrypted key
+  uint8_t* der = nullptr;
+  long der_size = 0;
 };
 
-constexpr std::string_view kPemBegin = "-----BEGIN ";
-constexpr std::string_view kPemEnd = "-----END ";
+constexpr std::string_view kPemBegin = "-----BEGIN";
+constexpr std::string_view kPemEnd = "-----END";
 constexpr std::string_view kPemDashes = "-----";
+constexpr std::string_view kPemByteOrderMark = "\xEF\xBB\xBF";
 
 Status damaged_pem(const std::string& path) {
   return {Code::kInvalid, path + " is truncated or corrupt; copy it again"};
 }
 
-// Leaves ASCII with "\n" as the only line end. Byte order marks and the zeros of UTF-16 are dropped.
-std::string_view normalize_pem(Bytes& text) {
-  size_t size = 0;
-  for (const uint8_t byte : text) {
-    if (byte == 0 || byte >= 0x80) continue;
-    const bool is_escape = (byte == 'n' || byte == 'r') && size > 0 && text[size - 1] == '\\';
-    if (is_escape) size--;
-    text[size++] = is_escape || byte == '\r' ? uint8_t{'\n'} : byte;
-  }
-  return {reinterpret_cast<const char*>(text.data()), size};
+// Returns why OpenSSL would not recognize the BEGIN or END marker at `position` in `line`, with the remedy, or else null.
+const char* marker_problem(std::string_view line, size_t position) {
+  const std::string_view before = line.substr(0, position);
+  const size_t closing = line.find(kPemDashes, position + kPemDashes.size());
+  const bool has_text_after = closing != std::string_view::npos && closing + kPemDashes.size() < line.size();
+  if (before.empty() && !has_text_after) return nullptr;
+
+  if (line.find("\\n") != std::string_view::npos)
+    return "its line ends are escaped as \\n; write real line ends";
+  if (line.find_first_of("\"'") != std::string_view::npos) return "it is in quotes; remove them";
+  if (!has_text_after && before.find_first_not_of(" \t") == std::string_view::npos)
+    return "it is indented; remove the blanks at the beginning of its lines";
+  return "other text is on the line of -----BEGIN or -----END; give each of them a line of its own";
 }
 
-std::string_view without_indentation(std::string_view text) {
-  return text.substr(std::min(text.find_first_not_of(" \t\"'"), text.size()));
-}
+// Returns the number of blocks that are not commented out. OpenSSL silently skips a block whose BEGIN line it does not recognize,
+// and a key or an authority would then be missing. So such a line is an error here.
+Result<size_t> count_pem_blocks(const std::string& path, std::string_view text) {
+  if (text.find('\0') != std::string_view::npos)
+    return Status(Code::kInvalid, path + " is binary or UTF-16; save it as PEM text in UTF-8");
 
-// Takes the block at the beginning of `text` out of it.
-Result<PemBlock> take_pem_block(const std::string& path, std::string_view& text) {
-  text.remove_prefix(kPemBegin.size());
-  const size_t label_size = text.find(kPemDashes);
-  if (label_size == std::string_view::npos) return damaged_pem(path);
-  const std::string_view label = text.substr(0, label_size);
-  text.remove_prefix(label_size + kPemDashes.size());
-  const std::string end = std::string(kPemEnd).append(label).append(kPemDashes);
-  const size_t body_size = text.find(kPemDashes);
-  if (body_size == std::string_view::npos || !text.substr(body_size).starts_with(end))
-    return damaged_pem(path);
-  const PemBlock block{label, text.substr(0, body_size)};
-  text.remove_prefix(body_size + end.size());
-  return block;
-}
+  size_t begins = 0;
+  size_t ends = 0;
+  for (size_t number = 1; !text.empty(); number++) {
+    if (text.starts_with(kPemByteOrderMark)) text.remove_prefix(kPemByteOrderMark.size());
+    // A file that is still being written may end within the first marker of a block.
+    if (!text.empty() && kPemBegin.starts_with(text)) return damaged_pem(path);
 
-// Splits the text of a PEM file into its blocks (RFC 7468).
-//
-// Accepts the forms in which editors, YAML and environment variables leave such a text: indented, in quotes,
-// with any line ends, on one line, with "\n" written out, in UTF-16, and with files joined without a line end.
-// A block that is commented out is ignored. Any other block that cannot be read is an error.
-//
-// Rewrites `text` in place, so that no copy of a key is made. The blocks point into it. `path` is for errors.
-Result<std::vector<PemBlock>> split_pem(const std::string& path, Bytes& text) {
-  std::vector<PemBlock> blocks;
-  std::string_view rest = normalize_pem(text);
-  while (!(rest = without_indentation(rest)).empty()) {
-    if (rest.starts_with(kPemBegin)) {
-      DQLITE_TRY_VALUE(const PemBlock block, take_pem_block(path, rest));
-      blocks.push_back(block);
-      continue;
+    std::string_view line = text.substr(0, text.find('\n'));
+    text.remove_prefix(std::min(line.size() + 1, text.size()));
+    line = line.substr(0, line.find_last_not_of(" \t\r") + 1);
+
+    const size_t marker = std::min(line.find(kPemBegin), line.find(kPemEnd));
+    if (marker == std::string_view::npos) continue;
+    if (line.find('\r') != std::string_view::npos)
+      return Status(Code::kInvalid, path + " has lines that end with CR alone; save it with LF or CRLF");
+
+    const std::string_view unindented = line.substr(line.find_first_not_of(" \t"));
+    if (unindented.starts_with('#') || unindented.starts_with(';') || unindented.starts_with("//")) continue;
+    if (const char* problem = marker_problem(line, marker)) {
+      return Status(Code::kInvalid, "cannot read the PEM block at line " + std::to_string(number) + " of " +
+                                        path + ": " + problem);
     }
-    if (kPemBegin.starts_with(rest) || rest.starts_with(kPemEnd)) return damaged_pem(path);
-    const std::string_view line = rest.substr(0, rest.find('\n'));
-    const bool is_comment = line.starts_with('#') || line.starts_with(';') || line.starts_with("//");
-    if (!is_comment && line.find(kPemBegin) != std::string_view::npos) {
-      return Status(Code::kInvalid, "cannot read a PEM block in " + path +
-                                        ": other text precedes -----BEGIN on its line; remove that text");
-    }
-    rest.remove_prefix(std::min(line.size() + 1, rest.size()));
+
+    if (line.starts_with(kPemBegin)) begins++;
+    if (line.starts_with(kPemEnd)) ends++;
   }
-  return blocks;
+
+  if (begins != ends) return damaged_pem(path);
+  return begins;
 }
 
 constexpr off_t kLongestFile = 1 << 20;
@@ -152,24 +154,7 @@ Status read_variable(FileText& text) {
   return Status::ok();
 }
 
-// Returns false if the body is no base64.
-bool decode_base64(std::string_view body, FileText& decoded) {
-  FileText digits;
-  digits.bytes.reserve(body.size());
-  for (const char c : body) {
-    if (c != ' ' && c != '\t' && c != '\n') digits.bytes.push_back(static_cast<uint8_t>(c));
-  }
-  if (digits.bytes.empty()) return false;
-  decoded.bytes.resize(digits.bytes.size());
-  const int size =
-      EVP_DecodeBlock(decoded.bytes.data(), digits.bytes.data(), static_cast<int>(digits.bytes.size()));
-  const auto padding = std::count(digits.bytes.begin(), digits.bytes.end(), '=');
-  if (size <= padding) return false;
-  decoded.bytes.resize(static_cast<size_t>(size - padding));
-  return true;
-}
-
-// Decodes the block itself, since OpenSSL's readers ask for a pass phrase on the application's terminal.
+// Decodes the DER itself, because OpenSSL's readers of keys ask for a passphrase on the application's terminal.
 Status add_block(const std::string& path, const PemBlock& block, PemFile& file) {
   const std::string_view label = block.label;
   if (label == PEM_STRING_PKCS7 || label == PEM_STRING_X509_TRUSTED) {
@@ -180,14 +165,12 @@ Status add_block(const std::string& path, const PemBlock& block, PemFile& file) 
   const bool is_certificate = label == PEM_STRING_X509 || label == PEM_STRING_X509_OLD;
   const bool is_key = label.ends_with(PEM_STRING_PKCS8INF) && !label.starts_with("OPENSSH");
   if (!is_certificate && !is_key) return Status::ok();
-  if (label == PEM_STRING_PKCS8 || block.body.find(",ENCRYPTED") != std::string_view::npos) {
+  if (label == PEM_STRING_PKCS8 || std::strstr(block.headers, ",ENCRYPTED") != nullptr) {
     return {Code::kInvalid,
             "the key in " + path + " is protected by a passphrase; remove the passphrase with openssl pkey"};
   }
-  FileText der;
-  if (!decode_base64(block.body, der)) return damaged_pem(path);
-  const uint8_t* data = der.bytes.data();
-  const auto size = static_cast<long>(der.bytes.size());
+  const uint8_t* data = block.der;
+  const long size = block.der_size;
   const bool is_read = is_certificate
                            ? file.certificates.emplace_back(d2i_X509(nullptr, &data, size)) != nullptr
                            : file.keys.emplace_back(d2i_AutoPrivateKey(nullptr, &data, size)) != nullptr;
@@ -228,11 +211,24 @@ Status cannot_write(const std::string& path, int error) {
 
 }  // namespace
 
-Result<PemFile> parse_pem(const std::string& path, Bytes& text) {
-  DQLITE_TRY_VALUE(const std::vector<PemBlock> blocks, split_pem(path, text));
+Result<PemFile> parse_pem(const std::string& path, ByteView bytes) {
+  const std::string_view text(reinterpret_cast<const char*>(bytes.data()), bytes.size());
+  DQLITE_TRY_VALUE(const size_t count, count_pem_blocks(path, text));
   PemFile file;
+  if (count == 0) return file;
+
   const OpenSslScope scope;
-  for (const PemBlock& block : blocks) DQLITE_TRY(add_block(path, block, file));
+  const Owned<BIO> source(BIO_new_mem_buf(text.data(), static_cast<int>(text.size())));
+  if (source == nullptr) return openssl_failure("read " + path);
+
+  // The first flag wipes OpenSSL's copies of a key. The second one allows blanks at the end of a line.
+  constexpr unsigned kFlags = PEM_FLAG_SECURE | PEM_FLAG_EAY_COMPATIBLE;
+  for (size_t index = 0; index < count; index++) {
+    PemBlock block;
+    if (PEM_read_bio_ex(source.get(), &block.label, &block.headers, &block.der, &block.der_size, kFlags) != 1)
+      return damaged_pem(path);
+    DQLITE_TRY(add_block(path, block, file));
+  }
   return file;
 }
 

@@ -19,8 +19,8 @@ struct PemFile {
   std::vector<Certificate> certificates;
 };
 
-// Overwrites `text`. `path` is for errors.
-Result<PemFile> parse_pem(const std::string& path, Bytes& text);
+// Accepts CRLF and a byte-order mark of UTF-8. A block that cannot be read is an error, unless it is commented out. `path` is for errors.
+Result<PemFile> parse_pem(const std::string& path, ByteView bytes);
 // kNotFound: there is no such file. `advice` ends that message.
 Result<PemFile> read_pem_file(const std::string& path, const std::string& advice);
 // Writes a new file that only its owner may read, durably. Returns kBusy if the name is taken.

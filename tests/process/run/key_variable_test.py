@@ -36,7 +36,7 @@ class KeyVariableTest(LaunchingTest):
         (self.directory / "file.key").write_text(pem)
         expected = self.query_node("sqlite3", "app.db", STATUS, key="file.key").stdout
         self.assertRegex(expected, r"^on\n\S+\n$")
-        for form in (self.key, f' "{self.key}"\r\n', pem, pem.replace("\n", "\\n"), f"{self.key}, {self.other_key}"):
+        for form in (self.key, f' "{self.key}"\r\n', pem, f"{self.key}, {self.other_key}"):
             self.assertEqual(expected, self.query_node("sqlite3", "app.db", STATUS, key=form).stdout, form)
 
     def test_clients_need_the_key_and_no_file_or_status_has_it(self):
@@ -50,7 +50,8 @@ class KeyVariableTest(LaunchingTest):
 
     def test_the_node_never_starts_without_its_key(self):
         self.query_node("sqlite3", "app.db", "CREATE TABLE t(x)", key=self.key)
-        for key, cause in (("", "DQLITE_TLS, which has none"), (self.key[:-5], "$DQLITE_TLS is truncated"), (self.key[1:], "contains no Ed25519 key")):
+        for key, cause in (("", "DQLITE_TLS, which has none"), (self.key[:-5], "$DQLITE_TLS is truncated"), (self.key[1:], "contains no Ed25519 key"),
+                           (f"-----BEGIN PRIVATE KEY-----\\n{self.key}\\n-----END PRIVATE KEY-----", "its line ends are escaped")):
             done = self.query_node("true", key=key)
             self.assertEqual(1, done.returncode)
             self.assertIn(cause, done.stderr)

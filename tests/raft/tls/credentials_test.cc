@@ -292,32 +292,6 @@ TEST(Credentials, a_key_that_went_through_an_editor_is_the_same_key) {
   }
 }
 
-TEST(Credentials, each_block_is_read_in_the_forms_that_yaml_variables_and_editors_leave) {
-  make_signed("node");
-  const std::string block = keys.read("ca/tls.crt");
-  const auto replacing = [&block](const std::string& line_end, const std::string& after_each = "") {
-    std::string text;
-    for (const char c : block) text += (c == '\n' ? line_end : std::string(1, c)) + after_each;
-    return text;
-  };
-  const auto read = [this](const std::string& text) {
-    keys.write("file", text);
-    return read_pem_file(keys.path("file"), "");
-  };
-  for (const std::string& form :
-       {"    " + replacing("\n    "), "\t" + replacing("\r\n\t"), replacing("\r"), replacing(" "),
-        replacing(""), '"' + replacing("\\n") + '"', "\xFF\xFE" + replacing("\n", std::string(1, '\0'))}) {
-    const Result<PemFile> file = read(block + form + form);
-    CHECK_TEXT(file && file->certificates.size() == 3, form.c_str());
-  }
-  LONGS_EQUAL(1, read("# " + replacing("\n# ") + "\n" + block)->certificates.size());
-  STRCMP_CONTAINS("other text precedes -----BEGIN", read(block + "CA=" + block).status().message().c_str());
-  STRCMP_CONTAINS("is truncated or corrupt", read(block.substr(40) + block).status().message().c_str());
-  STRCMP_CONTAINS(
-      "openssl pkcs7",
-      read(block + "-----BEGIN PKCS7-----\nAAAA\n-----END PKCS7-----\n").status().message().c_str());
-}
-
 TEST(Credentials, K16_the_group_may_read_a_key_and_others_may_not) {
   keys.make_key("key");
   const std::string path = keys.path("key");
