@@ -12,7 +12,7 @@
 
 #include "codec/base/io/posix_io.h"
 #include "codec/base/random.h"
-#include "extension/programs/files/tree/owners.h"
+#include "extension/programs/common/users.h"
 #include "extension/programs/files/tree/selection.h"
 
 namespace dqlite::launcher::files {

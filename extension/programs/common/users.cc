@@ -1,4 +1,4 @@
-#include "extension/programs/files/tree/owners.h"
+#include "extension/programs/common/users.h"
 
 #include <grp.h>
 #include <pwd.h>
@@ -12,7 +12,7 @@
 #include <map>
 #include <vector>
 
-namespace dqlite::launcher::files {
+namespace dqlite::launcher {
 namespace {
 
 // Each `look_up` has a type, and so a cache, of its own.
@@ -82,4 +82,4 @@ bool may_call_chown() {
   return is_allowed;
 }
 
-}  // namespace dqlite::launcher::files
+}  // namespace dqlite::launcher

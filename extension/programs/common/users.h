@@ -5,7 +5,7 @@
 
 #include <string>
 
-namespace dqlite::launcher::files {
+namespace dqlite::launcher {
 
 // These two return the number if it has no name.
 const std::string& user_name(uid_t id);
@@ -18,4 +18,4 @@ bool is_own_group(gid_t id);
 // False if a system call filter, such as systemd's SystemCallFilter=~@privileged, would kill this process for it.
 bool may_call_chown();
 
-}  // namespace dqlite::launcher::files
+}  // namespace dqlite::launcher
