@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "codec/base/io/descriptor_table.h"
+#include "codec/base/io/small_file.h"
 #include "codec/base/net/socket_address.h"
 #include "codec/base/text/lists.h"
 #include "codec/base/threads/worker.h"
@@ -93,15 +94,11 @@ bool has_address_in_subnet_of(const std::string& host) {
 
 // A line of the file has the interface, the destination, five more fields and the mask (route(8)).
 std::string default_interface() {
-  const std::unique_ptr<FILE, int (*)(FILE*)> routes(std::fopen("/proc/thread-self/net/route", "re"),
-                                                     std::fclose);
-  char line[256];
-  while (routes != nullptr && std::fgets(line, sizeof(line), routes.get()) != nullptr) {
-    char name[IF_NAMESIZE];
-    char mask[9];
-    if (std::sscanf(line, "%15s %*s %*s %*s %*s %*s %*s %8s", name, mask) == 2 &&
-        std::string_view(mask) == "00000000")
-      return name;
+  constexpr size_t kMaskField = 7;
+  const std::string routes = base::read_text_file("/proc/thread-self/net/route").value_or("");
+  for (const std::string& line : base::parts_of(routes, "\n")) {
+    const std::vector<std::string> fields = base::parts_of(line, " \t");
+    if (fields.size() > kMaskField && fields[kMaskField] == "00000000") return fields[0];
   }
   return "";
 }

@@ -12,6 +12,8 @@
 #include <map>
 #include <vector>
 
+#include "extension/programs/common/child_process.h"
+
 namespace dqlite::launcher {
 namespace {
 
@@ -23,22 +25,21 @@ const auto& cached(const Key& key, const LookUp& look_up) {
   return found != known.end() ? found->second : known.emplace(key, look_up()).first->second;
 }
 
+constexpr uint32_t kUnknownId = UINT32_MAX;
+
 uint32_t numeric_id(const std::string& name) {
   uint32_t id = 0;
   const auto [end, error] = std::from_chars(name.data(), name.data() + name.size(), id);
-  return error == std::errc() && *end == '\0' ? id : UINT32_MAX;
+  return error == std::errc() && *end == '\0' ? id : kUnknownId;
 }
 
 // Only a trial tells what a filter allows.
 bool survives_chown() {
-  const pid_t child = ::fork();
-  if (child == 0) {
+  const std::optional<int> outcome = run_in_child([] {
     ::prctl(PR_SET_DUMPABLE, 0);
-    ::_exit(::fchownat(-1, "", 0, 0, 0));
-  }
-
-  int status = 0;
-  return child > 0 && ::waitpid(child, &status, 0) == child && WIFEXITED(status);
+    return ::fchownat(-1, "", 0, 0, 0);
+  });
+  return outcome && WIFEXITED(*outcome);
 }
 
 }  // namespace
@@ -69,6 +70,25 @@ gid_t group_id(const std::string& name) {
     const group* found = ::getgrnam(name.c_str());
     return found != nullptr ? found->gr_gid : numeric_id(name);
   });
+}
+
+std::optional<Credentials> credentials_of(const std::string& user, const std::string& group) {
+  constexpr int kMaxGroups = 1024;
+  const uint32_t number = numeric_id(user);
+  const passwd* found = number != kUnknownId ? ::getpwuid(number) : ::getpwnam(user.c_str());
+  if (found == nullptr && number == kUnknownId) return std::nullopt;
+
+  Credentials credentials{number, number};
+  if (found != nullptr) {
+    credentials = {found->pw_uid, found->pw_gid, std::vector<gid_t>(kMaxGroups)};
+    int count = kMaxGroups;
+    const bool is_listed =
+        ::getgrouplist(found->pw_name, found->pw_gid, credentials.groups.data(), &count) >= 0;
+    credentials.groups.resize(is_listed ? static_cast<size_t>(count) : 0);
+  }
+
+  if (const gid_t chosen = group_id(group); chosen != kUnknownId) credentials.group = chosen;
+  return credentials;
 }
 
 bool is_own_group(gid_t id) {

@@ -1,11 +1,22 @@
-// Translates between the IDs and the names of users and groups, because machines often number them differently. One thread.
+// Translates between the IDs and the names of users and groups, and remembers the answers. One thread.
 #pragma once
 
 #include <sys/types.h>
 
+#include <optional>
 #include <string>
+#include <vector>
 
 namespace dqlite::launcher {
+
+struct Credentials {
+  uid_t user = 0;
+  gid_t group = 0;
+  std::vector<gid_t> groups{};
+
+  // NOLINTNEXTLINE(modernize-use-nullptr): the generated code compares with a literal 0.
+  auto operator<=>(const Credentials&) const = default;
+};
 
 // These two return the number if it has no name.
 const std::string& user_name(uid_t id);
@@ -13,6 +24,8 @@ const std::string& group_name(gid_t id);
 // These two take such a result, and return -1 for a name that is unknown on this machine.
 uid_t user_id(const std::string& name);
 gid_t group_id(const std::string& name);
+// Takes names or numbers, as in a systemd unit. Returns nothing for an unknown user. `group` may be empty.
+std::optional<Credentials> credentials_of(const std::string& user, const std::string& group);
 
 bool is_own_group(gid_t id);
 // False if a system call filter, such as systemd's SystemCallFilter=~@privileged, would kill this process for it.

@@ -5,9 +5,9 @@
 #include <cstdio>
 #include <cstdlib>
 #include <filesystem>
-#include <fstream>
 #include <iostream>
 
+#include "codec/base/io/small_file.h"
 #include "codec/base/text/utf8.h"
 #include "extension/application_sqlite.h"
 #include "extension/open_plan.h"
@@ -32,7 +32,7 @@ bool names_shell_or_script(const std::string& word) {
   if (is_shell(std::filesystem::path(file).filename().string())) return true;
 
   // execvp() passes a file that has neither an ELF header nor #! to sh.
-  return std::ifstream(file).get() != 0x7f;
+  return base::read_text_file(file, {.most_bytes = 1}) != "\x7f";
 }
 
 }  // namespace

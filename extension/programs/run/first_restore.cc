@@ -7,6 +7,7 @@
 #include <cstdlib>
 
 #include "codec/options/settings.h"
+#include "extension/programs/common/child_process.h"
 #include "extension/programs/run/check.h"
 #include "extension/programs/run/messages.h"
 #include "extension/programs/run/node_calls.h"
@@ -40,19 +41,16 @@ PlanOutcome follow_plan(const std::string& directory, const std::string& extensi
 Status restore_first(const std::string& directory, const std::string& extension) {
   const auto first_action = std::signal(SIGCHLD, SIG_DFL);  // while it is ignored, no exit status is kept
   const pid_t parent = ::getpid();
-  const pid_t child = ::fork();
-  if (child < 0) return cannot_supervise();
-  if (child == 0) {
+  const std::optional<int> outcome = run_in_child([&]() -> int {
     die_with_parent(parent);
-    std::exit(static_cast<int>(follow_plan(directory, extension)));
-  }
-  int outcome = 1;
-  ::waitpid(child, &outcome, 0);
+    std::exit(static_cast<int>(follow_plan(directory, extension)));  // the node stops in an exit handler
+  });
+  if (!outcome) return cannot_supervise();
   std::signal(SIGCHLD, first_action);
 
-  if (WIFEXITED(outcome) && WEXITSTATUS(outcome) == static_cast<int>(PlanOutcome::kUnavailable))
+  if (WIFEXITED(*outcome) && WEXITSTATUS(*outcome) == static_cast<int>(PlanOutcome::kUnavailable))
     return Status::ok();
-  if (outcome != 0) return program_not_started();
+  if (*outcome != 0) return program_not_started();
 
   note_archive_compared(directory);
   return Status::ok();

@@ -1,8 +1,8 @@
 // The files that `dqlite-ctl setup` of a release has written (tests/released/setup_write.py) are still understood.
 #include <CppUTest/TestHarness.h>
 
+#include "codec/base/io/small_file.h"
 #include "extension/programs/ctl/setup/drop_in.h"
-#include "extension/programs/ctl/setup/setup_files.h"
 #include "extension/programs/ctl/setup/token.h"
 
 namespace dqlite::ctl {
@@ -24,7 +24,7 @@ constexpr ReleasedCase kReleasedCases[] = {
 
 std::string released_file(const ReleasedCase& of, const std::string& name) {
   const std::string path = std::string(DQLITE_RELEASED "/") + of.folder + "/" + name;
-  const std::optional<std::string> text = read_text_file(path);
+  const std::optional<std::string> text = base::read_text_file(path);
   CHECK_TEXT(text.has_value(), path.c_str());
   return *text;
 }

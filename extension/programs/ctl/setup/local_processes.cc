@@ -1,9 +1,7 @@
 #include "extension/programs/ctl/setup/local_processes.h"
 
 #include <grp.h>
-#include <pwd.h>
 #include <sys/stat.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -13,13 +11,15 @@
 #include <ctime>
 #include <filesystem>
 #include <set>
-#include <sstream>
 
 #include "codec/base/io/node_names.h"
 #include "codec/base/io/posix_io.h"
+#include "codec/base/io/small_file.h"
+#include "codec/base/system/proc_files.h"
 #include "codec/base/text/lists.h"
+#include "extension/programs/common/child_process.h"
 #include "extension/programs/common/kernel_sockets.h"
-#include "extension/programs/ctl/setup/setup_files.h"
+#include "extension/programs/common/process_status.h"
 #include "extension/programs/ctl/terminal/wording.h"
 
 extern "C" {
@@ -31,27 +31,9 @@ namespace {
 
 constexpr uint16_t kFirstEphemeralPort = 32768;
 
-bool is_number(const std::string& text) {
-  return !text.empty() && text.find_first_not_of("0123456789") == std::string::npos;
-}
-
 std::string link_target(const std::string& path) {
   std::error_code ignored;
   return std::filesystem::read_symlink(path, ignored);
-}
-
-// Of the four IDs in a line, the last one decides on access to files.
-void read_process_status(const std::string& directory, LocalProcess& process) {
-  Credentials& credentials = process.credentials;
-  for (const std::string& line : base::parts_of(read_text_file(directory + "/status").value_or(""), "\n")) {
-    std::istringstream values(line.substr(line.find(':') + 1));
-    if (line.starts_with("Name:")) std::getline(values >> std::ws, process.name);
-    for (uint32_t id = 0; values >> id;) {
-      if (line.starts_with("Uid:")) credentials.user = id;
-      if (line.starts_with("Gid:")) credentials.group = id;
-      if (line.starts_with("Groups:")) credentials.groups.push_back(id);
-    }
-  }
 }
 
 void read_descriptors(const std::string& directory, const std::map<uint64_t, base::Address>& sockets,
@@ -115,14 +97,13 @@ bool LocalProcess::has_file_of_node(const std::string& directory) const {
 bool LocalProcess::uses_node(const std::string& directory) const {
   if (has_file_of_node(directory)) return true;
 
-  const std::string maps = read_text_file("/proc/" + id + "/maps").value_or("");
+  const std::string maps = base::read_text_file("/proc/" + id + "/maps").value_or("");
   return maps.empty() || maps.find("/dqlite.so") != std::string::npos;
 }
 
 std::chrono::seconds LocalProcess::age() const {
   constexpr size_t kStartTimeField = 19;  // after the name
-  const std::string text = read_text_file("/proc/" + id + "/stat").value_or(")");
-  const std::vector<std::string> fields = base::parts_of(text.substr(text.rfind(')') + 1), " ");
+  const std::vector<std::string> fields = base::process_stat_fields(id);
   if (fields.size() <= kStartTimeField) return {};
 
   timespec now{};
@@ -142,15 +123,21 @@ std::string LocalProcess::why_unreachable() const {
 std::vector<LocalProcess> local_processes() {
   const std::map<uint64_t, base::Address> sockets = launcher::listening_sockets();
   std::vector<LocalProcess> processes;
-  int ignored = 0;
-  for (const std::string& id : base::names_in("/proc", ignored)) {
-    if (!is_number(id) || id == std::to_string(::getpid())) continue;
+  for (const std::string& id : launcher::visible_pids()) {
+    if (id == std::to_string(::getpid())) continue;
 
     const std::string directory = "/proc/" + id;
-    LocalProcess process{.id = id, .control_groups = read_text_file(directory + "/cgroup").value_or("")};
+    LocalProcess process{.id = id,
+                         .control_groups = base::read_text_file(directory + "/cgroup").value_or("")};
     read_descriptors(directory, sockets, process);
-    read_process_status(directory, process);
-    if (!process.name.empty()) processes.push_back(std::move(process));
+
+    // The status is read last, so that a process which has exited meanwhile is omitted.
+    const std::optional<launcher::ProcessStatus> status = launcher::read_process_status(id);
+    if (!status) continue;
+
+    process.name = status->name;
+    process.credentials = status->credentials;
+    processes.push_back(std::move(process));
   }
   return processes;
 }
@@ -169,49 +156,13 @@ std::vector<std::string> ports_of(const std::vector<LocalProcess>& processes, co
   return texts;
 }
 
-std::optional<Credentials> credentials_of(const std::string& user, const std::string& group) {
-  constexpr int kMaxGroups = 1024;
-  const auto number_in = [](const std::string& text) {
-    return static_cast<uint32_t>(std::strtoul(text.c_str(), nullptr, 10));
-  };
-  const passwd* found = is_number(user) ? ::getpwuid(number_in(user)) : ::getpwnam(user.c_str());
-  if (found == nullptr && !is_number(user)) return std::nullopt;
-
-  Credentials credentials{number_in(user), number_in(user)};
-  if (found != nullptr) {
-    credentials = {found->pw_uid, found->pw_gid, std::vector<gid_t>(kMaxGroups)};
-    int count = kMaxGroups;
-    const bool is_listed =
-        ::getgrouplist(found->pw_name, found->pw_gid, credentials.groups.data(), &count) >= 0;
-    credentials.groups.resize(is_listed ? static_cast<size_t>(count) : 0);
-  }
-
-  if (is_number(group)) credentials.group = number_in(group);
-  if (const ::group* named = ::getgrnam(group.c_str())) credentials.group = named->gr_gid;
-  return credentials;
-}
-
-std::string user_name(uid_t user) {
-  const passwd* found = ::getpwuid(user);
-  return found != nullptr ? found->pw_name : std::to_string(user);
-}
-
-std::string group_name(gid_t group) {
-  const ::group* found = ::getgrgid(group);
-  return found != nullptr ? found->gr_name : std::to_string(group);
-}
-
 bool succeeds_as(const Credentials& credentials, const std::function<bool()>& action) {
-  const pid_t child = ::fork();
-  if (child == 0) {
+  const std::optional<int> outcome = launcher::run_in_child([&] {
     const bool is_other_user = ::setgroups(credentials.groups.size(), credentials.groups.data()) == 0 &&
                                ::setgid(credentials.group) == 0 && ::setuid(credentials.user) == 0;
-    ::_exit(is_other_user && action() ? 0 : 1);
-  }
-
-  int status = -1;
-  while (child > 0 && ::waitpid(child, &status, 0) < 0 && errno == EINTR) continue;
-  return status == 0;
+    return is_other_user && action() ? 0 : 1;
+  });
+  return outcome == 0;
 }
 
 // Linux also applies access control lists.

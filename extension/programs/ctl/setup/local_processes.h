@@ -11,17 +11,14 @@
 #include <vector>
 
 #include "extension/programs/common/forward_route.h"
+#include "extension/programs/common/users.h"
 
 namespace dqlite::ctl {
 
-struct Credentials {
-  uid_t user = 0;
-  gid_t group = 0;
-  std::vector<gid_t> groups{};
-
-  // NOLINTNEXTLINE(modernize-use-nullptr): the generated code compares with a literal 0.
-  auto operator<=>(const Credentials&) const = default;
-};
+using launcher::Credentials;
+using launcher::credentials_of;
+using launcher::group_name;
+using launcher::user_name;
 
 struct LocalProcess {
   std::string id;
@@ -56,11 +53,6 @@ std::vector<LocalProcess> local_processes();
 // Returns the TCP ports on which the program of a unit listens, except those that Linux has probably chosen.
 std::vector<std::string> ports_of(const std::vector<LocalProcess>& processes, const std::string& unit);
 
-// Returns nothing for an unknown user. `group` may be empty.
-std::optional<Credentials> credentials_of(const std::string& user, const std::string& group);
-// These two return the number if it has no name.
-std::string user_name(uid_t user);
-std::string group_name(gid_t group);
 // Calls `action` in a child process with these credentials, and returns its result. Needs root.
 bool succeeds_as(const Credentials& credentials, const std::function<bool()>& action);
 // True unless Linux denies the write access. Needs root.

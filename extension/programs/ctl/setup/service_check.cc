@@ -11,6 +11,7 @@
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
 #include "codec/base/io/posix_io.h"
+#include "codec/base/io/small_file.h"
 #include "codec/base/text/quoting.h"
 #include "codec/bytes.h"
 #include "extension/programs/common/active_run.h"
@@ -276,7 +277,7 @@ std::string changed_units_warning(const Setup& setup) {
 
   for (const std::string& unit : setup.units()) {
     const Result<Service> service = load_service(unit);
-    const std::optional<std::string> drop_in = read_text_file(drop_in_path(unit));
+    const std::optional<std::string> drop_in = base::read_text_file(drop_in_path(unit));
     if (!service.is_ok() || !drop_in) continue;
 
     const std::string remedy = "; run on this machine: sudo dqlite-ctl setup " + shell_word(setup.service);

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <iostream>
 
+#include "codec/base/io/small_file.h"
 #include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
 #include "codec/base/text/url_secrets.h"
@@ -98,7 +99,8 @@ Status ServiceSetup::run() {
 bool ServiceSetup::changes_behavior(const std::string& path) const {
   const auto file = std::ranges::find(plan_.changes, path, &SetupFile::path);
   if (file == plan_.changes.end()) return false;
-  return file->reader || without_record(file->content) != without_record(read_text_file(path).value_or(""));
+  return file->reader ||
+         without_record(file->content) != without_record(base::read_text_file(path).value_or(""));
 }
 
 bool ServiceSetup::is_running() const {

@@ -6,14 +6,12 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <cstring>
-#include <fstream>
-#include <sstream>
 
 #include "codec/base/io/database_path.h"
 #include "codec/base/io/file_error.h"
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/posix_io.h"
+#include "codec/base/io/small_file.h"
 #include "codec/options/path_values.h"
 
 namespace dqlite::ctl {
@@ -23,10 +21,6 @@ constexpr mode_t kPublicFileMode = 0644;
 constexpr mode_t kSecretFileMode = 0600;
 constexpr mode_t kDirectoryMode = 0755;
 
-Status file_failure(const std::string& action, const std::string& path, int error) {
-  return {base::code_of(error), "cannot " + action + " " + path + ": " + base::file_error_text(error, path)};
-}
-
 // Returns 0 or an errno. The modes are set explicitly, because the operator's umask must not hide a file from the node.
 int write_new_file(const std::string& path, const SetupFile& file) {
   const int descriptor =
@@ -34,31 +28,20 @@ int write_new_file(const std::string& path, const SetupFile& file) {
   if (descriptor < 0) return errno;
 
   const std::span bytes(reinterpret_cast<const uint8_t*>(file.content.data()), file.content.size());
-  int error = base::write_at(descriptor, 0, bytes).error;
-  const bool is_complete = error == 0 &&
-                           ::fchmod(descriptor, file.reader ? kSecretFileMode : kPublicFileMode) == 0 &&
-                           ::fchown(descriptor, file.reader.value_or(0), 0) == 0 && ::fsync(descriptor) == 0;
-  if (!is_complete && error == 0) error = errno;
+  const bool has_access = ::fchmod(descriptor, file.reader ? kSecretFileMode : kPublicFileMode) == 0 &&
+                          ::fchown(descriptor, file.reader.value_or(0), 0) == 0;
+  const int error = has_access ? base::write_durably(descriptor, bytes) : errno;
   ::close(descriptor);
   return error;
 }
 
 }  // namespace
 
-std::optional<std::string> read_text_file(const std::string& path) {
-  const std::ifstream file(path);
-  if (!file) return std::nullopt;
-
-  std::ostringstream text;
-  text << file.rdbuf();
-  return text.str();
-}
-
 bool is_installed(const SetupFile& file) {
   struct stat found {};
   if (::stat(file.path.c_str(), &found) != 0 || found.st_uid != file.reader.value_or(found.st_uid))
     return false;
-  return read_text_file(file.path) == file.content;
+  return base::read_text_file(file.path) == file.content;
 }
 
 Status install_file(const SetupFile& file) {
@@ -70,17 +53,14 @@ Status install_file(const SetupFile& file) {
 
   // systemd ignores a file with this ending.
   const std::string temporary = file.path + ".new";
-  int error = write_new_file(temporary, file);
-  if (error == 0 && ::rename(temporary.c_str(), file.path.c_str()) != 0) error = errno;
-  if (error == 0) return sync_directory_of(file.path);
-
-  ::unlink(temporary.c_str());
-  return file_failure("write", file.path, error);
+  const int error = base::rename_or_discard(write_new_file(temporary, file), AT_FDCWD, temporary, file.path);
+  if (error != 0) return base::file_failure("write", file.path, error);
+  return sync_directory_of(file.path);
 }
 
 Status uninstall_file(const std::string& path) {
   if (::unlink(path.c_str()) != 0)
-    return errno == ENOENT ? Status::ok() : file_failure("remove", path, errno);
+    return errno == ENOENT ? Status::ok() : base::file_failure("remove", path, errno);
 
   DQLITE_TRY(sync_directory_of(path));
   const std::string directory = base::split_path(path).directory;
@@ -92,7 +72,7 @@ Status sync_directory_of(const std::string& path) {
   const std::string directory = base::split_path(path).directory;
   const auto opened = base::open_directory(directory);
   const int error = opened != nullptr && ::fsync(opened->descriptor()) == 0 ? 0 : errno;
-  return error == 0 ? Status::ok() : file_failure("sync", directory, error);
+  return error == 0 ? Status::ok() : base::file_failure("sync", directory, error);
 }
 
 bool has_drop_in(const Setup& setup) {
@@ -109,7 +89,7 @@ std::vector<Setup> installed_setups() {
     if (!name.starts_with("dqlite-")) continue;
 
     std::optional<Setup> setup =
-        setup_in(read_text_file(std::string(kUnitDirectory) + "/" + name).value_or(""));
+        setup_in(base::read_text_file(std::string(kUnitDirectory) + "/" + name).value_or(""));
     if (setup && setup->node_unit() == name) setups.push_back(std::move(*setup));
   }
   return setups;

@@ -7,9 +7,12 @@
 #include <string>
 #include <vector>
 
+#include "codec/base/io/small_file.h"
 #include "extension/programs/ctl/setup/unit_texts.h"
 
 namespace dqlite::ctl {
+
+using base::read_text_file;
 
 struct SetupFile {
   std::string path;
@@ -17,8 +20,6 @@ struct SetupFile {
   std::optional<uid_t> reader{};  // of a secret; unset if everybody may read the file
 };
 
-// Returns nothing if the file cannot be read. Unlike base::read_whole_file, it also reads files in /proc, whose size is 0.
-std::optional<std::string> read_text_file(const std::string& path);
 bool is_installed(const SetupFile& file);
 // Creates or replaces the file atomically and durably, and creates its directory.
 Status install_file(const SetupFile& file);

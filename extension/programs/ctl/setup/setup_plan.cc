@@ -6,6 +6,7 @@
 #include <set>
 
 #include "codec/base/io/database_path.h"
+#include "codec/base/io/small_file.h"
 #include "codec/base/text/key_text.h"
 #include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
@@ -390,7 +391,7 @@ Status Planner::choose_key() {
   if (!setup_.options.needs_key()) return Status::ok();
 
   std::string& key = plan_.key;
-  key = read_text_file(setup_.key_path()).value_or("");
+  key = base::read_text_file(setup_.key_path()).value_or("");
   if (token_ && installed_ && !key.empty() && key != token_->key) {
     return {Code::kRefused,
             "the token does not have the key in " + setup_.key_path() +

@@ -3,7 +3,6 @@
 #include <fcntl.h>
 #include <spawn.h>
 #include <sys/file.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -12,8 +11,10 @@
 #include <cstring>
 #include <filesystem>
 
+#include "codec/base/io/small_file.h"
 #include "codec/base/text/lists.h"
-#include "extension/programs/ctl/setup/setup_files.h"
+#include "extension/programs/common/child_process.h"
+#include "extension/programs/ctl/setup/unit_texts.h"
 #include "extension/programs/ctl/terminal/table.h"
 #include "extension/programs/ctl/terminal/wording.h"
 
@@ -68,10 +69,9 @@ Result<std::string> output_of_command(const std::vector<std::string>& command) {
   ::close(ends[0]);
   if (error != 0) return Status(Code::kRefused, "cannot run " + command[0] + ": " + std::strerror(error));
 
-  int status = 0;
-  while (::waitpid(child, &status, 0) < 0 && errno == EINTR) {
-  }
-  if (status == 0) return output;
+  // The outcome is unknown if this process has inherited an ignored SIGCHLD, and every command would then seem to fail.
+  const int outcome = launcher::await_child(child);
+  if (outcome == 0 || outcome == launcher::kUnknownOutcome) return output;
   return Status(Code::kRefused, command[0] + " " + command[1] + " has failed" + as_error_lines(output));
 }
 
@@ -79,7 +79,7 @@ Status add_unit_file(const std::string& path, Service& service) {
   const std::string file_name = std::filesystem::path(path).filename();
   if (file_name == kDropInName) return Status::ok();
 
-  const std::optional<std::string> text = read_text_file(path);
+  const std::optional<std::string> text = base::read_text_file(path);
   if (!text) return {Code::kRefused, "cannot read " + path + "; run 'systemctl daemon-reload', and retry"};
 
   const bool is_later = file_name.ends_with(".conf") && file_name > kDropInName;

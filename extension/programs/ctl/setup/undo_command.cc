@@ -7,6 +7,7 @@
 #include "codec/base/io/database_path.h"
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
+#include "codec/base/io/small_file.h"
 #include "codec/base/text/quoting.h"
 #include "codec/file_store.h"
 #include "extension/programs/ctl/setup/node_unit.h"
@@ -262,7 +263,7 @@ Status remove_further_units(Setup setup, const std::vector<std::string>& units, 
     std::erase(setup.further_units, unit);
   }
 
-  const std::string text = without_record(read_text_file(setup.node_unit_path()).value_or(""));
+  const std::string text = without_record(base::read_text_file(setup.node_unit_path()).value_or(""));
   DQLITE_TRY(install_file({setup.node_unit_path(), text + record_text(setup)}));
   return systemctl({"daemon-reload"}).status();
 }

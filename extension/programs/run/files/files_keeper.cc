@@ -11,6 +11,7 @@
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
 #include "codec/fields.h"
+#include "extension/programs/common/child_process.h"
 #include "extension/programs/run/files/holder_process.h"
 #include "extension/programs/run/files/status_file.h"
 #include "extension/programs/run/files/waiter_process.h"
@@ -108,8 +109,7 @@ void FilesKeeper::finish() {
 void FilesKeeper::kill() {
   if (pid_ == 0) return;
 
-  ::kill(pid_, SIGKILL);
-  ::waitpid(pid_, nullptr, 0);
+  kill_child(pid_);
   become_idle(kNotCompared);
 }
 

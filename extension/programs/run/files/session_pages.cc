@@ -4,10 +4,10 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <cstdio>
 #include <utility>
 
 #include "codec/base/io/database_path.h"
+#include "codec/base/io/small_file.h"
 #include "codec/base/text/quoting.h"
 #include "codec/fields.h"
 #include "codec/node/paged_databases.h"
@@ -40,9 +40,9 @@ Status Session::list_as_paged(std::set<std::string> names) {
   const Descriptor file(base::create_node_file(temporary, O_WRONLY));
   if (!file.is_open()) return failed_to("create", temporary);
 
-  errno = base::write_at(file.get(), 0, Bytes(text.begin(), text.end())).error;
-  if (errno != 0 || ::fsync(file.get()) != 0 || ::rename(temporary.c_str(), path.c_str()) != 0)
-    return failed_to("write", path);
+  const int write_error = base::write_durably(file.get(), Bytes(text.begin(), text.end()));
+  errno = base::rename_or_discard(write_error, AT_FDCWD, temporary, path);
+  if (errno != 0) return failed_to("write", path);
 
   paged_names_ = std::move(names);
   return Status::ok();

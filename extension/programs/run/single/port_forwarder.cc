@@ -12,6 +12,7 @@
 
 #include "codec/base/net/socket_address.h"
 #include "codec/fields.h"
+#include "extension/programs/common/child_process.h"
 #include "extension/programs/run/messages.h"
 #include "extension/programs/run/single/relay_process.h"
 #include "extension/programs/run/single/relay_sockets.h"
@@ -162,8 +163,7 @@ bool PortForwarder::send_command(const RelayCommand& command) const {
 void PortForwarder::kill_relay() {
   if (pid_ == 0) return;
 
-  ::kill(pid_, SIGKILL);
-  ::waitpid(pid_, nullptr, 0);
+  kill_child(pid_);
   forget_relay();
 }
 

@@ -1,8 +1,9 @@
 #include "extension/programs/run/supervisor/group_witness.h"
 
 #include <sys/prctl.h>
-#include <sys/wait.h>
 #include <unistd.h>
+
+#include "extension/programs/common/child_process.h"
 
 namespace dqlite::launcher {
 namespace {
@@ -40,8 +41,7 @@ void GroupWitness::start() {
 void GroupWitness::stop() {
   if (process_.child == 0) return;
 
-  ::kill(process_.child, SIGKILL);
-  ::waitpid(process_.child, nullptr, 0);
+  kill_child(process_.child);
   handle_exit(process_.child);
 }
 

@@ -4,61 +4,27 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <cctype>
 #include <cerrno>
 #include <csignal>
 #include <filesystem>
-#include <fstream>
-#include <iterator>
-#include <sstream>
+
+#include "codec/base/io/small_file.h"
+#include "extension/programs/common/process_status.h"
 
 namespace dqlite::launcher {
 namespace {
 
-// The content of /proc/PID/status.
-struct ProcEntry {
-  std::vector<pid_t> pids;  // in each namespace, beginning with the namespace of /proc
-  pid_t parent = 0;         // in the namespace of /proc
-  char state = 0;
-  int threads = 0;
-  uint64_t ignored_signals = 0;
-  uint64_t caught_signals = 0;
-};
-
-std::optional<ProcEntry> read_proc_entry(const std::string& name) {
-  ProcEntry entry;
-  std::ifstream file("/proc/" + name + "/status");
-  for (std::string line; std::getline(file, line);) {
-    std::istringstream words(line);
-    std::string key;
-    words >> key;
-    if (key == "Pid:" || key == "NSpid:") entry.pids.assign(std::istream_iterator<pid_t>(words), {});
-    if (key == "PPid:") words >> entry.parent;
-    if (key == "State:") words >> entry.state;
-    if (key == "Threads:") words >> entry.threads;
-    if (key == "SigIgn:") words >> std::hex >> entry.ignored_signals;
-    if (key == "SigCgt:") words >> std::hex >> entry.caught_signals;
-  }
-
-  if (entry.pids.empty()) return std::nullopt;
-  return entry;
-}
-
 // Returns the processes whose namespace is at least as deep as the namespace of `self`.
-std::vector<ProcEntry> read_proc_entries(const ProcEntry& self) {
-  std::vector<ProcEntry> entries;
-  std::error_code ignored;
-  for (const auto& file : std::filesystem::directory_iterator("/proc", ignored)) {
-    const std::string name = file.path().filename();
-    if (std::isdigit(name[0]) == 0) continue;
-
-    const std::optional<ProcEntry> entry = read_proc_entry(name);
+std::vector<ProcessStatus> read_proc_entries(const ProcessStatus& self) {
+  std::vector<ProcessStatus> entries;
+  for (const std::string& pid : visible_pids()) {
+    const std::optional<ProcessStatus> entry = read_process_status(pid);
     if (entry && entry->pids.size() >= self.pids.size()) entries.push_back(*entry);
   }
   return entries;
 }
 
-ProcessInfo as_seen_by(const ProcEntry& self, const ProcEntry& entry) {
+ProcessInfo as_seen_by(const ProcessStatus& self, const ProcessStatus& entry) {
   const pid_t pid = entry.pids[self.pids.size() - 1];
   return {.pid = pid,
           .group = ::getpgid(pid),
@@ -67,15 +33,15 @@ ProcessInfo as_seen_by(const ProcEntry& self, const ProcEntry& entry) {
 }
 
 // The name in the status would be the name of a script, not of its interpreter.
-std::string command_of_process(const ProcEntry& entry) {
-  std::ifstream file("/proc/" + std::to_string(entry.pids[0]) + "/cmdline");
-  std::string first_word;
-  std::getline(file, first_word, '\0');
+std::string command_of_process(const ProcessStatus& entry) {
+  const std::string words =
+      base::read_text_file("/proc/" + std::to_string(entry.pids[0]) + "/cmdline").value_or("");
+  const std::string first_word = words.substr(0, words.find('\0'));
   return std::filesystem::path(first_word).filename();
 }
 
 // The permissions of the link show how the file was opened.
-bool has_null_input(const ProcEntry& entry) {
+bool has_null_input(const ProcessStatus& entry) {
   namespace fs = std::filesystem;
   const fs::path link = "/proc/" + std::to_string(entry.pids[0]) + "/fd/0";
   std::error_code ignored;
@@ -87,15 +53,15 @@ bool has_null_input(const ProcEntry& entry) {
 }  // namespace
 
 std::vector<ProcessInfo> own_lineage() {
-  const std::optional<ProcEntry> self = read_proc_entry("self");
+  const std::optional<ProcessStatus> self = read_process_status("self");
   if (!self) return {ProcessInfo{.pid = ::getpid(), .group = ::getpgrp()}};
 
   std::vector<ProcessInfo> lineage;
-  std::optional<ProcEntry> entry = self;
+  std::optional<ProcessStatus> entry = self;
   while (entry && entry->pids.size() == self->pids.size()) {
     lineage.push_back(as_seen_by(*self, *entry));
     lineage.back().command = command_of_process(*entry);
-    entry = read_proc_entry(std::to_string(entry->parent));
+    entry = read_process_status(std::to_string(entry->parent));
   }
   return lineage;
 }
@@ -105,33 +71,33 @@ std::optional<std::vector<ProcessInfo>> own_children() {
   siginfo_t ignored{};
   if (::waitid(P_ALL, 0, &ignored, WEXITED | WNOHANG | WNOWAIT) != 0) return children;
 
-  const std::optional<ProcEntry> self = read_proc_entry("self");
+  const std::optional<ProcessStatus> self = read_process_status("self");
   if (!self) return std::nullopt;
 
-  for (const ProcEntry& entry : read_proc_entries(*self)) {
+  for (const ProcessStatus& entry : read_proc_entries(*self)) {
     if (entry.parent == self->pids[0]) children.push_back(as_seen_by(*self, entry));
   }
   return children;
 }
 
 std::vector<ProcessInfo> group_members(pid_t child) {
-  const std::optional<ProcEntry> self = read_proc_entry("self");
+  const std::optional<ProcessStatus> self = read_process_status("self");
   if (!self) return {};
 
-  const std::vector<ProcEntry> entries = read_proc_entries(*self);
-  const auto leader = std::ranges::find_if(entries, [&](const ProcEntry& entry) {
+  const std::vector<ProcessStatus> entries = read_proc_entries(*self);
+  const auto leader = std::ranges::find_if(entries, [&](const ProcessStatus& entry) {
     return entry.parent == self->pids[0] && as_seen_by(*self, entry).pid == child;
   });
   if (leader == entries.end()) return {};
 
   // Follows the parents, because /proc may also show other containers, whose IDs mean nothing here.
-  std::vector<const ProcEntry*> found{&*leader};
+  std::vector<const ProcessStatus*> found{&*leader};
   std::vector<ProcessInfo> members{as_seen_by(*self, *leader)};
   for (size_t i = 0; i < found.size(); i++) {
     members[i].command = command_of_process(*found[i]);
     members[i].reads_null = has_null_input(*found[i]);
 
-    for (const ProcEntry& entry : entries) {
+    for (const ProcessStatus& entry : entries) {
       if (entry.parent != found[i]->pids[0]) continue;
 
       ProcessInfo member = as_seen_by(*self, entry);
@@ -148,12 +114,11 @@ std::vector<ProcessInfo> group_members(pid_t child) {
 bool is_group_running(pid_t group) {
   if (::kill(-group, 0) != 0 && errno == ESRCH) return false;
 
-  const std::optional<ProcEntry> self = read_proc_entry("self");
+  const std::optional<ProcessStatus> self = read_process_status("self");
   if (!self) return false;
 
-  return std::ranges::any_of(read_proc_entries(*self), [&](const ProcEntry& entry) {
-    const bool has_exited = entry.state == 'Z' && entry.threads <= 1;
-    return !has_exited && as_seen_by(*self, entry).group == group;
+  return std::ranges::any_of(read_proc_entries(*self), [&](const ProcessStatus& entry) {
+    return !entry.has_exited && as_seen_by(*self, entry).group == group;
   });
 }
 
