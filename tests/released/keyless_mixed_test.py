@@ -1,7 +1,7 @@
 """A cluster of the previous release that has no key, on addresses that are not loopback, follows the changelog's step."""
 
 import child
-from clusters import files_below, new_network
+from clusters import files_below, network_with
 from encrypted import make_key
 from processes import EXTENSION, WritersTest, create_tables, wait_until
 from releases import PREVIOUS, released
@@ -16,7 +16,7 @@ class KeylessUpgradeTest(WritersTest):
     def setUp(self):
         super().setUp()
         self.hosts = {name: f"192.0.2.{number}" for number, name in enumerate(NAMES, 1)}
-        self.network = new_network(self, *self.hosts.values())
+        self.network = network_with(self, *self.hosts.values())
         self.extension = released(PREVIOUS)
 
     def host(self, name):

@@ -14,6 +14,7 @@ import tempfile
 import unittest
 
 from cluster import REPOSITORY, wait_until
+from networks import Network, Switch
 
 WORK = REPOSITORY / "build" / "machines"
 EARLIER_RELEASE = REPOSITORY / "build" / "released" / "aa9492e6"
@@ -33,7 +34,7 @@ def children_of(process: int) -> list[int]:
 class Machine:
     """The clone is mounted at /clone, which is the working directory of commands. `shared` is mounted at /mnt/backup."""
 
-    def __init__(self, number: int, directory: pathlib.Path, shared: pathlib.Path):
+    def __init__(self, number: int, directory: pathlib.Path, shared: pathlib.Path, switch: Switch):
         self.shared = shared
         self.name, self.address = f"machine{number}", f"10.0.0.{number}"
         self.root, self.console = directory / "root", directory / "console"
@@ -50,9 +51,7 @@ class Machine:
             settings.write("DefaultTimeoutStopSec=15s\n")
 
         call("ip", "netns", "add", self.name)
-        call("ip", "link", "add", f"port{number}", "master", "lan", "up", "type", "veth", "peer", "name", "eth0", "netns", self.name)
-        for command in (f"address add {self.address}/24 dev eth0", "link set eth0 up", "link set lo up"):
-            call("ip", "-n", self.name, *command.split())
+        switch.plug_in(number, Network(self.name, ["nsenter", f"--net=/run/netns/{self.name}"]))
 
     def remove(self) -> None:
         if not self.root.is_mount():
@@ -175,8 +174,8 @@ class MachinesTest(unittest.TestCase):
         self.addCleanup(scratch.cleanup)
         self.scratch = pathlib.Path(scratch.name)
         (self.scratch / "shared").mkdir()
-        call("ip", "link", "add", "lan", "up", "type", "bridge")
-        self.addCleanup(call, "ip", "link", "delete", "lan")
+        self.switch = Switch(Network("", []))
+        self.addCleanup(call, "ip", "link", "delete", "switch")
 
         self.machines = [self.new_machine(number) for number in range(1, count + 1)]
         for machine in self.machines:
@@ -185,7 +184,7 @@ class MachinesTest(unittest.TestCase):
 
     def new_machine(self, number: int) -> Machine:
         """Returns a machine with an empty disk, which has been powered on."""
-        machine = Machine(number, pathlib.Path(tempfile.mkdtemp(dir=self.scratch)), self.scratch / "shared")
+        machine = Machine(number, pathlib.Path(tempfile.mkdtemp(dir=self.scratch)), self.scratch / "shared", self.switch)
         self.addCleanup(machine.remove)
         machine.power_on()
         return machine

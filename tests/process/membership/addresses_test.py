@@ -10,6 +10,7 @@ from calls import python_command
 from child import connect, last_error
 from clusters import ClusterTest
 from launching import RUN
+from networks import interface
 from nodes import TIMEOUT_S
 from processes import free_port, wait_until
 
@@ -18,7 +19,7 @@ def print_addresses(*steps):
     """Runs the commands and opens the URIs among its arguments. Prints the address of each node, or why it was refused."""
     for number, step in enumerate(steps):
         if step.startswith("ip "):
-            subprocess.run(step.split(), check=True)
+            subprocess.run(["sh", "-ec", step], check=True)
             continue
         os.mkdir(f"g{number}")
         try:
@@ -81,8 +82,8 @@ class AdvertiseTest(ClusterTest):
     def test_a_node_on_all_addresses_guesses_its_own_or_asks(self):
         said = self.in_own_network(
             print_addresses, "listen=:9001", "listen=0.0.0.0:9002&advertise=192.0.2.1", "listen=:9003&join=192.0.2.1:9002",
-            "ip link add v0 type veth peer name v1", "ip link set v0 up", "ip link set v1 up", "ip address add 198.51.100.1/24 dev v0", "listen=0.0.0.0",
-            "ip address add 203.0.113.1/24 dev v1", "listen=:9004", "ip route add default via 203.0.113.9", "listen=:9005").splitlines()
+            interface("v0", "198.51.100.1/24"), "listen=0.0.0.0",
+            interface("v1", "203.0.113.1/24"), "listen=:9004", "ip route add default via 203.0.113.9", "listen=:9005").splitlines()
         self.assertEqual(6, len(said), said)
         self.assertIn("no IPv4 network address; specify the address at which the other nodes reach it, for example advertise=", said[0])
         self.assertRegex(said[4], r"has the addresses [\d., ]+; specify the address")

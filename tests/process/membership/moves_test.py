@@ -4,6 +4,7 @@ import subprocess
 
 from clusters import NAMES, ClusterTest
 from encrypted import put
+from networks import interface, new_network
 from processes import C_SOURCES
 
 
@@ -52,14 +53,11 @@ class ExchangedAddressesTest(MovingTest):
 class LateNetworkTest(MovingTest):
     def advertised(self, private):
         """Starts n1 on a machine with a public address, and perhaps with a private one."""
-        setup = "ip link set lo up; ip link add public up type veth peer name private; ip link set private up; "
-        setup += "ip address add 192.0.2.7/24 dev public; ip route add default dev public; "
-        setup += f"ip address add {private}/24 dev private; " if private else ""
-        prefix = ["unshare", "-U", "-r", "-n", "sh", "-ec", setup + 'exec "$@"', "sh"]
-        if subprocess.run([*prefix, "true"], capture_output=True).returncode != 0:
-            self.skipTest("no network namespace can be made here")
+        network = new_network(self, interface("public", "192.0.2.7/24"), "ip route add default dev public")
+        if private:
+            network.run(interface("private", f"{private}/24"))
 
-        node = self.enter("file:n1/app.db?vfs=dqlite&timeout=100ms&listen=:9001&tls=off&join=10.0.0.1,10.0.0.2", prefix=prefix)
+        node = self.enter("file:n1/app.db?vfs=dqlite&timeout=100ms&listen=:9001&tls=off&join=10.0.0.1,10.0.0.2", prefix=network.enter)
         address = node.status("advertise")
         node.exit()
         return address

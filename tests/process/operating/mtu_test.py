@@ -1,8 +1,6 @@
 """A path that silently drops large packets is reported with its likely cause."""
 
-import subprocess
-
-from network_machines import PATH, NetworkMachinesTest
+from network_machines import NetworkMachinesTest
 from processes import wait_until
 
 CTL = "build/dqlite-ctl --database ~/app.db"
@@ -12,7 +10,7 @@ WRITE = CTL + " sql 'INSERT INTO t VALUES(randomblob(3000))'"
 class MtuTest(NetworkMachinesTest):
     def set_port_mtu(self, number, mtu):
         """A switch drops larger frames without an ICMP message."""
-        subprocess.run(["nsenter", "-t", str(self.switch.pid), "--net", "ip", "link", "set", f"port{number}", "mtu", str(mtu)], env={"PATH": PATH}, check=True)
+        self.switch.set_port(number, f"mtu {mtu}")
 
     def test_follower_behind_a_tunnel_is_reported_and_not_told_to_recover(self):
         leader, _, far = machines = [self.machine(number) for number in (1, 2, 3)]

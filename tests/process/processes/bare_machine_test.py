@@ -1,10 +1,10 @@
 """Machines without files that most machines have, and addresses that only the machine itself can reach."""
 
-import shutil
 import sqlite3
 import sys
 
 from child import connect, last_error
+from networks import interface, new_network
 from processes import ScratchTest, free_port
 
 
@@ -34,11 +34,8 @@ class BareMachineTest(ScratchTest):
         self.assertEqual("there\n", joiner.stdout.readline())
 
     def test_an_address_that_other_machines_cannot_reach_is_refused_with_one_that_they_can(self):
-        if shutil.which("ip") is None:
-            self.skipTest("there is no `ip` to make a network with")
+        network = new_network(self, interface("cable", "10.99.0.2/24"))
         (self.directory / "n1").mkdir()
-        network = " && ".join(["ip link set lo up", "ip link add cable type veth peer name plug", "ip link set plug up",
-                               "ip addr add 10.99.0.2/24 dev cable", "ip link set cable up"])
 
         def program(uri):
             try:
@@ -46,10 +43,7 @@ class BareMachineTest(ScratchTest):
             except sqlite3.Error:
                 print(last_error())
 
-        node = self.start(program, "file:n1/app.db?vfs=dqlite&listen=127.0.0.1:9001&join=10.99.0.1",
-                          prefix=["unshare", "-U", "-r", "-n", "sh", "-c", f'{network} || echo "no network"; exec "$@"', "sh"])
+        node = self.start(program, "file:n1/app.db?vfs=dqlite&listen=127.0.0.1:9001&join=10.99.0.1", prefix=network.enter)
         said = node.stdout.read()
-        if "no network" in said or "unshare" in said:
-            self.skipTest("no network of its own can be made here")
         self.assertIn("10.99.0.1:9001 is on another machine", said)
         self.assertIn("for example listen=10.99.0.2:9001", said)

@@ -2,11 +2,11 @@
 
 import os
 import resource
-import subprocess
 import unittest
 
 import child
 from child import connect
+from networks import new_network
 from processes import IS_LONG, wait_until
 from sharing import URI, SharingTest
 
@@ -27,23 +27,13 @@ class ContainersTest(SharingTest):
 
     def setUp(self):
         super().setUp()
-        self.web = self.network(["unshare", "-U", "-r", "-n"])
-        self.worker = self.network([*self.web, "unshare", "-n"])
-        for prefix, commands in ((self.web, f"ip link add cable type veth peer name plug netns {self.worker[2]}; ip address add 10.1.0.1/24 dev cable; "
-                                  "ip link set cable up"), (self.worker, "ip address add 10.1.0.2/24 dev plug; ip link set plug up")):
-            if subprocess.run([*prefix, "sh", "-ec", f"ip link set lo up; {commands}"], capture_output=True).returncode != 0:
-                self.skipTest("no networks can be connected here")
+        web = new_network(self)
+        worker = new_network(self, beside=web)
+        web.connect("cable", worker, "10.1.0.2")
+        web.run("ip address add 10.1.0.1/24 dev cable")
+        self.web, self.worker = web.enter, worker.enter
         for name in ("n2", "n3"):
             (self.directory / name).mkdir()
-
-    def network(self, command):
-        """Returns the command prefix that runs a program in a new network."""
-        holder = subprocess.Popen([*command, "sh", "-c", "echo up; exec cat"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
-        self.addCleanup(holder.communicate)
-        self.addCleanup(holder.kill)
-        if holder.stdout.readline() != "up\n":
-            self.skipTest("no network of its own can be made here")
-        return ["nsenter", "-t", str(holder.pid), "-U", "-n", "--preserve-credentials"]
 
     @staticmethod
     def uri(number, more=""):

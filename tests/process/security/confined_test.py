@@ -9,6 +9,7 @@ import unittest
 
 from encrypted import make_key
 from manual import blocks
+from networks import interface, new_network
 from processes import AS_NOBODY, NOBODY, REPOSITORY, confined, free_port, on_disk, wait_until
 from sharing import SharingTest
 
@@ -107,10 +108,7 @@ class ConfinedTest(SharingTest):
         self.run_main_job(["prlimit", "--fsize=4000000"])
 
     def test_a_node_that_listens_everywhere_finds_its_address_without_netlink(self):
-        network = "ip link set lo up && ip link add cable type veth peer name plug && ip address add 10.99.0.2/24 dev cable && ip link set cable up"
-        own_network = ["unshare", "-U", "-r", "-n", "sh", "-c", f'{network} && exec "$@"', "sh"]
-        if subprocess.run([*own_network, "true"], capture_output=True).returncode != 0:
-            self.skipTest("no network of its own can be made here")
+        own_network = new_network(self, interface("cable", "10.99.0.2/24")).enter
         node = self.found("file:n1/app.db?vfs=dqlite&listen=:9001&tls=off", prefix=[*own_network, *confined(families=["AF_UNIX", "AF_INET", "AF_INET6"])])
         self.assertEqual("10.99.0.2:9001", node.status("advertise"))
 

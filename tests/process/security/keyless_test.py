@@ -8,7 +8,7 @@ import subprocess
 import unittest
 
 import child
-from clusters import ClusterTest, files_below, new_network
+from clusters import ClusterTest, files_below, network_with
 from controlling import CTL
 from launching import RUN
 from manual import add_python_module
@@ -27,7 +27,7 @@ def as_user(user):
 class NetworkTest(ClusterTest):
     def setUp(self):
         super().setUp()
-        self.network = new_network(self, HOST)
+        self.network = network_with(self, HOST)
 
     def attempt(self, *command):
         done = subprocess.run([*self.network, *command], cwd=self.directory, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=100)

@@ -5,11 +5,10 @@ import contextlib
 import os
 import random
 import signal
-import subprocess
 import sys
 
 from clusters import WITHOUT_KEY
-from network_machines import PATH, NetworkMachinesTest
+from network_machines import NetworkMachinesTest
 from nodes import NODES
 from processes import IS_LONG, SUPPORT
 from single import SingleTest
@@ -30,14 +29,9 @@ class CounterTest(SingleTest, NetworkMachinesTest):
 
     def network(self, number):
         """Returns the prefix of a command on a new machine."""
-        holder = self.hold(["--net"], "ip link set lo up")
-        inside = ["nsenter", "-t", str(holder.pid), "--net"]
-        self.on_switch(f"ip link add name n{number} type veth peer name eth0 netns {holder.pid}; ip link set n{number} master switch up")
-        subprocess.run([*inside, "sh", "-ec", f"ip address add 10.0.0.{number}/24 dev eth0; ip link set eth0 up"], env={"PATH": PATH}, check=True)
-        return [*inside, *WITHOUT_KEY]
-
-    def on_switch(self, script):
-        subprocess.run(["nsenter", "-t", str(self.switch.pid), "--net", "sh", "-ec", script], env={"PATH": PATH}, check=True)
+        network = self.bare_network()
+        self.switch.plug_in(number, network)
+        return [*network.enter, *WITHOUT_KEY]
 
     def restart_exited_launchers(self):
         for name in NODES:
@@ -78,7 +72,7 @@ class CounterTest(SingleTest, NetworkMachinesTest):
         name = self.runs()[-1].launcher if is_active else dice.choice(NODES)
         pids, starts = self.pids_of(name, part), len(self.runs())
         if action == "cut":
-            self.on_switch(f"ip link set {name} nomaster")
+            self.switch.set_port(NODES.index(name) + 1, "nomaster")
         else:
             self.send(pids, signal.SIGKILL if action == "kill" else signal.SIGSTOP)
 
@@ -89,7 +83,7 @@ class CounterTest(SingleTest, NetworkMachinesTest):
             self.wait_for_progress(restarts=False)
 
         if action == "cut":
-            self.on_switch(f"ip link set {name} master switch")
+            self.switch.set_port(NODES.index(name) + 1, "master switch")
         elif action == "pause":
             self.send(pids, signal.SIGCONT)
 

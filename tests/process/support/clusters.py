@@ -7,6 +7,7 @@ import subprocess
 
 import child
 from encrypted import new_key, put
+from networks import new_network
 from nodes import TIMEOUT_S, Node
 from processes import free_port, wait_until
 from retries import LAG
@@ -21,15 +22,9 @@ TLS = "tls={}.key"
 cluster_key = functools.cache(new_key)
 
 
-def new_network(test, *hosts):
+def network_with(test, *hosts):
     """Returns the command prefix for a network with these addresses, which nothing else can reach. It lasts as long as the test."""
-    script = "; ".join(["ip link set lo up", *(f"ip address add {host}/32 dev lo" for host in hosts), "echo up", "exec cat"])
-    holder = subprocess.Popen(["unshare", "-U", "-r", "-n", "sh", "-ec", script], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
-    test.addCleanup(holder.communicate)
-    test.addCleanup(holder.kill)
-    if holder.stdout.readline() != "up\n":
-        test.skipTest("no network namespace can be made here")
-    return ["nsenter", "-t", str(holder.pid), "-U", "-n", "--preserve-credentials"]
+    return new_network(test, *(f"ip address add {host}/32 dev lo" for host in hosts)).enter
 
 
 def files_below(directory):

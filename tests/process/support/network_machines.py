@@ -12,9 +12,9 @@ import pathlib
 import subprocess
 
 from encrypted import new_key
+from networks import PATH, Network, Switch, hold
 from processes import NOBODY, REPOSITORY, SUPPORT, ScratchTest, wait_until
 
-PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 AS_USER = ["setpriv", "--reuid", str(NOBODY), "--regid", str(NOBODY), "--clear-groups",
            "--inh-caps=+setuid,+setgid", "--ambient-caps=+setuid,+setgid"]
 TIMEOUT_S = 100
@@ -37,7 +37,6 @@ mount --bind "$backup" /mnt/backup
 mount --bind "$HOME/dqlite" "$repository"
 chown 65534 "$HOME" "$HOME/dqlite"
 cp --remove-destination "$HOME/dqlite/$commands"/* /usr/local/bin/
-ip link set lo up
 """
 
 
@@ -89,27 +88,19 @@ class NetworkMachinesTest(ScratchTest):
         for name in ("backup", "layers"):
             (self.directory / name).mkdir()
         self.cluster_key = new_key().decode() if self.HAS_KEY else ""
-        self.switch = self.hold(["--net"], "ip link add name switch type bridge; ip link set switch up")
+        self.switch = Switch(self.bare_network())
 
-    def hold(self, namespaces: list[str], script: str, *arguments: object, **variables: str) -> subprocess.Popen:
-        """Runs a script in new namespaces, and returns the process that keeps them until the end of the test."""
-        holder = subprocess.Popen(["unshare", *namespaces, "sh", "-ec", f"{script}\necho up; cat; exit", "sh", *map(str, arguments)], cwd=REPOSITORY,
-                                  env={"PATH": PATH, **variables}, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
-        self.addCleanup(holder.communicate)
-        self.addCleanup(holder.kill)
-        if holder.stdout.readline() != "up\n":
-            self.skipTest(f"no machines can be made here: {holder.stderr.read().strip()}")
-        return holder
+    def bare_network(self) -> Network:
+        """Returns a network whose commands keep the system's users."""
+        return Network.of(hold(self, ["unshare", "--net"], "ip link set lo up"))
 
     def machine(self, number: int) -> Machine:
         home = self.directory / f"10.0.0.{number}"
-        holder = self.hold(["--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"], BOOT, self.directory / "layers",
-                           self.directory / "backup", REPOSITORY, SUPPORT.relative_to(REPOSITORY) / "commands", HOME=str(home))
-        subprocess.run(["nsenter", "-t", str(self.switch.pid), "--net", "sh", "-ec", f"""
-            ip link add name port{number} type veth peer name eth0 netns {holder.pid}
-            ip link set port{number} master switch up"""], env={"PATH": PATH}, check=True)
+        holder = hold(self, ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"], BOOT, self.directory / "layers",
+                      self.directory / "backup", REPOSITORY, SUPPORT.relative_to(REPOSITORY) / "commands",
+                      cwd=REPOSITORY, env={"PATH": PATH, "HOME": str(home)})
+        self.switch.plug_in(number, Network.of(holder))
         machine = Machine(holder, home, [] if self.HAS_KEY else ["DQLITE_TLS=off"])
-        machine.run(f"sudo ip address add {machine.address}/24 dev eth0; sudo ip link set eth0 up")
         if self.HAS_KEY:
             machine.run(f"sudo install -D -o nobody -m 600 /dev/null {KEY}; printf %s '{self.cluster_key}' >{KEY}")
         return machine

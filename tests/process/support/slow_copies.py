@@ -3,7 +3,8 @@
 import re
 import subprocess
 
-from network_machines import PATH, NetworkMachinesTest
+from network_machines import NetworkMachinesTest
+from networks import PATH
 from processes import wait_until
 
 LIST = "10.0.0.1,10.0.0.2,10.0.0.3"
@@ -22,7 +23,7 @@ class SlowCopyTest(NetworkMachinesTest):
 
     def shape(self, machine, verb, *discipline):
         port = "port" + machine.address.split(".")[-1]
-        done = subprocess.run(["nsenter", "-t", str(self.switch.pid), "--net", "tc", "qdisc", verb, "dev", port, "root", *discipline],
+        done = subprocess.run([*self.switch.network.enter, "tc", "qdisc", verb, "dev", port, "root", *discipline],
                               env={"PATH": PATH}, capture_output=True, text=True)
         if done.returncode != 0:
             self.skipTest(f"cannot limit the rate of a link: {done.stderr}")
