@@ -1,6 +1,7 @@
 """Nodes that bind to another address than the one at which they are reached, and nodes that start with their program."""
 
 import os
+import socket
 import sqlite3
 import subprocess
 import sys
@@ -10,7 +11,7 @@ from calls import python_command
 from child import connect, last_error
 from clusters import ClusterTest
 from launching import RUN
-from networks import interface
+from networks import interface, new_network
 from nodes import TIMEOUT_S
 from processes import free_port, wait_until
 
@@ -88,6 +89,31 @@ class AdvertiseTest(ClusterTest):
         self.assertIn("no IPv4 network address; specify the address at which the other nodes reach it, for example advertise=", said[0])
         self.assertRegex(said[4], r"has the addresses [\d., ]+; specify the address")
         self.assertEqual(["192.0.2.1:9002", "192.0.2.1:9003", "198.51.100.1:9001", "203.0.113.1:9005"], said[1:4] + said[5:])
+
+
+class NonlocalBindTest(ClusterTest):
+    """Beside keepalived, every address can be bound, also that of another machine."""
+
+    def setUp(self):
+        super().setUp()
+        self.network = new_network(self, interface("cable", "10.0.0.9/24", "10.0.0.2/24"), "echo 1 >/proc/sys/net/ipv4/ip_nonlocal_bind")
+
+    def test_a_node_finds_its_own_address_in_the_list_even_if_it_is_a_secondary_one(self):
+        node = self.enter("file:n1/app.db?vfs=dqlite&timeout=100ms&listen=:9001&tls=off&join=10.0.0.1,10.0.0.2,10.0.0.3", prefix=self.network.enter)
+        self.assertEqual("10.0.0.2:9001", node.status("advertise"))
+
+    def test_a_service_does_not_wait_for_a_floating_address_that_another_machine_has(self):
+        command = [*self.network.enter, RUN, "--database", "n1/app.db", "--listen", "10.0.0.2", "--tls", "off", "--http", "10.0.0.100:8008"]
+        subprocess.run([*command, "--serve", "--", "true"], cwd=self.directory, check=True, timeout=TIMEOUT_S)
+
+        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+            manager.bind(str(self.directory / "notify"))
+            manager.settimeout(TIMEOUT_S)
+            service = subprocess.Popen(command, cwd=self.directory, env={**os.environ, "NOTIFY_SOCKET": manager.getsockname()})
+            self.addCleanup(service.wait)
+            self.addCleanup(service.kill)
+            while b"READY=1" not in (message := manager.recv(4096)):
+                self.assertNotIn(b"waiting for the address", message)
 
 
 class ServeTest(ClusterTest):
