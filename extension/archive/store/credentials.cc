@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "codec/options/settings.h"
+#include "extension/archive/settings/utc_time.h"
 #include "extension/archive/store/aws_environment.h"
 #include "extension/archive/store/http_client.h"
 #include "extension/archive/store/store.h"
@@ -58,16 +59,11 @@ std::map<std::string, std::string> json_strings(std::string_view json) {
   return {};
 }
 
-// Parses a time such as 2026-12-26T14:02:11.5Z or 2026-12-26T15:02:11+01:00. Returns 0 for any other text.
+// Returns 0 for a text that is no time. The key is then renewed like one without an expiry.
 time_t expiry_time(const std::string& text) {
-  tm parts{};
-  const char* rest = ::strptime(text.c_str(), "%Y-%m-%dT%H:%M:%S", &parts);
-  if (rest == nullptr) return 0;
-  const size_t sign = text.find_first_of("+-", rest - text.c_str());
-  tm offset{};
-  if (sign != std::string::npos && ::strptime(text.c_str() + sign + 1, "%H:%M", &offset) == nullptr) return 0;
-  const int minutes = offset.tm_hour * 60 + offset.tm_min;
-  return ::timegm(&parts) + (minutes != 0 && text[sign] == '+' ? -60 : 60) * minutes;
+  const std::optional<UtcTime> time = parse_time(text);
+  if (!time) return 0;
+  return std::chrono::floor<std::chrono::seconds>(*time).time_since_epoch().count();
 }
 
 Result<Credentials> if_complete(const Credentials& credentials) {
