@@ -1,13 +1,11 @@
 // The subcommand that runs the operator's SQL.
 #include <unistd.h>
 
-#include <algorithm>
 #include <iostream>
 #include <optional>
 #include <utility>
 
 #include "codec/base/text/quoting.h"
-#include "codec/base/text/sql_words.h"
 #include "extension/programs/ctl/shell/shell.h"
 #include "extension/programs/ctl/subcommand.h"
 #include "extension/programs/ctl/terminal/result_text.h"
@@ -19,47 +17,12 @@
 namespace dqlite::ctl {
 namespace {
 
-// Returns the text before `end`, and removes both from `text`.
-std::string_view take_through(std::string_view& text, std::string_view end) {
-  const std::string_view taken = text.substr(0, text.find(end));
-  text.remove_prefix(std::min(text.size(), taken.size() + end.size()));
-  return taken;
-}
-
-// True if statements follow a carriage return within `comment`. Other words there may be prose, unless they end the script.
-bool hides_statements(std::string_view comment, bool ends_script) {
-  take_through(comment, "\r");
-  std::string hidden(comment);
-  std::ranges::replace(hidden, '\r', '\n');
-
-  if (base::SqlWords(hidden).skip_empty_statements()) return false;
-  return ends_script || hidden.find(';') != std::string::npos;
-}
-
-// SQLite ends a `--` comment only at a line feed.
+// SQLite ends a `--` comment only at a line feed, so a comment would silently hide the rest of such a script.
 Status check_line_ends(std::string_view sql) {
-  while (!sql.empty()) {
-    const std::string_view first = sql.substr(0, 1);
-    sql.remove_prefix(1);
-
-    if (first == "'" || first == "\"" || first == "`") {
-      take_through(sql, first);
-    } else if (first == "[") {
-      take_through(sql, "]");
-    } else if (first == "/" && sql.starts_with('*')) {
-      sql.remove_prefix(1);
-      take_through(sql, "*/");
-    } else if (first == "-" && sql.starts_with('-')) {
-      const std::string_view comment = take_through(sql, "\n");
-      if (!hides_statements(comment, sql.empty())) continue;
-
-      return {
-          Code::kInvalid,
-          "the script was not run: it has CR line ends (carriage returns), so a -- comment would hide the "
-          "statements after it; convert the line ends to LF, as with: tr '\\r' '\\n'"};
-    }
-  }
-  return Status::ok();
+  if (sql.find('\r') == std::string::npos || sql.find('\n') != std::string::npos) return Status::ok();
+  return {Code::kInvalid,
+          "the script was not run: it has CR line ends (carriage returns); convert them to LF, as with: "
+          "tr '\\r' '\\n', or write char(13) for that character in a text"};
 }
 
 Result<std::string> statements_of(const Invocation& invocation) {
