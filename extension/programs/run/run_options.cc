@@ -273,6 +273,7 @@ Status select_files(const codec::Settings& inherited, Options& options) {
   }
 
   for (const std::string& pattern : options.single->files_exclude) {
+    DQLITE_TRY(files::check_pattern_syntax(pattern, selection.roots()));
     std::string warning = files::pattern_warning(pattern, selection.roots());
     if (!warning.empty()) options.warnings.push_back(std::move(warning));
   }

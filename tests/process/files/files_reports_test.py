@@ -14,41 +14,45 @@ from web import fetch
 
 
 class PatternTest(FilesTest):
-    def warning(self, pattern, *options):
-        done = self.execute(RUN, "--single", "--database", "n1/app.db", "--files", "n1", "--forward=off", "--files-exclude", pattern, *options,
+    def start(self, pattern, *options):
+        return self.execute(RUN, "--single", "--database", "n1/app.db", "--files", "n1", "--forward=off", "--files-exclude", pattern, *options,
                             "--", CTL, "--version")
-        self.assertEqual(0, done.returncode, done.stderr)
-        return "".join(line for line in done.stderr.splitlines() if "may miss files" in line)
 
-    def test_the_syntax_of_other_tools_is_translated(self):
-        (self.directory / "alias").symlink_to("n1")
+    def test_the_syntax_of_other_tools_is_refused(self):
+        root = self.directory / "n1"
         mistakes = {
-            "*.log": ["**/*.log", "./**/*.log", "*.log,", r".*\.log", r"\.log$", r"^.*\.log$"],
-            "*.log *.tmp": ["*.log,*.tmp", "*.log, *.tmp", "*.log *.tmp", "*.log;*.tmp", "*.log|*.tmp", "*.{log,tmp}", "**/*.{log,tmp}",
-                            "'*.log','*.tmp'", r".*\.(log|tmp)$"],
-            "cache": ["**/cache/**", "^cache$"],
-            "cache tmp": ["cache,tmp"],
-            "dir/x dir/*/x dir/*/*/x": ["dir/**/x"],
-            f"{self.directory}/n1/cache": [f"{self.directory}/alias/cache"],
+            "** for any depth": ["**/*.log", "./**/*.log", "**/cache/**", "dir/**/x", f"{root}/**/x"],
+            "a regular expression": [r".*\.log", r"\.log$", r"^.*\.log$", r".*\.(log|tmp)$", "^cache$", "^a{2}$"],
+            "a list": ["*.log,", "*.log,*.tmp", "*.log, *.tmp", "*.log *.tmp", "*.log;*.tmp", "*.log|*.tmp", "'*.log','*.tmp'", "cache,tmp",
+                       "cache/ tmp/", "cache/* tmp/*", "cache\ntmp", f"{root}/a,{root}/b"],
+            "a group of alternatives": ["*.{log,tmp}", "**/*.{log,tmp}", "*.(log|tmp)", "{a,b}" * 40],
+            "negation with !": ["!keep"],
+            "~ for the home directory": ["~/cache"],
         }
-        for equivalents, patterns in mistakes.items():
+        for cause, patterns in mistakes.items():
             for pattern in patterns:
-                options = self.warning(pattern, "--check").partition("; write ")[2]
-                self.assertEqual(equivalents.split(), shlex.split(options)[1::2], pattern)
-
-    def test_a_mistake_without_an_equivalent_is_explained(self):
-        for pattern, cause in {"!keep": "negate", "/usr/lib/app": "not below", "^a{2}$": "regular expression", "{a,b}" * 40: "one shell pattern"}.items():
-            self.assertIn(cause, self.warning(pattern, "--check"))
+                done = self.start(pattern, "--check")
+                self.assertNotEqual(0, done.returncode, pattern)
+                self.assertIn(f"{cause} is not supported", done.stderr)
 
     def test_ordinary_patterns_cause_no_warning(self):
-        write(self.directory / "n1/a,b", "exists")
-        for pattern in ("*.log", "'*.log'", "data/cache", "cache/**", "**.log",
-                        "/tmp", "/data/cache", ".*", ".*.swp", "Crash Reports", "Smith, John", "Copy of *.txt",
-                        "*,v", "a,b", r"c\,d", "*[,;]*", "{1234-abcd}", "* (copy)*", "~$*", "$RECYCLE.BIN", "John's", "c++", f"{self.directory}/n1/cache"):
-            self.assertEqual("", self.warning(pattern, "--check"))
+        root = self.directory / "n1"
+        for pattern in ("*.log", "'*.log'", "data/cache", "cache/**", "**.log", "/tmp", "/data/cache", ".*", ".*.swp", "Crash Reports", "Smith, John",
+                        "Copy of *.txt", "*,v", r"c\,d", r"\!a", r"a.b\$", r"\{a\,b}", "*[,;]*", "{1234-abcd}", "* (copy)*", "~$*", "$RECYCLE.BIN", "John's",
+                        "c++", f"{root}/cache", f"{root}/a,b"):
+            done = self.start(pattern, "--check")
+            self.assertEqual(0, done.returncode, done.stderr)
+            self.assertNotIn("may miss files", done.stderr)
 
-    def test_a_start_warns_too(self):
-        self.assertIn("write --files-exclude '*.log'", self.warning("**/*.log"))
+    def test_a_path_outside_the_directories_causes_a_warning(self):
+        done = self.start("/usr/lib/app", "--check")
+        self.assertEqual(0, done.returncode, done.stderr)
+        self.assertIn("not below", done.stderr)
+
+    def test_a_start_refuses_too(self):
+        done = self.start("**/*.log")
+        self.assertEqual((True, ""), (done.returncode != 0, done.stdout))
+        self.assertIn("invalid --files-exclude '**/*.log'", done.stderr)
 
 
 class ReportTest(FilesTest):

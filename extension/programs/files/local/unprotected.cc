@@ -124,7 +124,7 @@ std::string exclusion_option(const Tree& tree, const std::string& key) {
   const Root& root = *tree.selection().root_of(key);
   std::string pattern = root.path + "/";
   for (const char each : key.substr(root.prefix.size())) {
-    if (std::string_view("*?[\\").find(each) != std::string_view::npos) pattern += '\\';
+    if (std::string_view("*?[\\{|$\n").find(each) != std::string_view::npos) pattern += '\\';
     pattern += each;
   }
   return "--files-exclude " + base::shell_word(pattern);

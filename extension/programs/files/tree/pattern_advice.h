@@ -1,5 +1,4 @@
-// Recognizes patterns of `--files-exclude` that are written in the syntax of another tool, and so miss the files that were meant.
-// It changes the meaning of no pattern. Calls block on the disk.
+// Finds the patterns of `--files-exclude` that would miss the files that were meant. It changes the meaning of no pattern. Any thread.
 #pragma once
 
 #include <string>
@@ -9,7 +8,10 @@
 
 namespace dqlite::launcher::files {
 
-// Returns a warning with the options to write instead, or an empty text if the pattern looks right.
+// Refuses the syntax of other tools, which fnmatch() would take literally. The disk is not read, because all machines must
+// accept the same options at every start.
+Status check_pattern_syntax(const std::string& pattern, const std::vector<Root>& roots);
+// Returns a warning if the pattern is a path of this machine outside the roots, and otherwise an empty text. Blocks on the disk.
 std::string pattern_warning(const std::string& pattern, const std::vector<Root>& roots);
 
 }  // namespace dqlite::launcher::files
