@@ -173,6 +173,7 @@ TEST(Claimant, period_counts_from_the_sending_of_a_renewal) {
   CHECK(claimant.advance(at(9999)) == Action::kNone);
   CHECK(claimant.advance(at(10000)) == Action::kKillProgram);
   CHECK(claimant.next_deadline() == Deadline::max());
+  CHECK(claimant.has_lost_contact());
 }
 
 TEST(Claimant, confirmation_after_sigterm_does_not_delay_the_kill) {
@@ -188,6 +189,7 @@ TEST(Claimant, confirmation_after_sigterm_does_not_delay_the_kill) {
 TEST(Claimant, program_is_killed_at_once_after_a_long_pause) {
   start_program();
   CHECK(claimant.advance(at(60000)) == Action::kKillProgram);
+  CHECK_FALSE(claimant.has_lost_contact());
 }
 
 TEST(Claimant, second_grant_to_the_same_claim_is_a_loss) {

@@ -61,7 +61,7 @@ Claimant::Action Claimant::handle(Event event, Deadline now) {
 
   state_ = next.state;
   if (next.action == Action::kTerminateProgram || next.action == Action::kKillProgram) {
-    has_ended_program_ = true;
+    if (!ended_by_) ended_by_ = event;
     was_overdue_ = event == Event::kOverdue;
     program_stopping(now);
   }

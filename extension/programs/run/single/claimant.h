@@ -80,7 +80,9 @@ class Claimant {
   [[nodiscard]] const codec::Fence& fence() const { return claim_.fence; }
   [[nodiscard]] const ServiceRecord& service() const { return service_; }
   // True if this object has ended the program, so that the launcher should wait again.
-  [[nodiscard]] bool has_ended_program() const { return has_ended_program_; }
+  [[nodiscard]] bool has_ended_program() const { return ended_by_.has_value(); }
+  // True if it has asked the program to stop because the lock could not be renewed.
+  [[nodiscard]] bool has_lost_contact() const { return ended_by_ == Event::kExpiring; }
   // True if the program was killed although the lock was still held.
   [[nodiscard]] bool was_overdue() const { return was_overdue_; }
   [[nodiscard]] Deadline next_deadline() const;
@@ -107,7 +109,7 @@ class Claimant {
   const std::optional<std::chrono::milliseconds> stop_timeout_;
   ServiceRecord service_;
   State state_ = State::kWaiting;
-  bool has_ended_program_ = false;
+  std::optional<Event> ended_by_;  // the first event that has terminated or killed the program
   bool comes_last_ = false;
   bool was_overdue_ = false;
   bool has_finished_ = false;  // true if the program has succeeded before anybody asked it to stop
