@@ -770,6 +770,10 @@ mutation("a program starts before its node has applied the grant", CLAIMANT,
 mutation("any release frees a lock", ARBITER, "  if (!is_from_holder(request, lock.holder)) return;\n", "", sim_group="SimLocks")
 mutation("an idle answer delays the report of a stop", CLAIMANT, " || now < stopping_until_ || ", " || ", sim_group="Claimant")
 mutation("an automatic move has no limit", CLAIMANT, "is_automatic || service_", "service_", sim_group="Claimant")
+LIFECYCLE = "extension/programs/run/single/lifecycle.cc"
+mutation("a stop releases the lock while the program runs", LIFECYCLE,
+         "{kRunning, kStop, kLastRun}", "{kRunning, kStop, kLastRelease, Action::kEndRun}")
+mutation("a switchover gives up the last flush", LIFECYCLE, "{kFlushing, kKill,", "{kFlushing, kTerminate,")
 mutation("the previous holder always comes last", ARBITER, "is_previous && last.comes_last", "is_previous", sim_group="SimLocks")
 mutation("a restart awaits no launcher", ARBITER, " && !awaits_restart(lock, next, configuration, now)", "", sim_group="SimLocks")
 mutation("every election counts as a restart", ARBITER, " || lock.is_witnessed", "", sim_group="SimLocks")

@@ -18,6 +18,8 @@
 namespace dqlite::launcher {
 namespace {
 
+using FilesPhase = files::FilesKeeper::Phase;
+
 // The interval at which the supervisor checks what no descriptor reports.
 constexpr std::chrono::milliseconds kShortWait{100};
 static_assert(codec::kIdleClaimInterval < std::chrono::seconds(1), "next_wait() sets only nanoseconds");
@@ -70,19 +72,6 @@ SingleProgram::SingleProgram(SingleOptions options, const std::optional<files::F
   begin_claim();
 }
 
-void SingleProgram::begin_claim() {
-  const Result<uint64_t> claim = base::random_number();
-  const auto limits = options_.health_check ? std::optional(options_.health_limits) : std::nullopt;
-  ServiceRecord service =
-      claimant_ ? claimant_->service().for_next_claim() : ServiceRecord(limits, !options_.forward.empty());
-  claimant_.emplace(codec::LockRequest{.name = options_.name,
-                                       .fence = {0, claim.is_ok() ? *claim : 0},
-                                       .takeover_ms = options_.takeover_ms,
-                                       .forward = forwarder_.program_address()},
-                    boot_time(), options_.stop_timeout, std::move(service));
-  if (!claim.is_ok()) fail(claim.status().message());
-}
-
 // --- inputs ---
 
 void SingleProgram::handle_signal(const signalfd_siginfo& signal) {
@@ -99,8 +88,8 @@ void SingleProgram::handle_signal(const signalfd_siginfo& signal) {
     ::raise(SIGTSTP);
     return deliver_pending(SIGTSTP);
   }
-  if (number == SIGINT && must_exit_) forwarder_.end_drain();
-  if (!ends_the_wait(signal) || must_exit_) return;
+  if (number == SIGINT && lifecycle_.must_exit()) forwarder_.end_drain();
+  if (!ends_the_wait(signal) || lifecycle_.must_exit()) return;
 
   // An exit status of 0 would tell a script that the program has run.
   exit_status_ = number;  // the wait status of a process that this signal has killed
@@ -113,12 +102,12 @@ void SingleProgram::handle_child(pid_t child, int status) {
   if (!child_) return;
 
   // After a pause of this process, the program may have exited because it was fenced.
-  carry_out(claimant_->advance(boot_time()));
+  handle_decision(claimant_->advance(boot_time()));
   child_->handle_child(child, status);
   if (child != child_->pid() || WIFSTOPPED(status)) return;
 
   exit_status_ = status;
-  must_exit_ |= !claimant_->has_ended_program();
+  if (!claimant_->has_ended_program()) handle(Event::kStop);
   claimant_->program_exited(status == 0, boot_time());
 }
 
@@ -129,12 +118,52 @@ void SingleProgram::handle_answer(const codec::LockAnswer& answer) {
   const uint64_t claim = claimant_->fence().claim;
   if (answer.status.is_ok()) own_address_ = answer.own_address;
   report_.note_answer(answer);
-  carry_out(claimant_->handle_answer(answer, boot_time()));
+  handle_decision(claimant_->handle_answer(answer, boot_time()));
   report_.report_service(claimant_->service().report());
 
   if (is_waiting()) report_.report_wait(answer, claim, files_ ? files_->obstacle() : "");
   if (is_waiting() && files_ && answer.status.is_ok()) files_->keep_current();
   if (answer.status.is_ok()) forwarder_.follow(answer, claim, is_waiting());
+}
+
+void SingleProgram::handle_decision(Claimant::Action decision) {
+  switch (decision) {
+    case Claimant::Action::kNone:
+      return;
+    case Claimant::Action::kStartProgram:
+      return handle(Event::kGranted);
+    case Claimant::Action::kTerminateProgram:
+      if (claimant_->service().must_replace()) {
+        report_.report_replacement();
+      } else {
+        report_.report_stop(claimant_->state() == Claimant::State::kSwitching);
+      }
+      return handle(Event::kTerminate);
+    case Claimant::Action::kKillProgram:
+      return handle(Event::kKill);
+  }
+}
+
+void SingleProgram::handle_files_reports() {
+  files_->read_reports();
+  if (!files_->refusal().empty()) fail(files_->refusal());
+
+  const FilesPhase files = files_->phase();
+  if (files == FilesPhase::kPrepared) handle(Event::kFilesCompared);
+  if (files == FilesPhase::kSyncing) handle(Event::kFilesFlushed);
+  if (files == FilesPhase::kIdle) handle(Event::kFilesStopped);
+}
+
+void SingleProgram::handle_program_end() {
+  child_.reset();
+  watch_.reset();
+  node_.set_program(0);
+  forwarder_.end_run();
+
+  // After a kill, the lock is lost or the time to stop is over, so the release must not wait for a flush.
+  const bool was_killed = claimant_->state() == Claimant::State::kKilled;
+  const bool may_flush = files_ && files_->phase() == FilesPhase::kPrepared && !was_killed;
+  handle(may_flush ? Event::kFlushDue : Event::kProgramEnded);
 }
 
 void SingleProgram::end_as_failed() {
@@ -156,40 +185,39 @@ Clock::duration SingleProgram::drain_time() const {
 void SingleProgram::begin_exit() {
   // The program may have survived an earlier signal.
   if (!drain_until_ || Clock::now() > drain_until_) drain_until_ = Clock::now() + drain_time();
-  must_exit_ = true;
-  claimant_->withdraw(boot_time());
+
   claimant_->program_may_stop(boot_time());
+  handle(Event::kStop);
 }
 
-// --- steps ---
+// --- each turn of the loop ---
 
 bool SingleProgram::has_ended(pid_t node) {
-  carry_out(claimant_->advance(boot_time()));
+  handle_decision(claimant_->advance(boot_time()));
   if (watch_ && claimant_->state() == Claimant::State::kRunning) watch_->advance(*claimant_, boot_time());
   if (const std::optional<codec::LockAnswer> answer = node_.take_answer()) handle_answer(*answer);
   if (node_.has_failed()) end_as_failed();
   if (child_ && child_->has_ended_except({node, forwarder_.relay(), files_ ? files_->pid() : 0}))
-    end_program();
-  if (files_) advance_files();
+    handle_program_end();
+  if (files_) handle_files_reports();
 
-  if (must_exit_ && claimant_->state() >= Claimant::State::kReleasing) {
-    // After a crash of the program, its restart on this machine is more urgent than slow clients.
-    const Deadline now = Clock::now();
-    const Clock::duration time =
-        exit_status_ == 0 ? drain_time() : std::min<Clock::duration>(drain_time(), kDefaultDrainTime);
-    forwarder_.stop(std::max(drain_until_.value_or(now + time), now + kShortestDrainTime));
-  }
+  // The ports are closed first, because the last release must list the connections that this returns.
+  if (lifecycle_.phase() == Phase::kLastRelease) close_ports();
+  if (claimant_->state() == Claimant::State::kDone) handle(Event::kReleased);
+  if (lifecycle_.phase() == Phase::kDraining) return finish_exit();
 
-  const bool is_done = claimant_->state() == Claimant::State::kDone;
-  // The exit may have begun during a release.
-  const bool owes_list =
-      is_done && !forwarder_.returned().empty() && !std::exchange(has_listed_returned_, true);
-  if (must_exit_ && (is_done || !has_claimed_) && !owes_list) return finish_exit();
-
-  if (is_done) begin_claim();
-  if (is_done && must_exit_) claimant_->withdraw(boot_time());
   send_request();
   return false;
+}
+
+void SingleProgram::close_ports() {
+  // After a crash of the program, its restart on this machine is more urgent than slow clients.
+  const Deadline now = Clock::now();
+  const Clock::duration time =
+      exit_status_ == 0 ? drain_time() : std::min<Clock::duration>(drain_time(), kDefaultDrainTime);
+  forwarder_.stop(std::max(drain_until_.value_or(now + time), now + kShortestDrainTime));
+
+  if (!forwarder_.returned().empty()) handle(Event::kConnectionsReturned);
 }
 
 // The lock is free by now, so the successor does not wait for this.
@@ -209,71 +237,71 @@ void SingleProgram::send_request() {
   request->unix_time_ms = static_cast<uint64_t>(extension::archive::utc_now().time_since_epoch().count());
   request->forward_problem = forwarder_.problem();
   request->returned = forwarder_.returned();
-  has_listed_returned_ |= !request->returned.empty();
 
   using Readiness = codec::FilesReadiness;
   Readiness files = files_ ? files_->readiness() : Readiness::kUnused;
   // This machine may have the only copy of a large open file, so it should get the lock again after an outage.
-  const bool is_release = request->action == codec::LockRequest::Action::kRelease;
-  if (files_ && is_release && has_lost_contact_ && !must_exit_) files = Readiness::kReturning;
+  const bool waits_again = lifecycle_.phase() == Phase::kReleasing;
+  if (files_ && waits_again && claimant_->has_lost_contact()) files = Readiness::kReturning;
+
   node_.send_claim(*request, claimant_->request_timeout(), files);
-  if (!std::exchange(has_claimed_, true)) notify_service_manager("READY=1");
+  handle(Event::kRequestSent);
 }
 
-void SingleProgram::carry_out(Claimant::Action action) {
-  switch (action) {
-    case Claimant::Action::kNone:
-      return;
-    case Claimant::Action::kStartProgram:
-      return begin_run();
-    case Claimant::Action::kTerminateProgram:
-      has_lost_contact_ = claimant_->state() == Claimant::State::kExpiring;
-      if (claimant_->service().must_replace()) {
-        report_.report_replacement();
-      } else {
-        report_.report_stop(claimant_->state() == Claimant::State::kSwitching);
-      }
+// --- actions ---
 
-      if (child_) {
-        child_->terminate();
-        if (options_.health_check) child_->resume();
-        return;
-      }
-      if (files_ && files_->phase() != files::FilesKeeper::Phase::kFinishing) end_run();
+void SingleProgram::handle(Event event) {
+  using enum Lifecycle::Action;
+  switch (lifecycle_.handle(event)) {
+    case kNone:
       return;
-    case Claimant::Action::kKillProgram:
-      if (!child_) return end_run();
+    case kNotifyReady:
+      return notify_service_manager("READY=1");
+    case kPrepare:
+      forwarder_.yield_port();
+      if (!files_) return handle(Event::kFilesCompared);
+      return files_->prepare(claimant_->fence());
+    case kStartProgram:
+      return start_program();
+    case kTerminateProgram:
+      child_->terminate();
+      // A program may have failed its check because it is stopped, and could then not handle the signal.
+      if (options_.health_check) child_->resume();
+      return;
+    case kKillProgram:
       child_->kill();
       return report_.report_kill(claimant_->was_overdue());
+    case kAbandonRun:
+      // This action repeats until the program has ended, but the Claimant orders only one kill.
+      if (claimant_->abandon(boot_time()) != Claimant::Action::kKillProgram) return;
+      child_->kill();
+      return print_problem(LOG_WARNING, "killed the program: its files can no longer be stored");
+    case kFlush:
+      return files_->finish();
+    case kEndRun:
+      return end_run();
+    case kWithdraw:
+      return claimant_->withdraw(boot_time());
+    case kClaimAgain:
+      return begin_claim();
+    case kReleaseAgain:
+      // A Claimant sends nothing after its release, so another release needs a new claim.
+      begin_claim();
+      return claimant_->withdraw(boot_time());
   }
 }
 
-void SingleProgram::begin_run() {
-  is_in_run_ = true;
-  has_lost_contact_ = false;
-  forwarder_.yield_port();
-  if (!files_) return start_program();
-  files_->prepare(claimant_->fence());
-}
-
-void SingleProgram::advance_files() {
-  using Phase = files::FilesKeeper::Phase;
-  const Phase before = files_->phase();
-  files_->read_reports();
-  const Phase phase = files_->phase();
-  if (!files_->refusal().empty()) fail(files_->refusal());
-  if (!is_in_run_) return;
-
-  if (phase == Phase::kIdle && child_) {
-    if (claimant_->abandon(boot_time()) != Claimant::Action::kKillProgram) return;
-
-    child_->kill();
-    return print_problem(LOG_WARNING, "killed the program: its files can no longer be stored");
-  }
-
-  const bool has_started = before != Phase::kPreparing;
-  if (phase == Phase::kIdle || phase == Phase::kSyncing || (must_exit_ && !has_started)) return end_run();
-  if (phase == Phase::kPrepared && !has_started) start_program();
+void SingleProgram::begin_claim() {
+  const Result<uint64_t> claim = base::random_number();
+  const auto limits = options_.health_check ? std::optional(options_.health_limits) : std::nullopt;
+  ServiceRecord service =
+      claimant_ ? claimant_->service().for_next_claim() : ServiceRecord(limits, !options_.forward.empty());
+  claimant_.emplace(codec::LockRequest{.name = options_.name,
+                                       .fence = {0, claim.is_ok() ? *claim : 0},
+                                       .takeover_ms = options_.takeover_ms,
+                                       .forward = forwarder_.program_address()},
+                    boot_time(), options_.stop_timeout, std::move(service));
+  if (!claim.is_ok()) fail(claim.status().message());
 }
 
 void SingleProgram::start_program() {
@@ -288,7 +316,7 @@ void SingleProgram::start_program() {
   const pid_t child = has_lock ? ::fork() : -1;
   if (child < 0) {
     if (has_lock) fail(cannot_supervise().message());
-    return end_run();
+    return handle(Event::kProgramEnded);
   }
 
   ::setpgid(child, child);  // in both processes, because either may run first
@@ -303,33 +331,21 @@ void SingleProgram::start_program() {
   watch_.emplace(options_, own_address_, boot_time());
 }
 
-// The lock is kept until the last changes of the files are stored, unless it is lost already.
-void SingleProgram::end_program() {
-  child_.reset();
-  watch_.reset();
-  node_.set_program(0);
-  forwarder_.end_run();
-
-  const bool may_store = files_ && files_->phase() == files::FilesKeeper::Phase::kPrepared &&
-                         claimant_->state() != Claimant::State::kKilled;
-  if (!may_store) return end_run();
-  files_->finish();
-}
-
 void SingleProgram::end_run() {
-  if (std::exchange(is_in_run_, false) && files_ && files_->lacks_last_changes()) {
+  if (files_ && files_->lacks_last_changes()) {
     print_problem(
         LOG_ERR,
         "the last changes of the files may not be stored; this machine will keep them, in place or in dqlite-node/files-aside");
-    has_failed_ |= must_exit_;
+    if (lifecycle_.must_exit()) has_failed_ = true;
   }
 
+  // After a complete flush, the process of the files still syncs them and records a clean stop. It then exits by itself.
   if (files_ && !is_syncing_files()) files_->kill();
   claimant_->program_ended(boot_time());
 }
 
 bool SingleProgram::is_syncing_files() const {
-  return files_ && files_->phase() == files::FilesKeeper::Phase::kSyncing;
+  return files_ && files_->phase() == FilesPhase::kSyncing;
 }
 
 Program::Wait SingleProgram::next_wait() const {

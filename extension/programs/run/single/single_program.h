@@ -1,5 +1,6 @@
-// A program under `--single`, as the supervisor's loop sees it. It waits for the lock, runs the program as a ChildProgram, and
-// carries out what its Claimant decides. If the claimant has ended the program, it waits again with a new claim.
+// A program under `--single`, as the supervisor's loop sees it. It passes signals, exits, reports and the decisions of its Claimant
+// to its Lifecycle, and carries out the actions that result. Runs on the supervisor's only thread. A failure is printed, and begins
+// the exit.
 #pragma once
 
 #include <functional>
@@ -8,6 +9,7 @@
 
 #include "extension/programs/run/files/files_keeper.h"
 #include "extension/programs/run/single/claimant.h"
+#include "extension/programs/run/single/lifecycle.h"
 #include "extension/programs/run/single/port_forwarder.h"
 #include "extension/programs/run/single/service_watch.h"
 #include "extension/programs/run/single/single_options.h"
@@ -34,20 +36,28 @@ class SingleProgram : public Program {
   [[noreturn]] void exit_like_program() const;
 
  private:
-  void begin_claim();
-  void send_request();
+  using Phase = Lifecycle::Phase;
+  using Event = Lifecycle::Event;
+
   void handle_answer(const codec::LockAnswer& answer);
-  void carry_out(Claimant::Action action);
-  void begin_run();
-  void advance_files();
+  void handle_decision(Claimant::Action decision);
+  void handle_files_reports();
+  void handle_program_end();
+  void fail(const std::string& message);
+  void begin_exit();
+
+  void close_ports();
+  bool finish_exit();
+  void send_request();
+
+  // Changes the phase, and carries out the action. An action may cause further events.
+  void handle(Event event);
+  void begin_claim();
   void start_program();
-  void end_program();
   void end_run();
+
   [[nodiscard]] bool is_syncing_files() const;
   [[nodiscard]] Clock::duration drain_time() const;
-  void begin_exit();
-  bool finish_exit();
-  void fail(const std::string& message);
   [[nodiscard]] bool is_waiting() const { return claimant_->state() == Claimant::State::kWaiting; }
 
   const SingleOptions options_;
@@ -59,20 +69,15 @@ class SingleProgram : public Program {
   WaitReport report_;
   const int timer_;  // open until the process exits; negative if the kernel has none
 
-  std::optional<Claimant> claimant_;  // always set
-  bool has_lost_contact_ = false;     // true if the last run has ended because the lock could not be renewed
-  bool has_claimed_ = false;          // true once a request was sent
-  // True from the grant until the release. With --files, that is longer than `child_` exists.
-  bool is_in_run_ = false;
-  std::optional<ChildProgram> child_;
+  Lifecycle lifecycle_;
+  std::optional<Claimant> claimant_;   // always set; replaced for each claim
+  std::optional<ChildProgram> child_;  // set in kRunning and kLastRun
   std::optional<ServiceWatch> watch_;  // set while `child_` is
   std::string own_address_;            // of the node
 
   std::optional<Deadline> drain_until_;  // by Clock; set when a signal or a failure has begun the exit
-  bool has_listed_returned_ = false;     // true once a release has had the forwarder's returned connections
-  bool must_exit_ = false;
-  bool has_failed_ = false;
-  int exit_status_ = 0;  // in the form of waitpid()
+  bool has_failed_ = false;              // true if the exit status is 1, whatever the program has returned
+  int exit_status_ = 0;                  // in the form of waitpid()
 };
 
 }  // namespace dqlite::launcher
