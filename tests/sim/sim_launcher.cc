@@ -24,6 +24,8 @@ void SimLauncher::start() {
 }
 
 void SimLauncher::begin_claim(const launcher::ServiceRecord& service) {
+  if (lifecycle_.must_exit()) lifecycle_ = {};  // the service manager starts a new process
+
   const codec::Fence fence{0, random_.next() | 1};
   claimant_.emplace(codec::LockRequest{.name = plan.name, .fence = fence, .takeover_ms = plan.takeover_ms},
                     now(), std::nullopt, service);
@@ -33,7 +35,7 @@ void SimLauncher::begin_claim(const launcher::ServiceRecord& service) {
 void SimLauncher::stop() {
   is_stopping_ = true;
   schedule(0, [this] {
-    claimant_->withdraw(now());
+    handle(Lifecycle::Event::kStop);
     claimant_->program_stopping(now());
     end_program(plan.shutdown_time);
   });
@@ -43,6 +45,7 @@ void SimLauncher::kill(Micros orphan_time) {
   if (program_) world_.locks.set_unsupervised(program_->fence, UINT64_MAX);
   end_program(orphan_time);
   end_claim();
+  lifecycle_ = {};
   is_paused_ = false;
 }
 
@@ -89,6 +92,11 @@ void SimLauncher::run(uint64_t claim_number, const std::function<void()>& event)
 
 void SimLauncher::step() {
   if (claimant_->state() == Claimant::State::kDone) {
+    handle(Lifecycle::Event::kReleased);
+    const Lifecycle::Phase expected =
+        lifecycle_.must_exit() ? Lifecycle::Phase::kDraining : Lifecycle::Phase::kWaiting;
+    if (lifecycle_.phase() != expected) world_.checker.fail("a launcher has released its lock during a run");
+
     const launcher::ServiceRecord service = claimant_->service().for_next_claim();
     end_claim();
     if (!is_stopping_) begin_claim(service);
@@ -116,6 +124,8 @@ void SimLauncher::end_claim() {
 }
 
 void SimLauncher::send(const codec::LockRequest& request) {
+  handle(Lifecycle::Event::kRequestSent);
+
   const uint64_t number = open_request_ = ++request_number_;
   const Micros timeout = micros_of(claimant_->request_timeout());
   const auto answer_after = [this, number](Micros delay, const codec::LockAnswer& answer) {
@@ -139,11 +149,11 @@ void SimLauncher::handle_answer(uint64_t request, const codec::LockAnswer& answe
 void SimLauncher::perform(Claimant::Action action) {
   if (action == Claimant::Action::kNone) return;
   world_.trace.note(host_.number(), "launcher", static_cast<uint64_t>(action), claimant_->fence().epoch);
-  if (action == Claimant::Action::kStartProgram) return start_program();
+  if (action == Claimant::Action::kStartProgram) return handle(Lifecycle::Event::kGranted);
 
   if (action == Claimant::Action::kKillProgram) {
     world_.counters[Count::kProgramsKilled]++;
-    return end_program(kLocalDelay);
+    return handle(Lifecycle::Event::kKill);
   }
   if (claimant_->service().must_replace()) {
     if (serves()) world_.checker.fail("a program that passes its health check is replaced");
@@ -151,7 +161,27 @@ void SimLauncher::perform(Claimant::Action action) {
   }
   const bool is_switchover = claimant_->state() == Claimant::State::kSwitching;
   world_.counters[is_switchover ? Count::kSwitchovers : Count::kProgramsExpired]++;
-  end_program(plan.shutdown_time);
+  handle(Lifecycle::Event::kTerminate);
+}
+
+void SimLauncher::handle(Lifecycle::Event event) {
+  using enum Lifecycle::Action;
+  switch (lifecycle_.handle(event)) {
+    case kPrepare:
+      return handle(Lifecycle::Event::kFilesCompared);
+    case kStartProgram:
+      return start_program();
+    case kTerminateProgram:
+      return end_program(plan.shutdown_time);
+    case kKillProgram:
+      return end_program(kLocalDelay);
+    case kEndRun:
+      return claimant_->program_ended(now());
+    case kWithdraw:
+      return claimant_->withdraw(now());
+    default:  // step() begins the next claim, and the other actions concern systemd, the files or the forwarder
+      return;
+  }
 }
 
 // --- the program ---
@@ -174,8 +204,9 @@ void SimLauncher::end_program(Micros delay) {
     if (program != program_) return;
 
     schedule(kLocalDelay, [this] {
+      if (!claimant_->has_ended_program()) handle(Lifecycle::Event::kStop);
       claimant_->program_exited(true, now());
-      claimant_->program_ended(now());
+      handle(Lifecycle::Event::kProgramEnded);
     });
   });
 }

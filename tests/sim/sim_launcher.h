@@ -1,4 +1,4 @@
-// A `dqlite-run --single` and its program, around the real Claimant.
+// A `dqlite-run --single` and its program, around the real Claimant and Lifecycle. It has no files and no forwarder.
 //
 // The launcher uses the node of its host, whichever process has that, and outlives it. After each run it waits again, as it would
 // under a service manager. The program writes with its fence until it ends, whatever happens to the launcher.
@@ -8,6 +8,7 @@
 #include <optional>
 
 #include "extension/programs/run/single/claimant.h"
+#include "extension/programs/run/single/lifecycle.h"
 #include "tests/sim/sim_host.h"
 
 namespace dqlite::raft::sim {
@@ -51,6 +52,7 @@ class SimLauncher {
 
  private:
   using Claimant = launcher::Claimant;
+  using Lifecycle = launcher::Lifecycle;
   struct Program {
     codec::Fence fence;
     bool is_alive = true;
@@ -66,6 +68,7 @@ class SimLauncher {
   void send(const codec::LockRequest& request);
   void handle_answer(uint64_t request, const codec::LockAnswer& answer);
   void perform(Claimant::Action action);
+  void handle(Lifecycle::Event event);
   void begin_claim(const launcher::ServiceRecord& service);
   void start_program();
   void end_program(Micros delay);
@@ -75,6 +78,7 @@ class SimLauncher {
   SimHost& host_;
   World& world_;
   Random random_;
+  Lifecycle lifecycle_;
   std::optional<Claimant> claimant_;
   std::shared_ptr<Program> program_;  // of the present claim
   codec::Fence newest_fence_;
@@ -82,8 +86,8 @@ class SimLauncher {
   uint64_t timer_number_ = 0;
   uint64_t request_number_ = 0;
   uint64_t open_request_ = 0;
-  Index applied_index_ = 0;  // of the node, when it gave the newest answer
-  bool is_stopping_ = false;
+  Index applied_index_ = 0;   // of the node, when it gave the newest answer
+  bool is_stopping_ = false;  // true if the service manager does not restart the launcher
   bool is_paused_ = false;
   std::vector<std::function<void()>> deferred_;
 };
