@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "codec/base/io/node_names.h"
 #include "codec/base/random.h"
 #include "codec/command.h"
 #include "extension/archive/database_image.h"
@@ -142,7 +143,7 @@ Status BaseReader::read_pages(DatabaseImage& image, uint64_t begin, uint64_t end
 // A node removes files with this prefix from its directory when it starts (vfs/pages/spill_file.h).
 Result<std::shared_ptr<vfs::DataFile>> create_scratch_file(const std::string& directory) {
   DQLITE_TRY_VALUE(const uint64_t random, base::random_number());
-  const std::string path = directory + "/spill-" + std::to_string(random);
+  const std::string path = directory + "/" + base::kSpillPrefix + std::to_string(random);
   Result<std::shared_ptr<vfs::DataFile>> file = vfs::posix_files().create_private(path);
   const Status removed = file ? vfs::posix_files().remove(path) : file.status();
   return removed ? std::move(file) : removed;

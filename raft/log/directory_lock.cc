@@ -11,6 +11,7 @@
 #include "codec/base/io/descriptor_table.h"
 #include "codec/base/io/file_error.h"
 #include "codec/base/io/node_files.h"
+#include "codec/base/io/node_names.h"
 
 namespace dqlite::raft {
 
@@ -37,7 +38,7 @@ pid_t read_owner(int descriptor) {
 }
 
 std::string lock_path(const std::string& directory) {
-  return directory + "/lock";
+  return directory + "/" + base::kLockFile;
 }
 
 int open_or_create(const std::string& path) {

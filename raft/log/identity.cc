@@ -108,7 +108,8 @@ Status IdentityFile::load() {
   read_fields(content.body, identity);
   // A node without an id would discard the Raft log, and found or join a cluster.
   if (identity.node_id == 0 && stored_term(disk_, directory_) > kFoundingTerm)
-    return file.damage({Code::kCorrupt, directory_ + "/identity dates from before the node became a member"});
+    return file.damage(
+        {Code::kCorrupt, directory_ + "/" + file.name + " dates from before the node became a member"});
 
   MutexLock writing_lock(writing_);
   identity_ = std::move(identity);
@@ -130,7 +131,8 @@ bool IdentityFile::is_elsewhere(const Identity& identity) const {
 Status IdentityFile::create() {
   DQLITE_TRY_VALUE(std::vector<std::string> names, disk_.list(directory_));
   for (const std::string& name : names) {
-    if (parse_segment_name(name) || name == "state-0" || name == "state-1") {
+    if (parse_segment_name(name) || name == node_files::kState.name_of_copy(0) ||
+        name == node_files::kState.name_of_copy(1)) {
       return node_files::kIdentity.damage(
           {Code::kCorrupt, directory_ + " contains " + name + ", but the file 'identity' is missing"});
     }

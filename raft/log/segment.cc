@@ -6,10 +6,13 @@
 #include <cstring>
 #include <string>
 
+#include "codec/base/io/node_names.h"
 #include "codec/checksum.h"
 
 namespace dqlite::raft {
 namespace {
+
+constexpr const char* kSparePrefix = "spare-";
 
 constexpr uint8_t kSegmentMagic[8] = {'d', 'q', 'l', 'i', 't', 'e', 'L', 'G'};
 constexpr uint32_t kSegmentVersion = 1;
@@ -135,15 +138,15 @@ Result<SegmentHeader> read_segment_header(File& file, const std::string& path) {
 
 std::string segment_name(const SegmentName& name) {
   char text[64];
-  std::snprintf(text, sizeof(text), "log-%010llu-%020llu", static_cast<unsigned long long>(name.sequence),
-                static_cast<unsigned long long>(name.first));
+  std::snprintf(text, sizeof(text), "%s%010llu-%020llu", base::kSegmentPrefix,
+                static_cast<unsigned long long>(name.sequence), static_cast<unsigned long long>(name.first));
   return text;
 }
 
 std::optional<SegmentName> parse_segment_name(const std::string& name) {
   std::string_view rest(name);
-  if (!rest.starts_with("log-")) return std::nullopt;
-  rest.remove_prefix(4);
+  if (!rest.starts_with(base::kSegmentPrefix)) return std::nullopt;
+  rest.remove_prefix(std::string_view(base::kSegmentPrefix).size());
   size_t dash = rest.find('-');
   SegmentName parsed;
   if (dash == std::string_view::npos || !parse_number(rest.substr(0, dash), parsed.sequence) ||
@@ -154,11 +157,11 @@ std::optional<SegmentName> parse_segment_name(const std::string& name) {
 }
 
 std::string spare_name(uint64_t number) {
-  return "spare-" + std::to_string(number);
+  return kSparePrefix + std::to_string(number);
 }
 
 bool is_spare_name(const std::string& name) {
-  return name.starts_with("spare-");
+  return name.starts_with(kSparePrefix);
 }
 
 Result<ByteView> SegmentReader::view(uint64_t offset, size_t length) {

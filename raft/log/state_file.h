@@ -19,6 +19,7 @@
 #include "raft/core/configuration.h"
 #include "raft/core/types.h"
 #include "raft/log/disk.h"
+#include "raft/log/node_files.h"
 
 namespace dqlite::raft {
 
@@ -50,7 +51,7 @@ class StateFile {
   struct Slot {
     std::unique_ptr<File> file;  // null: missing or unreadable
   };
-  [[nodiscard]] std::string name(int slot) const { return "state-" + std::to_string(slot); }
+  [[nodiscard]] std::string name(int slot) const { return node_files::kState.name_of_copy(slot); }
   Status open_slot(int slot);
   Status write_slot(int slot, ByteView bytes);
   Status write_older_slot(ByteView body);

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "raft/log/node_files.h"
+
 namespace dqlite::raft {
 
 namespace {
@@ -128,8 +130,9 @@ LogOptions log_options(const NodeOptions& options, const Identity& identity) {
 Result<OpenedLog> open_log_of_member(Disk& disk, const NodeOptions& options, const Identity& identity,
                                      bool knows_peers) {
   bool has_state = false;
-  for (const char* name : {"/state-0", "/state-1"}) {
-    DQLITE_TRY_VALUE(bool exists, disk.exists(options.directory + name));
+  for (const int slot : {0, 1}) {
+    DQLITE_TRY_VALUE(bool exists,
+                     disk.exists(options.directory + "/" + node_files::kState.name_of_copy(slot)));
     has_state = has_state || exists;
   }
   if (!has_state) {

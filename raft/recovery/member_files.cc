@@ -2,8 +2,11 @@
 
 #include <algorithm>
 
+#include "codec/base/io/node_names.h"
 #include "raft/core/configuration.h"
 #include "raft/log/log.h"
+#include "raft/log/node_files.h"
+#include "raft/log/segment.h"
 #include "raft/recovery/damaged_log.h"
 #include "raft/recovery/first_state.h"
 #include "raft/recovery/force_new_cluster.h"
@@ -93,8 +96,10 @@ Index known_commit(const Log& log, EntryId held) {
 Status discard_unfinished_log(Disk& disk, const NodeOptions& options, const Identity& identity) {
   if (identity.node_id != 0 || !identity.cluster_id.is_set()) return Status::ok();
   DQLITE_TRY_VALUE(std::vector<std::string> names, disk.list(options.directory));
+  const std::string state_prefix = std::string(node_files::kState.name) + "-";
   for (const std::string& name : names) {
-    const bool is_logs = name.starts_with("state-") || name.starts_with("log-") || name.starts_with("spare-");
+    const bool is_logs =
+        name.starts_with(state_prefix) || name.starts_with(base::kSegmentPrefix) || is_spare_name(name);
     if (!is_logs) continue;
     DQLITE_TRY(disk.remove(options.directory + "/" + name));
   }

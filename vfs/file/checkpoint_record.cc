@@ -5,6 +5,7 @@
 #include <initializer_list>
 #include <string_view>
 
+#include "codec/base/io/node_names.h"
 #include "codec/checksum.h"
 #include "codec/fields.h"
 #include "codec/page.h"
@@ -46,7 +47,7 @@ Status damaged(const std::string& what) {
 
 // Parses the name of a file of a database: "db-7.a" with the suffix ".a" gives 7.
 std::optional<uint64_t> database_of(std::string_view name, std::string_view suffix) {
-  constexpr std::string_view kPrefix = "db-";
+  constexpr std::string_view kPrefix = base::kDatabasePrefix;
   if (!name.starts_with(kPrefix) || !name.ends_with(suffix)) return std::nullopt;
   uint64_t id = 0;
   const char* end = name.data() + name.size() - suffix.size();
@@ -134,18 +135,19 @@ RecordStore::RecordStore(Files& files, std::string node_directory, uint64_t data
     : files_(files),
       node_directory_(std::move(node_directory)),
       database_(database),
-      stem_(node_directory_ + "/db-" + std::to_string(database)) {}
+      stem_(node_directory_ + "/" + base::kDatabasePrefix + std::to_string(database)) {}
 
 Result<std::vector<uint64_t>> RecordStore::list(Files& files, const std::string& node_directory) {
-  return databases_with(files, node_directory, {".a", ".b"});
+  return databases_with(files, node_directory, {suffix_of(RecordSlot::kA), suffix_of(RecordSlot::kB)});
 }
 
 Result<std::vector<uint64_t>> RecordStore::list_traces(Files& files, const std::string& node_directory) {
-  return databases_with(files, node_directory, {".a", ".b", ".sums"});
+  return databases_with(files, node_directory,
+                        {suffix_of(RecordSlot::kA), suffix_of(RecordSlot::kB), kSumsSuffix});
 }
 
 Result<std::vector<uint64_t>> RecordStore::list_dropped(Files& files, const std::string& node_directory) {
-  return databases_with(files, node_directory, {".dropped"});
+  return databases_with(files, node_directory, {kDroppedSuffix});
 }
 
 Result<FoundRecords> RecordStore::load() {
@@ -201,9 +203,8 @@ Status RecordStore::write(RecordSlot slot, const CheckpointRecord& record) {
                                 " bytes, and a checkpoint record has room for " +
                                 std::to_string(kBlockSize - (bytes.size() - record.name.size()))};
   }
-  const std::string name = "db-" + std::to_string(database_);
-  return base::replace_file(files_, node_directory_, name + (slot == RecordSlot::kA ? ".a" : ".b"), bytes,
-                            name + ".new");
+  const std::string name = base::kDatabasePrefix + std::to_string(database_);
+  return base::replace_file(files_, node_directory_, name + suffix_of(slot), bytes, name + ".new");
 }
 
 Status RecordStore::write_end(RecordSlot slot, const CheckpointRecord& record, const FileInfo& info) {

@@ -93,16 +93,18 @@ class RecordStore {
   // Removes all that a dropped database has in the node's directory, and `dropped_path` last.
   Status remove_all();
   // Path of the file that marks the database as dropped (database_file_path.cc).
-  [[nodiscard]] std::string dropped_path() const { return stem_ + ".dropped"; }
+  [[nodiscard]] std::string dropped_path() const { return stem_ + kDroppedSuffix; }
   // Path of the page sums (page_sums.h).
-  [[nodiscard]] std::string sums_path() const { return stem_ + ".sums"; }
+  [[nodiscard]] std::string sums_path() const { return stem_ + kSumsSuffix; }
   // Path of the copy that waits for the database's own name (database_file_path.cc).
   [[nodiscard]] std::string copy_path() const { return stem_ + ".file"; }
 
  private:
-  [[nodiscard]] std::string path(RecordSlot slot) const {
-    return stem_ + (slot == RecordSlot::kA ? ".a" : ".b");
-  }
+  static constexpr const char* kSumsSuffix = ".sums";
+  static constexpr const char* kDroppedSuffix = ".dropped";
+
+  static const char* suffix_of(RecordSlot slot) { return slot == RecordSlot::kA ? ".a" : ".b"; }
+  [[nodiscard]] std::string path(RecordSlot slot) const { return stem_ + suffix_of(slot); }
   Status load_slot(RecordSlot slot, FoundRecords& found);
 
   Files& files_;

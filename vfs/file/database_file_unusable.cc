@@ -9,6 +9,7 @@
 #include <algorithm>
 
 #include "codec/base/clock.h"
+#include "codec/base/io/node_names.h"
 #include "codec/page.h"
 #include "vfs/file/database_file_state.h"
 #include "vfs/file/move_aside.h"
@@ -111,7 +112,7 @@ Result<std::string> DatabaseFile::State::move_aside() {
   const bool is_copied = had_copy || (has_pages_of_record() && save_copy(true).is_ok());
   std::string aside;
   if (file_state == FileState::kUnreadable || holds_something(files, path)) {
-    const Result<std::string> moved = vfs::move_aside(files, path, path + ".changed-");
+    const Result<std::string> moved = vfs::move_aside(files, path, path + base::kChangedSuffix);
     if (!moved) return moved.status().in("cannot move the changed file " + path + " aside");
     aside = *moved;
   }

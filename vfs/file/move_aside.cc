@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "codec/base/io/node_names.h"
+
 namespace dqlite::vfs {
 namespace {
 
@@ -40,7 +42,7 @@ Result<std::string> move_aside(Files& files, const std::string& from, const std:
 Status free_name(Files& files, const std::string& path) {
   Status removed = files.remove(path);
   if (removed.code() != Code::kRefused) return removed;
-  return move_aside(files, path, path + ".aside-").status();
+  return move_aside(files, path, path + base::kAsideSuffix).status();
 }
 
 }  // namespace dqlite::vfs

@@ -3,19 +3,15 @@
 #include <atomic>
 #include <cstring>
 
+#include "codec/base/io/node_names.h"
 #include "codec/checksum.h"
 #include "vfs/pages/page.h"
 
 namespace dqlite::vfs {
-namespace {
-
-constexpr const char* kSpillPrefix = "spill-";
-
-}  // namespace
 
 std::string SpillFile::new_path(const std::string& directory) {
   static std::atomic<uint64_t> next{1};
-  return directory + "/" + kSpillPrefix + std::to_string(next.fetch_add(1));
+  return directory + "/" + base::kSpillPrefix + std::to_string(next.fetch_add(1));
 }
 
 Result<std::shared_ptr<SpillFile>> SpillFile::create(Files& files, const std::string& directory,
@@ -42,7 +38,7 @@ std::shared_ptr<SpillFile> SpillFile::continuation() const {
 Status SpillFile::sweep(Files& files, const std::string& directory) {
   DQLITE_TRY_VALUE(std::vector<std::string> names, files.list(directory));
   for (const std::string& name : names) {
-    if (!name.starts_with(kSpillPrefix)) continue;
+    if (!name.starts_with(base::kSpillPrefix)) continue;
     std::string path = directory;
     DQLITE_TRY(files.remove(path.append("/").append(name)));
   }

@@ -4,6 +4,7 @@
 #include <new>
 #include <utility>
 
+#include "codec/base/io/node_names.h"
 #include "codec/base/log/log_queue.h"
 #include "codec/checksum.h"
 #include "codec/fields.h"
@@ -343,8 +344,8 @@ Status Catalog::check_complete() {
   return {
       Code::kCorrupt,
       "this node has lost the name and the checkpoint record of the database with ID " + id +
-          ", and is asking the other members for it; if there are none, restore " + node_directory_ + "/db-" +
-          id +
+          ", and is asking the other members for it; if there are none, restore " + node_directory_ + "/" +
+          base::kDatabasePrefix + id +
           ".* and restart, or move those files away to let the next open adopt the database file as it is"};
 }
 

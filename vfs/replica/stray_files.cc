@@ -39,7 +39,8 @@ std::string advice_to_replace(Files& files, const std::string& path, const std::
     return std::string("; it has no tables") + kEndOfWarning;
 
   // A program that runs before each start may have created tables in the node's empty file, which was then moved, too.
-  if (aside.starts_with(path + ".changed-") && files.path_info(path + ".changed-2").is_ok())
+  if (aside.starts_with(path + base::kChangedSuffix) &&
+      files.path_info(path + base::kChangedSuffix + "2").is_ok())
     return std::string("; compare the changed files before you give one to dqlite-ctl restore") +
            kEndOfWarning;
 
@@ -158,7 +159,7 @@ Status StrayFiles::complete_move(const std::string& name) {
 }
 
 Status StrayFiles::move_aside(const std::string& from, const std::string& path) {
-  DQLITE_TRY_VALUE(const std::string aside, vfs::move_aside(files_, from, path + ".aside-"));
+  DQLITE_TRY_VALUE(const std::string aside, vfs::move_aside(files_, from, path + base::kAsideSuffix));
   for (const char* suffix : {"", "-wal", "-journal"}) {
     if (!files_.path_info(aside + suffix)) continue;
     std::string message =
@@ -297,7 +298,7 @@ Status StrayFiles::keep_unlisted(const std::string& name) {
   const std::string path = directory_ + "/" + name;
   const MutexLock moving(moving_);
   if (!is_occupied(files_, path)) return Status::ok();
-  DQLITE_TRY_VALUE(const std::string aside, vfs::move_aside(files_, path, path + ".aside-"));
+  DQLITE_TRY_VALUE(const std::string aside, vfs::move_aside(files_, path, path + base::kAsideSuffix));
   notices_.announce(path, aside,
                     path + " was moved to " + aside +
                         ", because another member neither has that database nor a record of its drop" +
@@ -308,7 +309,7 @@ Status StrayFiles::keep_unlisted(const std::string& name) {
 void StrayFiles::keep_dropped(const std::string& name) {
   const std::string path = directory_ + "/" + name;
   const MutexLock moving(moving_);
-  const Result<std::string> aside = vfs::move_aside(files_, path, path + ".aside-");
+  const Result<std::string> aside = vfs::move_aside(files_, path, path + base::kAsideSuffix);
   if (!aside) return base::queue_log(aside.status().message());
   notices_.announce(
       path, *aside,

@@ -1,6 +1,7 @@
-// The names of a node's own directory, and of those files in it that several modules use. Pure.
+// The names of a node's own directory, and of those files in it that several sources use. Pure.
 //
-// extension/node/README.md lists all files. The preloaded library is C, and repeats the first three names.
+// extension/node/README.md lists all files, and raft/log/node_files.h names the checked ones. The preloaded library
+// is C, and repeats the first three names.
 #pragma once
 
 #include <array>
@@ -31,6 +32,26 @@ inline constexpr const char* kUncheckedCommitNote = "/dqlite-node/unchecked-comm
 inline constexpr const char* kIdentityFile = "identity";
 inline constexpr const char* kParametersFile = "parameters";
 inline constexpr const char* kDroppedDirectory = "dropped";
+inline constexpr const char* kLockFile = "lock";
+inline constexpr const char* kGuestSocketFile = "door";
+inline constexpr const char* kRestoringFile = "restoring";
+inline constexpr const char* kSegmentPrefix = "log-";
+inline constexpr const char* kDatabasePrefix = "db-";
+inline constexpr const char* kSpillPrefix = "spill-";
+
+// These follow the name of a lock, in kFilesStateDirectory.
+inline constexpr const char* kLauncherLockEnding = ".lock";
+inline constexpr const char* kStatusEnding = ".status";
+inline constexpr const char* kRisksEnding = ".risks";
+inline constexpr const char* kChosenEnding = ".chosen";
+inline constexpr const char* kAppliedStateEnding = ".state";
+inline constexpr const char* kBarrierSocketEnding = ".socket";
+inline constexpr const char* kConvertingEnding = ".converting";
+
+// These follow the name of a database, and the last two are followed by a number.
+inline constexpr const char* kAdoptingSuffix = ".dqlite-adopting";
+inline constexpr const char* kAsideSuffix = ".aside-";
+inline constexpr const char* kChangedSuffix = ".changed-";
 
 // Returns the own directory of the node whose databases are in `directory`.
 inline std::string node_directory_in(const std::string& directory) {
@@ -55,7 +76,7 @@ inline bool is_in_node_directory(const std::string& path) {
 // Returns "app.db" for "app.db.aside-1" and "app.db.changed-1", and an empty text for any other name.
 inline std::string name_before_move(const std::string& name) {
   const std::string stem = name.substr(0, name.find_last_not_of("0123456789") + 1);
-  if (stem == name || !(stem.ends_with(".aside-") || stem.ends_with(".changed-"))) return "";
+  if (stem == name || !(stem.ends_with(kAsideSuffix) || stem.ends_with(kChangedSuffix))) return "";
   return stem.substr(0, stem.rfind('.'));
 }
 

@@ -78,8 +78,8 @@ void warn_of_unprotected_paths(const codec::FilesRisks& risks, const std::string
 }  // namespace
 
 bool has_files_launcher(const std::string& directory, const std::string& lock) {
-  const int file =
-      base::open_file(codec::files_state_path(directory, lock, ".lock"), O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
+  const int file = base::open_file(codec::files_state_path(directory, lock, base::kLauncherLockEnding),
+                                   O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
   if (file < 0) return false;
 
   struct flock holder {};
@@ -94,7 +94,7 @@ std::vector<codec::FilesStatus> read_files_status(const std::string& directory) 
   const std::string state = directory + base::kFilesStateDirectory + "/";
   std::vector<codec::FilesStatus> all;
   for (const std::string& name : base::names_in(state, ignored)) {
-    if (!name.ends_with(".status")) continue;
+    if (!name.ends_with(base::kStatusEnding)) continue;
 
     // The rest of a longer status may follow.
     const std::string note = base::read_note(state + name);
@@ -110,7 +110,7 @@ std::vector<codec::FilesStatus> read_files_status(const std::string& directory) 
 }
 
 codec::FilesRisks read_files_risks(const std::string& directory, const std::string& lock) {
-  const std::string path = codec::files_state_path(directory, lock, ".risks");
+  const std::string path = codec::files_state_path(directory, lock, base::kRisksEnding);
   constexpr base::ReadRules kRules{.most_bytes = kMaxRisksBytes, .follows_link = false, .uses_reserve = true};
   const Bytes bytes = base::read_small_file(path, kRules).bytes;
 

@@ -5,6 +5,7 @@
 #include <numeric>
 #include <optional>
 
+#include "codec/base/io/node_names.h"
 #include "codec/base/log/check_evidence.h"
 #include "raft/log/node_files.h"
 #include "vfs/file/changed_file.h"
@@ -84,7 +85,7 @@ Status move_taken_files_aside(const vfs::NodePaths& paths) {
     if (!vfs::is_occupied(files, taken)) continue;
 
     const std::string path = paths.directory + "/" + record.names[i];
-    DQLITE_TRY(vfs::move_aside(files, taken, path + ".aside-"));
+    DQLITE_TRY(vfs::move_aside(files, taken, path + base::kAsideSuffix));
   }
   return Status::ok();
 }
@@ -169,12 +170,12 @@ Status undo_restore(const vfs::NodePaths& paths, const StartFacts& facts, const 
 
   DQLITE_TRY_VALUE(const std::vector<std::string> names, disk.list(paths.node_directory));
   for (const std::string& name : names) {
-    const bool stays =
-        name == "lock" || name == "identity" || name == kDiscardingFile || is_file_of_restore(name);
+    const bool stays = name == base::kLockFile || name == base::kIdentityFile || name == kDiscardingFile ||
+                       is_file_of_restore(name);
     if (!stays) DQLITE_TRY(disk.remove(prefix + name));
   }
   DQLITE_TRY(disk.sync_directory(paths.node_directory));
-  DQLITE_TRY(raft::remove_file(disk, paths.node_directory, "identity"));
+  DQLITE_TRY(raft::remove_file(disk, paths.node_directory, base::kIdentityFile));
   return raft::remove_file(disk, paths.node_directory, kDiscardingFile);
 }
 

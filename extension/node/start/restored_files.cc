@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "codec/base/io/node_names.h"
 #include "codec/base/log/check_evidence.h"
 #include "codec/checksum.h"
 #include "codec/command.h"
@@ -18,7 +19,6 @@
 namespace dqlite::extension {
 namespace {
 
-constexpr const char* kRestoringFile = "restoring";
 constexpr const char* kRestoredPrefix = "restored-";
 
 Status read_restored_page(vfs::DataFile& file, uint32_t number, std::span<uint8_t> out) {
@@ -32,7 +32,7 @@ Status read_restored_page(vfs::DataFile& file, uint32_t number, std::span<uint8_
 
 Result<RestoreRequest> read_unfinished_restore(const std::string& node_directory) {
   const Result<Bytes> bytes =
-      base::read_whole_file(raft::posix_disk(), node_directory + "/" + kRestoringFile);
+      base::read_whole_file(raft::posix_disk(), node_directory + "/" + base::kRestoringFile);
   if (bytes.status().code() == Code::kNotFound) return RestoreRequest();
   DQLITE_TRY(bytes);
   // An emptied file still shows that a download has begun.
@@ -45,12 +45,12 @@ Result<RestoreRequest> read_unfinished_restore(const std::string& node_directory
 
 Status remember_restore(const std::string& node_directory, const RestoreRequest& request) {
   const std::string text = request.from.empty() ? request.at : request.at + "\n" + request.from;
-  return base::replace_file(raft::posix_disk(), node_directory, kRestoringFile,
+  return base::replace_file(raft::posix_disk(), node_directory, base::kRestoringFile,
                             Bytes(text.begin(), text.end()));
 }
 
 bool is_file_of_restore(const std::string& name) {
-  return name == kRestoringFile || name.starts_with(kRestoredPrefix);
+  return name == base::kRestoringFile || name.starts_with(kRestoredPrefix);
 }
 
 std::string restored_path(const std::string& node_directory, uint64_t id) {
@@ -191,7 +191,7 @@ Status RestoredFiles::install() {
   if (!header_.databases.empty()) applier_.installed(header_.last);
   header_ = {};
   DQLITE_TRY(discard());
-  return raft::remove_file(raft::posix_disk(), node_directory(), kRestoringFile);
+  return raft::remove_file(raft::posix_disk(), node_directory(), base::kRestoringFile);
 }
 
 // Renames the file if it can, and copies it if another process has the empty database open.

@@ -52,7 +52,8 @@ void export_run(const RunDetails& run) {
   if (!run.has_files) return;
 
   // See vfs::await_files.
-  ::setenv("DQLITE_RUN_FILES", codec::files_state_path(run.directory, run.lock, ".socket").c_str(), 1);
+  ::setenv("DQLITE_RUN_FILES",
+           codec::files_state_path(run.directory, run.lock, base::kBarrierSocketEnding).c_str(), 1);
 }
 
 Result<ActiveRun> ActiveRun::announce(const RunDetails& details) {

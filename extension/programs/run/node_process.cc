@@ -219,7 +219,8 @@ Status run_node_for_claims(const std::string& database, const std::string& exten
 
 void flush_archive(const std::string& directory, const std::string& extension) {
   // The last process of a node removes the guest socket after it has waited for the archive.
-  if (!names_archive("archive") || !has_node_file(directory, "door") || has_node_file(directory, "restoring"))
+  if (!names_archive("archive") || !has_node_file(directory, base::kGuestSocketFile) ||
+      has_node_file(directory, base::kRestoringFile))
     return;
 
   const Status flushed = start_briefly(directory, extension, "flush", {"plaintext", "log"});

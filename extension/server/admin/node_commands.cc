@@ -5,6 +5,7 @@
 #include <filesystem>
 #include <list>
 
+#include "codec/base/io/node_names.h"
 #include "codec/base/net/address.h"
 #include "codec/base/text/lists.h"
 #include "codec/command.h"
@@ -125,7 +126,7 @@ Result<SqlRows> drop_lost_database(LocalNode& node, const CommandCall& call) {
   vfs::Files& files = node.databases().files();
   if (is_unusable(file.state()) && vfs::is_occupied(files, file.path())) {
     DQLITE_TRY(node.access().read_barrier(call.deadline()));  // without a majority, nothing may change
-    DQLITE_TRY(vfs::move_aside(files, file.path(), file.path() + ".changed-"));
+    DQLITE_TRY(vfs::move_aside(files, file.path(), file.path() + base::kChangedSuffix));
   }
 
   DQLITE_TRY_VALUE(const uint64_t index,

@@ -29,7 +29,7 @@ constexpr int kSocketCheckMs = 1000;
 constexpr int kShortagePauseMs = 50;
 
 std::string socket_path(const std::string& node_directory) {
-  return node_directory + "/door";
+  return node_directory + "/" + base::kGuestSocketFile;
 }
 
 Status socket_failure(const std::string& node_directory, int error) {

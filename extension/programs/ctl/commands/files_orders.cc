@@ -8,6 +8,7 @@
 #include <set>
 
 #include "codec/base/io/node_files.h"
+#include "codec/base/io/node_names.h"
 #include "codec/base/io/posix_io.h"
 #include "codec/base/text/lists.h"
 #include "codec/file_store.h"
@@ -84,7 +85,7 @@ Status no_mark_failure(const std::string& typed, const files::StoredMarks& store
 
 Status choose_files(const Invocation& invocation, const std::string& lock) {
   const std::string directory = invocation.target.location().directory;
-  if (base::inode_at(codec::files_state_path(directory, lock, ".lock")) == 0)
+  if (base::inode_at(codec::files_state_path(directory, lock, base::kLauncherLockEnding)) == 0)
     return {Code::kRefused, "no launcher with --files has waited for the lock '" + lock +
                                 "' on this machine; start it first"};
 
@@ -101,7 +102,7 @@ Status choose_files(const Invocation& invocation, const std::string& lock) {
   DQLITE_TRY(invocation.confirm(
       "If the cluster has no files yet, or was started with other --files options, it will store those of this "
       "machine. Other machines then move their differing files aside. Continue?"));
-  DQLITE_TRY(write_order(codec::files_state_path(directory, lock, ".chosen"), ""));
+  DQLITE_TRY(write_order(codec::files_state_path(directory, lock, base::kChosenEnding), ""));
   invocation.report(
       {{"lock"}, {{{Cell::Type::kText, lock}}}},
       "chose the files of this machine; this has no effect if the cluster already stores files with the same options");

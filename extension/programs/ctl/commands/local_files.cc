@@ -106,7 +106,7 @@ Status list_deleted_files(const Invocation& invocation) {
 Status list_unprotected_paths(const Invocation& invocation, const std::string& lock) {
   const Location& location = invocation.target.location();
   DQLITE_TRY(open_node_directory(location));
-  const std::string risks_path = codec::files_state_path(location.directory, lock, ".risks");
+  const std::string risks_path = codec::files_state_path(location.directory, lock, base::kRisksEnding);
   if (::access(risks_path.c_str(), R_OK) != 0 && errno != ENOENT)
     return launcher::files::failed_to("read", risks_path);
   if (!extension::has_files_launcher(location.directory, lock)) {

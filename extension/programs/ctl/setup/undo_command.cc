@@ -215,9 +215,9 @@ Status Undo::retire_node_directory() {
 
   // The node has followed the cluster even while the service was stopped, but the files have not.
   const Result<bool> is_current =
-      has_store
-          ? has_stored_files(directory + "/" + store, codec::files_state_path(directory, lock, ".state"))
-          : true;
+      has_store ? has_stored_files(directory + "/" + store,
+                                   codec::files_state_path(directory, lock, base::kAppliedStateEnding))
+                : true;
   lacks_files_ = !is_current.is_ok() || !*is_current;
 
   DQLITE_TRY_VALUE(const std::string renamed, data_->rename_node_directory());

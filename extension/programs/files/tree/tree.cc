@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "codec/base/io/node_files.h"
+#include "codec/base/io/node_names.h"
 #include "codec/options/path_values.h"
 
 namespace dqlite::launcher::files {
@@ -12,7 +13,7 @@ namespace {
 std::vector<std::string> database_candidates(std::string name) {
   std::vector<std::string> names{name};
   name = names.emplace_back(main_file_of(name));
-  for (const char* mark : {".dqlite-adopting", ".changed-", ".aside-"}) {
+  for (const char* mark : {base::kAdoptingSuffix, base::kChangedSuffix, base::kAsideSuffix}) {
     if (const size_t at = name.rfind(mark); at != std::string::npos) names.push_back(name.substr(0, at));
   }
   return names;

@@ -39,7 +39,7 @@ Status FilesKeeper::lock_directory() {
     return failed_to("create", directory);
   DQLITE_TRY(task_.open_state_directory());
 
-  const std::string path = task_.state_path(".lock");
+  const std::string path = task_.state_path(base::kLauncherLockEnding);
   Descriptor file(base::create_node_file(path, O_RDWR));
   if (!file.is_open() && errno == EEXIST) file = Descriptor(base::open_file(path, O_RDWR | O_NOFOLLOW));
   if (!file.is_open()) return failed_to("open", path);

@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <array>
 
+#include "codec/base/io/node_names.h"
 #include "codec/base/system/large_blocks.h"
 #include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
@@ -380,7 +381,7 @@ Status hold_files(const FilesTask& task, const codec::Fence& fence, int supervis
   if (task.paging == Paging::kRequired) DQLITE_TRY(session->enable_pages());
   DQLITE_TRY_VALUE(ChangeWatch watch, ChangeWatch::open(session->tree()));
   DQLITE_TRY_VALUE(BarrierServer barrier,
-                   BarrierServer::open(task.state_path(".socket"), watch.descriptor()));
+                   BarrierServer::open(task.state_path(base::kBarrierSocketEnding), watch.descriptor()));
   Holder holder(task, supervisor, *session, writer, watch, barrier);
   DQLITE_TRY(holder.prepare(std::exchange(plan, {})));
 

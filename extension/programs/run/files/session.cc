@@ -77,7 +77,7 @@ Status load_extension_for_files(const FilesTask& task, const codec::Fence& fence
 
 Result<std::unique_ptr<Session>> Session::open(const FilesTask& task) {
   DQLITE_TRY_VALUE(SqlDatabase database, SqlDatabase::open(store_path_of(task), "vfs=dqlite&may_host=0"));
-  DQLITE_TRY_VALUE(AppliedState applied, AppliedState::open(task.state_path(".state")));
+  DQLITE_TRY_VALUE(AppliedState applied, AppliedState::open(task.state_path(base::kAppliedStateEnding)));
   std::unique_ptr<Session> session(new Session(task, std::move(database), std::move(applied)));
 
   const std::string named = codec::without_links(task.database);
@@ -103,7 +103,7 @@ Result<std::vector<std::string>> Session::list_databases() {
   for (const std::string& name : take_reserved_names(known)) {
     // The node renames a file while it imports it.
     const bool is_file = !named_database_.empty() || stored_reserved_names_.contains(name);
-    known.databases.push_back(is_file ? name + ".dqlite-adopting" : name);
+    known.databases.push_back(is_file ? name + base::kAdoptingSuffix : name);
   }
 
   if (task_.paging == Paging::kRequired && std::ranges::count(known.databases, named_database_) != 0)
@@ -269,12 +269,12 @@ bool Session::is_forced(const Head& head) const {
 }
 
 bool Session::is_chosen() const {
-  return base::inode_at(task_.state_path(".chosen")) != 0;
+  return base::inode_at(task_.state_path(base::kChosenEnding)) != 0;
 }
 
 void Session::forget_choice() const {
-  ::unlink(task_.state_path(".chosen").c_str());
-  if (task_.paging == Paging::kRequired) ::unlink(task_.state_path(".converting").c_str());
+  ::unlink(task_.state_path(base::kChosenEnding).c_str());
+  if (task_.paging == Paging::kRequired) ::unlink(task_.state_path(base::kConvertingEnding).c_str());
 }
 
 std::string Session::command_options() const {

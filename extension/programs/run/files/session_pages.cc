@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "codec/base/io/database_path.h"
+#include "codec/base/io/node_names.h"
 #include "codec/base/io/small_file.h"
 #include "codec/base/text/quoting.h"
 #include "codec/fields.h"
@@ -104,7 +105,7 @@ Status Session::claim_program_database() {
 // Without the marker, the program would start with an empty database between the drop and the move.
 Status Session::refuse_replicated_database() const {
   forget_choice();
-  const Descriptor marker(base::create_node_file(task_.state_path(".converting"), O_WRONLY));
+  const Descriptor marker(base::create_node_file(task_.state_path(base::kConvertingEnding), O_WRONLY));
 
   const std::string file = base::shell_word(task_.directory + "/" + named_database_);
   const std::string target = base::shell_word(task_.database_directory() + "/" + named_database_);
@@ -120,7 +121,7 @@ Status Session::refuse_replicated_database() const {
 }
 
 Status Session::check_conversion() const {
-  if (task_.paging != Paging::kRequired || base::inode_at(task_.state_path(".converting")) == 0)
+  if (task_.paging != Paging::kRequired || base::inode_at(task_.state_path(base::kConvertingEnding)) == 0)
     return Status::ok();
   return {Code::kRefused,
           "the conversion of " + named_database_ +

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "codec/base/io/node_files.h"
+#include "codec/base/io/node_names.h"
 #include "codec/base/io/posix_io.h"
 #include "codec/fields.h"
 #include "codec/unprotected_path_text.h"
@@ -67,8 +68,8 @@ bool StatusFile::write(const char* ending, const Bytes& content) const {
 void StatusFile::save() {
   if (is_marked_ != saved_marked_ && write(kMarkedEnding, Bytes(1, is_marked_ == true ? kMarkedByte : '0')))
     saved_marked_ = is_marked_;
-  if (risks_ != saved_risks_ && write(".risks", write_fields(risks_))) saved_risks_ = risks_;
-  if (status_ != saved_status_ && write(".status", write_fields(status_))) saved_status_ = status_;
+  if (risks_ != saved_risks_ && write(base::kRisksEnding, write_fields(risks_))) saved_risks_ = risks_;
+  if (status_ != saved_status_ && write(base::kStatusEnding, write_fields(status_))) saved_status_ = status_;
 }
 
 }  // namespace dqlite::launcher::files

@@ -9,6 +9,7 @@
 #include <ctime>
 #include <utility>
 
+#include "codec/base/io/node_names.h"
 #include "codec/base/random.h"
 #include "extension/archive/settings/utc_time.h"
 #include "extension/programs/run/messages.h"
@@ -65,7 +66,7 @@ SingleProgram::SingleProgram(SingleOptions options, const std::optional<files::F
       node_(node),
       may_be_script_(may_be_script),
       execute_(std::move(execute)),
-      forwarder_(options_.forward, files ? files->state_path(".socket") : ""),
+      forwarder_(options_.forward, files ? files->state_path(base::kBarrierSocketEnding) : ""),
       report_(options_.name),
       timer_(::timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC)) {
   if (files) files_.emplace(*files);
