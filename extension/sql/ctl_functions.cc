@@ -29,6 +29,7 @@
 #include "raft/log/directory_lock.h"
 #include "raft/tls/keyring.h"
 #include "vfs/os/posix_file.h"
+#include "vfs/sqlite/error_codes.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 #include "vfs/sqlite/stock_recovery.h"
 
@@ -141,6 +142,10 @@ Result<SqlRows> check_for_ctl(sqlite3* handle, const SqlRow&) {
   return SqlRows();
 }
 
+Result<SqlRows> warning_for_ctl(sqlite3* handle, const SqlRow&) {
+  return one_value(vfs::last_warning(handle));
+}
+
 Result<SqlRows> restore_for_ctl(sqlite3* handle, const SqlRow& arguments) {
   DQLITE_TRY(restore_file(handle, text_at(arguments, 0), text_at(arguments, 1)));
   return SqlRows();
@@ -187,6 +192,7 @@ int register_ctl_functions(sqlite3* handle) {
   add("dqlite_ctl_backup", ctl_function<back_up_for_ctl>);
   add("dqlite_ctl_newest", ctl_function<check_newest_for_ctl>);
   add("dqlite_ctl_check", ctl_function<check_for_ctl>);
+  add("dqlite_ctl_warning", ctl_function<warning_for_ctl>);
   add("dqlite_ctl_restore", ctl_function<restore_for_ctl>);
   add("dqlite_ctl_client_key", ctl_function<client_key_in_directory>);
   return rc;

@@ -14,6 +14,7 @@
 //                                        as dqlite_backup(), but writes to an open temporary file
 //   dqlite_ctl_newest()                  fails as dqlite_backup() does if the node may lack recent transactions
 //   dqlite_ctl_check()                   fails if the connection's database would fail the check of an import
+//   dqlite_ctl_warning()                 the connection's last message if that is only a warning, or else an empty text
 //   dqlite_ctl_restore(path, version)    see restore_file.h
 //   dqlite_ctl_locks(node, ms)           the rows of dqlite_single as JSON, on a node that need not have a database or a leader
 //   dqlite_ctl_health(node, ms)          the table dqlite_health, which waits `ms` for the node and then fails with

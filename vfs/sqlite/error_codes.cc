@@ -20,6 +20,7 @@ namespace {
 
 struct Failure {
   uint64_t number = 0;  // in the order in which they were reported
+  int code = SQLITE_OK;
   std::string message;
 };
 
@@ -78,6 +79,7 @@ void report_error(sqlite3* connection, int code, const std::string& message) {
     Failure& kept = connection != nullptr ? all.by_connection[connection] : all.of_process;
     is_news |= kept.message != message;
     kept.message = message;
+    kept.code = code;
     kept.number = ++all.count;
     if (is_news) all.by_code[code]++;
   } catch (const std::bad_alloc&) {
@@ -123,6 +125,14 @@ std::string last_error(sqlite3* connection) {
   auto found = all.by_connection.find(connection);
   bool is_newer = found != all.by_connection.end() && found->second.number > all.of_process.number;
   return is_newer ? found->second.message : all.of_process.message;
+}
+
+std::string last_warning(sqlite3* connection) {
+  Errors& all = errors();
+  const MutexLock lock(all.mutex);
+  const auto found = all.by_connection.find(connection);
+  if (found == all.by_connection.end() || found->second.code != SQLITE_WARNING) return "";
+  return found->second.message;
 }
 
 void forget_errors(sqlite3* connection) {

@@ -29,6 +29,8 @@ std::map<int, uint64_t> error_counts();
 // Returns the newest message of `connection` or of the process, which may be about an ATTACH of this
 // connection. Empty if there is none.
 std::string last_error(sqlite3* connection);
+// Returns the newest message of `connection` if it was reported as SQLITE_WARNING, and otherwise an empty text.
+std::string last_warning(sqlite3* connection);
 void forget_errors(sqlite3* connection);
 
 // Passes the lines of `base::queue_log` on to sqlite3_log. Called on the application's threads only, since

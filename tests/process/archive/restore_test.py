@@ -141,6 +141,16 @@ class FullDiskTest(ArchivingTest):
 
 
 class CommandTest(ArchivingTest, ControllingTest):
+    def test_the_command_gets_a_warning_only_if_the_node_cannot_archive_first(self):
+        host = self.found_with_archive()
+        place = "--database", "n1/app.db"
+        self.assertEqual("", self.run_ctl("archive", "check", *place).stderr)
+
+        (self.directory / "archive").rename(self.directory / "moved")
+        host.insert(1)
+        sql = "SELECT dqlite_restore('old.db', 'latest', 'moved'); SELECT dqlite_ctl_warning()"
+        self.assertIn("the archive may lack the newest transactions", self.run_ctl("sql", sql, *place).stdout)
+
     def test_the_first_steps_of_the_manual(self):
         done = self.shell("mkdir first && cd first\n" + blocks("archive.md", "One server")[0])
         self.assertEqual((0, "hello\n"), (done.returncode, done.stdout), done.stderr)

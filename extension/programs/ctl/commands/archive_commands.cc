@@ -65,9 +65,9 @@ Result<Table> query_archive(Target& target, Target::Database which, const std::s
     if (spans && spans->rows.empty()) return check_archive_root(archive);
   }
   // The node could not archive its newest transactions first.
-  const Result<Table> note =
-      target.connection().query("SELECT dqlite_last_error() AS text WHERE text LIKE 'the archive may lack%'");
-  if (note && !note->rows.empty()) std::cerr << "warning: " << one_line(note->at(0, "text").text) << "\n";
+  const Result<Table> note = target.connection().query("SELECT dqlite_ctl_warning() AS text");
+  const std::string warning = note.is_ok() ? note->at(0, "text").text : "";
+  if (!warning.empty()) std::cerr << "warning: " << one_line(warning) << "\n";
   return result;
 }
 
