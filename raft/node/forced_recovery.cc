@@ -1,5 +1,7 @@
 #include "raft/node/forced_recovery.h"
 
+#include "codec/node/recovery_plan.h"
+
 namespace dqlite::raft {
 
 Status ForcedRecovery::refusal() {
@@ -50,9 +52,7 @@ void ForcedRecovery::members_probed(bool force, const std::string& damage, const
                "another member"};
   }
   if (!force) {
-    const std::string text =
-        allowed ? text_of_proposal(plan)
-                : "Nothing was changed, and dqlite_recover('force') would be refused: " + allowed.message();
+    const std::string text = allowed ? text_of_proposal(plan) : codec::kRefusedRecovery + allowed.message();
     return completion->complete(NewClusterAnswer{false, text});
   }
   if (!allowed) return completion->complete(allowed);

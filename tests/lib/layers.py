@@ -47,6 +47,7 @@ HEADERS_FOR_PROGRAMS = {
     "extension/client/port_probe.h",
     "extension/node/advice/advice.h",
     "extension/node/advice/files_status.h",
+    "extension/node/advice/health_kinds.h",
     "extension/node/json_text.h",
     "extension/open_plan.h",
     "extension/server/admin/lock_columns.h",

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "codec/base/text/lists.h"
+#include "extension/node/advice/health_kinds.h"
 #include "extension/node/health/node_condition.h"
 
 namespace dqlite::extension {
@@ -84,7 +85,7 @@ std::string failover_obstacle(const HealthFacts& facts) {
 }
 
 std::string failover_text(const std::string& obstacle) {
-  return obstacle.empty() ? "yes" : "no: " + obstacle;
+  return obstacle.empty() ? kFailoverWorks : "no: " + obstacle;
 }
 
 std::string files_problem_of(const HealthFacts& facts, const std::string& lock) {

@@ -18,7 +18,6 @@ class WordingTest(ControllingTest):
         wording = code_of(REPOSITORY / "extension/programs/ctl/terminal/wording.cc")
         phrases = re.findall(r'(?m)^    \{"([^"]+)",', wording)
         self.assertTrue(phrases)
-        phrases.append(re.search(r'kRefusedPlan =\s*"([^"]+)"', wording)[1])
         phrases += [f" dqlite_{name}(" for name in re.findall(r'"(\w+)"', re.search(r"kCallable\[\] = \{(.*?)\}", wording)[1])]
         self.assertEqual([], [phrase for phrase in phrases if phrase not in library])
 

@@ -13,6 +13,7 @@
 #include "codec/base/text/quoting.h"
 #include "codec/base/text/utf8.h"
 #include "codec/cluster_lock.h"
+#include "codec/node/recovery_plan.h"
 #include "extension/node/advice/advice.h"
 #include "extension/programs/ctl/commands/moved_program.h"
 #include "extension/programs/ctl/subcommand.h"
@@ -27,8 +28,10 @@ constexpr std::chrono::milliseconds kWaitInterval{200};
 constexpr const char* kOneDisk =
     "commits are on one disk when they are acknowledged, and can be lost with that machine";
 
-bool is_replica(const Table& health, size_t row) {
-  return health.at(row, "is_replica").text == "1";
+// Returns no members after a failure. The callers only add warnings and hints, and must work without them.
+HealthReport known_health(Target& target) {
+  Result<HealthReport> health = target.health();
+  return health.is_ok() ? std::move(*health) : HealthReport{};
 }
 
 // Returns the literal for an id or an address, which the SQL functions tell apart by their type.
@@ -47,16 +50,16 @@ std::string typed_member(const Invocation& invocation) {
   return looks_like_address(member) ? member.substr(0, member.find('/')) : member;
 }
 
-bool is_row_of(const Table& health, size_t row, const std::string& member) {
-  const std::string address = health.at(row, "address").text;
-  return health.at(row, "id").text == member || address == member || address.starts_with(member + ":");
+// `typed` is an id, an address or a host.
+bool is_named(const MemberHealth& member, const std::string& typed) {
+  return member.id == typed || member.address == typed || member.address.starts_with(typed + ":");
 }
 
 // Returns "member 3 (10.0.0.2:9001, voter, leader)" if the node knows `member`, an id or an address.
-std::string describe_member(const Result<Table>& health, const std::string& member) {
-  for (size_t row = 0; health && row < health->rows.size(); row++) {
-    const auto value = [&](const char* column) { return health->at(row, column).text; };
-    if (!is_row_of(*health, row, member)) continue;
+std::string describe_member(const HealthReport& health, const std::string& member) {
+  for (size_t row = 0; row < health.members.size(); row++) {
+    const auto value = [&](const char* column) { return health.table.at(row, column).text; };
+    if (!is_named(health.members[row], member)) continue;
     return "member " + value("id") + " (" + value("address") + ", " + value("role") + ", " + value("state") +
            ")";
   }
@@ -64,43 +67,39 @@ std::string describe_member(const Result<Table>& health, const std::string& memb
 }
 
 // Returns what it costs to remove `member`, so that `count` members are left, or an empty text. `health` precedes the removal.
-std::string risk_of_removal(const Result<Table>& health, const std::string& member, size_t count) {
+std::string risk_of_removal(const HealthReport& health, const std::string& member, size_t count) {
   size_t voters = 0;
-  for (size_t row = 0; health && row < health->rows.size(); row++) {
-    const bool is_removed = is_row_of(*health, row, member);
-    if (!is_removed && health->at(row, "role").text == "voter") voters++;
-    if (!is_replica(*health, row)) continue;
+  for (const MemberHealth& each : health.members) {
+    const bool is_removed = is_named(each, member);
+    if (!is_removed && each.role == ReportedRole::kVoter) voters++;
+    if (!each.is_replica) continue;
     if (is_removed) return "";
     if (count > 1) count--;
   }
 
   if (count > 2) return "";
-  if (count == 2 && (voters == 2 || !health))
+  if (count == 2 && (voters == 2 || health.members.empty()))
     return "two voters are left, so writes stop while either one is down";
   return std::string(kOneDisk) + ": one voter is left";
 }
 
-bool has_one_voter(const Result<Table>& health) {
-  size_t voters = 0;
-  for (size_t row = 0; health && row < health->rows.size(); row++) {
-    if (health->at(row, "role").text == "voter") voters++;
-  }
-  return voters == 1;
+bool has_one_voter(const HealthReport& health) {
+  return std::ranges::count(health.members, ReportedRole::kVoter, &MemberHealth::role) == 1;
 }
 
 // Warns if the program on `address` still depends on another machine, which has the only vote.
 void warn_of_only_vote(const Invocation& invocation, const std::string& address) {
-  const Result<Table> health = invocation.target.health();
+  const HealthReport health = known_health(invocation.target);
   if (!has_one_voter(health)) return;
 
   extension::Advice advice;
-  for (size_t row = 0; row < health->rows.size(); row++) {
-    const std::string member = health->at(row, "address").text;
-    const bool votes = health->at(row, "role").text == "voter";
-    if (votes && member == address) return;
+  for (const MemberHealth& member : health.members) {
+    const bool votes = member.role == ReportedRole::kVoter;
+    if (votes && member.address == address) return;
     if (votes)
-      advice.text = "the only vote stays on " + member + ", so the program stops if that machine does";
-    if (member == address && !is_replica(*health, row))
+      advice.text =
+          "the only vote stays on " + member.address + ", so the program stops if that machine does";
+    if (member.address == address && !member.is_replica)
       advice.command = "transfer " + base::shell_word(address);
   }
   if (!advice.command.empty()) advice.text += "; to move the vote too, run";
@@ -120,22 +119,27 @@ struct LeftPaths {
 LeftPaths find_left_paths(const Invocation& invocation) {
   Target& target = invocation.target;
   const Progress quietly("", [&target] { target.interrupt(); });
-  const Result<Table> paths = target.paths_left_by_switchover();
-  if (!paths.is_ok() || paths->rows.empty()) return {};
+  const HealthReport health = known_health(target);
+  // The request for the locks may wait for a leader, so it is made only if it can matter.
+  const auto leaves_paths = [](const MemberHealth& member) {
+    return std::ranges::any_of(member.advice,
+                               [](const MemberAdvice& each) { return !each.left_by_lock.empty(); });
+  };
+  if (std::ranges::none_of(health.members, leaves_paths)) return {};
 
   const Table held = held_lock(invocation);
   if (held.rows.empty()) return {};
 
-  const std::string lock = held.at(0, "name").text;
-  LeftPaths left;
-  left.holder = held.at(0, "address").text;
-  for (size_t row = 0; row < paths->rows.size(); row++) {
-    const auto value = [&](const char* column) { return paths->at(row, column).text; };
-    if (value("lock") != lock || value("address") != left.holder) continue;
-    if (value("is_stored_at_exit") == "1" && !invocation.line.flags.contains("force")) continue;
+  LeftPaths left{.holder = held.at(0, "address").text};
+  const auto holder = std::ranges::find(health.members, left.holder, &MemberHealth::address);
+  if (holder == health.members.end()) return {};
 
-    const extension::CommandContext context = extension::context_on_machine(left.holder, value("directory"));
-    left.warnings.push_back(extension::advice_text({value("text"), value("command")}, context));
+  for (const MemberAdvice& advice : holder->advice) {
+    if (advice.left_by_lock != held.at(0, "name").text) continue;
+    if (advice.is_stored_at_exit && !invocation.line.flags.contains("force")) continue;
+
+    const extension::CommandContext context = extension::context_on_machine(left.holder, advice.directory);
+    left.warnings.push_back(extension::advice_text(advice, context));
   }
   return left;
 }
@@ -158,10 +162,10 @@ Result<Table> change_member(Target& target, const std::string& function, const s
   arguments.insert(arguments.begin(), literal);
   Result<Table> result = change_cluster(target, function, column, arguments);
   if (result || literal == member || stop_signal() != 0) return result;
-  const Result<Table> health = target.health();
+  const HealthReport health = known_health(target);
   std::vector<std::string> addresses;
-  for (size_t row = 0; health && row < health->rows.size(); row++) {
-    const std::string& address = addresses.emplace_back(health->at(row, "address").text);
+  for (const MemberHealth& each : health.members) {
+    const std::string& address = addresses.emplace_back(each.address);
     if (address == member || address == member + ":" + std::to_string(base::kDefaultPort)) return result;
   }
   const std::string nearest =
@@ -251,9 +255,9 @@ Status with_advice_on_lock_name(Status failure, const Invocation& invocation) {
   const std::string& typed = invocation.arguments[0];
   if (!codec::is_lock_name(typed) || std::isalpha(static_cast<unsigned char>(typed[0])) == 0) return failure;
 
-  const Result<Table> health = invocation.target.health();
-  for (size_t row = 0; health.is_ok() && row < health->rows.size(); row++) {
-    if (is_row_of(*health, row, typed)) return failure;
+  const HealthReport health = known_health(invocation.target);
+  for (const MemberHealth& member : health.members) {
+    if (is_named(member, typed)) return failure;
   }
   return {failure.code(), failure.message() + "; to name a lock, write --single " + typed};
 }
@@ -311,9 +315,10 @@ Status switch_over(const Invocation& invocation) {
 Status remove_member(const Invocation& invocation) {
   const std::string member = typed_member(invocation);
   DQLITE_TRY(invocation.target.reach_node());
-  const Result<Table> health = invocation.target.health();
+  const HealthReport health = known_health(invocation.target);
   if (!invocation.line.flags.contains("yes")) {
-    const std::string risk = health ? risk_of_removal(health, member, health->rows.size() - 1) : "";
+    const size_t count = health.members.size();
+    const std::string risk = count == 0 ? "" : risk_of_removal(health, member, count - 1);
     if (!risk.empty()) std::cerr << "warning: after this removal, " << risk << "; add a new machine first\n";
     DQLITE_TRY(invocation.confirm("Remove " + describe_member(health, member) +
                                   "? It can rejoin only with an empty directory."));
@@ -334,7 +339,7 @@ Status set_role(const Invocation& invocation) {
   const Result<Table> result =
       change_member(invocation.target, "dqlite_role", "role", member, {base::sql_literal(role)});
   if (result) invocation.report(*result, "member " + member + " is now a " + role);
-  if (result && role != "voter" && has_one_voter(invocation.target.health()))
+  if (result && role != "voter" && has_one_voter(known_health(invocation.target)))
     std::cerr << "warning: " << kOneDisk << ": only the leader votes; make other members voters\n";
   return result.status();
 }
@@ -359,7 +364,7 @@ Status recover_cluster(const Invocation& invocation) {
     const Progress quietly("",
                            [&invocation] { invocation.target.interrupt(); });  // the plan reads all databases
     DQLITE_TRY_VALUE(const Table plan, change_cluster(invocation.target, "dqlite_recover", "plan"));
-    if (announces_refusal(plan.at(0, "plan").text)) return {Code::kRefused, plan.at(0, "plan").text};
+    if (codec::is_refused_recovery(plan.at(0, "plan").text)) return {Code::kRefused, plan.at(0, "plan").text};
     std::cerr << one_line(in_command_words(plan.at(0, "plan").text, "")) << "\n";
   }
   if (Status confirmed = invocation.confirm("Make this node a new cluster, and give up the other members?");

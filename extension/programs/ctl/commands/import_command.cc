@@ -36,23 +36,15 @@ void print_import_advice(const std::string& text, extension::CommandContext cont
 
 // Repeats the advice of other members to import their files. `status` reports the members that do not answer.
 void warn_of_other_machines(Target& target) {
-  const Result<Table> health =
+  const Result<HealthReport> health =
       with_progress("asking the members", exit_interrupted, [&target] { return target.health(); });
   if (!health.is_ok()) return;
 
-  for (size_t row = 0; row < health->rows.size(); row++) {
-    if (health->at(row, "is_self").text == "1" || health->at(row, "advice").type == Cell::Type::kNull)
-      continue;
+  for (const MemberHealth& member : health->members) {
+    const MemberAdvice* advice = member.find_advice(AdviceKind::kImport);
+    if (member.is_self || advice == nullptr) continue;
 
-    const Result<Table> advice = target.connection().query(
-        "SELECT json_extract(value, '$.text') AS text, json_extract(value, '$.directory') AS directory "
-        "FROM json_each(?) WHERE json_extract(value, '$.command') = 'import'",
-        {health->at(row, "advice").text});
-    if (!advice.is_ok() || advice->rows.empty()) continue;
-
-    print_import_advice(
-        advice->at(0, "text").text,
-        extension::context_on_machine(health->at(row, "address").text, advice->at(0, "directory").text));
+    print_import_advice(advice->text, extension::context_on_machine(member.address, advice->directory));
   }
 }
 

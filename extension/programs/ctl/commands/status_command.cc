@@ -1,7 +1,6 @@
 // The subcommand that shows the members of a cluster, their problems, and the locks of `dqlite-run --single`.
 #include <algorithm>
 #include <cerrno>
-#include <cstdlib>
 #include <iostream>
 
 #include "codec/base/io/node_files.h"
@@ -19,62 +18,40 @@ namespace {
 
 using base::shell_word;
 
-bool has_member_in_state(const Table& health, const std::string& state) {
-  for (size_t row = 0; row < health.rows.size(); row++) {
-    if (health.at(row, "state").text == state) return true;
-  }
-  return false;
-}
-
-bool is_copying(const Table& health, size_t row) {
-  return health.at(row, "copy_progress").type != Cell::Type::kNull &&
-         health.at(row, "state").text != "unreachable" &&
-         health.at(row, "silent_ms").type == Cell::Type::kNull;
-}
-
-// True if the members' answers together show that a command is not needed. The member that advises it may be cut off, or may
-// run an older version, which knows nothing of the copies of others.
-bool is_needless(const Table& health, const std::string& command) {
-  if (command == "recover") return has_member_in_state(health, "leader");
+// True if the members' answers together show that an advice is not needed. The member that gives it may be cut off.
+bool is_needless(const HealthReport& health, AdviceKind kind) {
+  if (kind == AdviceKind::kRecover) return health.has_member_in(ReportedState::kLeader);
 
   bool has_progress = false;
   int working_members = 0;
-  for (size_t row = 0; row < health.rows.size(); row++) {
-    if (health.at(row, "is_replica").text == "1" || health.at(row, "copy_obstacle").type != Cell::Type::kNull)
-      continue;
+  for (const MemberHealth& member : health.members) {
+    if (member.is_replica || member.is_copy_blocked) continue;
 
-    const std::string state = health.at(row, "state").text;
-    if (is_copying(health, row)) has_progress = true;
-    if (state == "leader" || state == "follower" || state == "running") working_members++;
+    if (member.is_copying) has_progress = true;
+    if (member.state == ReportedState::kLeader || member.state == ReportedState::kFollower ||
+        member.state == ReportedState::kRunning)
+      working_members++;
   }
-  if (command == "found") return has_progress && working_members >= 3;
-  return has_progress && command.starts_with("role ");
+  if (kind == AdviceKind::kFound) return has_progress && working_members >= 3;
+  return has_progress && kind == AdviceKind::kChangeRole;
 }
 
-// A spare is never ready. Nothing is known of a member whose `is_ready` is NULL, except that it runs.
-Result<bool> judge_health(Target& target, const Table& health) {
-  for (size_t row = 0; row < health.rows.size(); row++) {
-    if (health.at(row, "is_ready").text == "0" && health.at(row, "role").text != "spare") return false;
-    if (health.at(row, "advice").type == Cell::Type::kNull) continue;
-
-    DQLITE_TRY_VALUE(
-        const Table failures,
-        target.connection().query("SELECT 1 FROM json_each(?) WHERE json_extract(value, '$.is_failure')",
-                                  {health.at(row, "advice").text}));
-    if (!failures.rows.empty()) return false;
-  }
-  return !has_member_in_state(health, "new");
+bool is_healthy_member(const MemberHealth& member) {
+  // A spare is never ready.
+  if (member.is_unready && member.role != ReportedRole::kSpare) return false;
+  return member.state != ReportedState::kNew &&
+         std::ranges::none_of(member.advice, &MemberAdvice::is_failure);
 }
 
-Table status_table(const Table& health) {
+Table status_table(const HealthReport& health) {
   Table table{{"ID", "ADDRESS", "ROLE", "STATE", "LAG", "VERSION"}};
-  for (size_t row = 0; row < health.rows.size(); row++) {
-    Cell state = health.at(row, "state");
-    if (state.text == "silent")
-      state.text += " for " + std::to_string(std::stoll(health.at(row, "silent_ms").text) / 1000) + " s";
-    if (is_copying(health, row)) state = health.at(row, "copy_progress");
-    table.rows.push_back({health.at(row, "id"), health.at(row, "address"), health.at(row, "role"), state,
-                          health.at(row, "lag"), health.at(row, "version")});
+  for (size_t row = 0; row < health.members.size(); row++) {
+    const MemberHealth& member = health.members[row];
+    const auto cell = [&](const char* column) { return health.table.at(row, column); };
+    Cell state = cell(member.is_copying ? "copy_progress" : "state");
+    if (member.state == ReportedState::kSilent && member.silent_ms)
+      state.text += " for " + std::to_string(*member.silent_ms / 1000) + " s";
+    table.rows.push_back({cell("id"), cell("address"), cell("role"), state, cell("lag"), cell("version")});
   }
   return table;
 }
@@ -113,64 +90,61 @@ void print_locks(const Table& locks) {
   }
 }
 
-void print_files(const Table& health) {
-  for (size_t row = 0; row < health.rows.size(); row++) {
-    const std::string files = health.at(row, "files").text;
-    const std::string address = health.at(row, "address").text;
-    if (files.empty()) continue;
+void print_files(const HealthReport& health) {
+  for (const MemberHealth& member : health.members) {
+    if (member.files.empty()) continue;
 
-    std::cout << "files" << (address.empty() ? "" : " on ") << base::one_line(address) << ", "
-              << base::one_line(files) << "\n";
+    std::cout << "files" << (member.address.empty() ? "" : " on ") << base::one_line(member.address) << ", "
+              << base::one_line(member.files) << "\n";
   }
 }
 
-// Returns the leader's answer, or else that of another member. The text is empty if all of them are older.
-std::string failover_of(const Table& health) {
-  std::string answer;
-  for (size_t row = 0; row < health.rows.size(); row++) {
-    std::string own = health.at(row, "failover").text;
-    const std::string state = health.at(row, "state").text;
-    if (state == "leader" && !own.empty()) return own;
-    if (!own.empty() && (answer.empty() || state == "follower")) answer = own;
+// Returns the member whose answer about a failover counts: the leader, or else a follower, or else any other. Null if none has one.
+const MemberHealth* failover_reporter(const HealthReport& health) {
+  const MemberHealth* chosen = nullptr;
+  for (const MemberHealth& member : health.members) {
+    if (member.failover.empty()) continue;
+
+    if (member.state == ReportedState::kLeader) return &member;
+    if (chosen == nullptr || member.state == ReportedState::kFollower) chosen = &member;
   }
-  return answer;
+  return chosen;
 }
 
 // The members take two seconds to notice a dead machine, but this command has just failed to connect to it.
-std::string with_unreachable_members(const std::string& answer, const Table& health, const Table& locks) {
-  for (size_t lock = 0; lock < locks.rows.size() && answer == "yes"; lock++) {
+std::string failover_answer(const HealthReport& health, const Table& locks) {
+  const MemberHealth* reporter = failover_reporter(health);
+  if (reporter == nullptr) return "";
+  if (!reporter->has_failover) return reporter->failover;
+
+  for (size_t lock = 0; lock < locks.rows.size(); lock++) {
     size_t voters = 0;
     size_t survivors = 0;
     std::string missing;
-    for (size_t row = 0; row < health.rows.size(); row++) {
-      const std::string address = health.at(row, "address").text;
-      const bool is_holder = address == locks.at(lock, "address").text;
-      const bool is_unreachable = health.at(row, "state").text == "unreachable";
-      if (is_holder && is_unreachable) return "no: the active machine, " + address + ", is not responding";
-      if (health.at(row, "role").text != "voter") continue;
+    for (const MemberHealth& member : health.members) {
+      const bool is_holder = member.address == locks.at(lock, "address").text;
+      const bool is_unreachable = member.state == ReportedState::kUnreachable;
+      if (is_holder && is_unreachable)
+        return "no: the active machine, " + member.address + ", is not responding";
+      if (member.role != ReportedRole::kVoter) continue;
 
       voters++;
-      if (is_unreachable) missing = address;
+      if (is_unreachable) missing = member.address;
       if (!is_unreachable && !is_holder) survivors++;
     }
     if (!missing.empty() && 2 * survivors <= voters)
       return "no: the database would have no majority, because " + missing + " is not responding";
   }
-  return answer;
+  return reporter->failover;
 }
 
 // Prints the highest level, because a member that is behind or has just started reports a lower one. The first level has no reason.
-void print_feature_level(const Table& health) {
-  int64_t highest = 0;
-  std::string reason;
-  for (size_t row = 0; row < health.rows.size(); row++) {
-    const int64_t level = std::strtoll(health.at(row, "feature_level").text.c_str(), nullptr, 10);
-    if (level <= highest) continue;
+void print_feature_level(const HealthReport& health) {
+  const auto highest = std::ranges::max_element(health.members, {}, &MemberHealth::feature_level);
+  if (highest == health.members.end() || highest->feature_level_reason.empty()) return;
 
-    highest = level;
-    reason = health.at(row, "feature_level_reason").text;
-  }
-  if (!reason.empty()) std::cout << "feature level " << highest << ": " << base::one_line(reason) << "\n";
+  std::cout << "feature level " << highest->feature_level << ": "
+            << base::one_line(highest->feature_level_reason) << "\n";
 }
 
 // Returns no rows if the node cannot tell, because it is older. The members are shown in any case.
@@ -183,71 +157,62 @@ Table known_locks(Target& target) {
 // One line of output, and the members that have reported it.
 struct Warning {
   std::string text;
-  std::vector<std::string> members;
+  bool names_machine =
+      false;  // true if the text has a command for the machine of the member that has reported it
+  std::vector<std::string> members{};
 };
 
-// Returns the texts of a member's column `advice`.
-Result<std::vector<std::string>> advice_of(const Invocation& invocation, const Table& health, size_t row) {
-  DQLITE_TRY_VALUE(
-      const Table items,
-      invocation.target.connection().query(
-          "SELECT json_extract(value, '$.text') AS text, json_extract(value, '$.command') AS command, "
-          "json_extract(value, '$.directory') AS directory FROM json_each(?)",
-          {health.at(row, "advice").text}));
-  std::vector<std::string> texts;
-  for (size_t i = 0; i < items.rows.size(); i++) {
-    if (is_needless(health, items.at(i, "command").text)) continue;
-
-    const std::string directory = items.at(i, "directory").text;
-    extension::CommandContext context =
-        directory.empty() ? extension::CommandContext{own_options(invocation)}
-                          : extension::context_on_machine(health.at(row, "address").text, directory);
-    context.program = shell_word(program_invocation_name);
-    texts.push_back(extension::advice_text({items.at(i, "text").text, items.at(i, "command").text}, context));
-  }
-  return texts;
+Warning warning_of(const Invocation& invocation, const MemberHealth& member, const MemberAdvice& advice) {
+  extension::CommandContext context{own_options(invocation)};
+  if (advice.is_local) context = extension::context_on_machine(member.address, advice.directory);
+  context.program = shell_word(program_invocation_name);
+  return {extension::advice_text(advice, context), advice.is_local && !advice.command.empty()};
 }
 
-// Prints each advice once. A member that gives none, because it is older or has not answered, is shown with its problem.
-Status print_warnings(const Invocation& invocation, const Table& health) {
+// Returns each advice once. A member that gives none, because it has not answered, is listed with its problem.
+std::vector<Warning> collect_warnings(const Invocation& invocation, const HealthReport& health) {
   std::vector<Warning> warnings;
-  std::vector<std::string> advisers;  // without spares, which know little of the cluster
-  const auto add = [&warnings](const std::string& text, const std::string& member) {
-    const auto known = std::ranges::find(warnings, text, &Warning::text);
-    (known != warnings.end() ? *known : warnings.emplace_back(Warning{text, {}})).members.push_back(member);
+  const auto add = [&warnings](const Warning& warning, const MemberHealth& member) {
+    const auto known = std::ranges::find(warnings, warning.text, &Warning::text);
+    (known != warnings.end() ? *known : warnings.emplace_back(warning)).members.push_back(member.address);
   };
-  for (size_t row = 0; row < health.rows.size(); row++) {
-    if (health.at(row, "advice").type == Cell::Type::kNull) continue;
-    if (health.at(row, "role").text != "spare") advisers.push_back(health.at(row, "address").text);
-    DQLITE_TRY_VALUE(const std::vector<std::string> texts, advice_of(invocation, health, row));
-    for (const std::string& text : texts) add(text, health.at(row, "address").text);
+
+  std::vector<std::string> advisers;  // without spares, which know little of the cluster
+  for (const MemberHealth& member : health.members) {
+    if (member.has_reported && member.role != ReportedRole::kSpare) advisers.push_back(member.address);
+    for (const MemberAdvice& advice : member.advice) {
+      if (!is_needless(health, advice.kind)) add(warning_of(invocation, member, advice), member);
+    }
   }
   for (Warning& warning : warnings) {
     if (warning.members == advisers) warning.members.clear();
   }
-  for (size_t row = 0; row < health.rows.size(); row++) {
-    const bool is_silent = health.at(row, "silent_ms").type != Cell::Type::kNull;
-    if (health.at(row, "advice").type != Cell::Type::kNull || (is_silent && !advisers.empty())) continue;
-    const std::string address = health.at(row, "address").text;
-    const std::string problem = health.at(row, "problem").text;
-    if (is_silent || !problem.empty())
-      add(problem.empty() ? address + " is not responding" : problem, address);
+
+  for (const MemberHealth& member : health.members) {
+    // The advisers have named a silent member already.
+    if (member.has_reported || (member.silent_ms && !advisers.empty())) continue;
+
+    if (!member.problem.empty()) {
+      add({member.problem}, member);
+    } else if (member.silent_ms) {
+      add({member.address + " is not responding"}, member);
+    }
   }
-  for (const Warning& warning : warnings) {
-    const std::string members = base::join(warning.members);
-    const bool needs_members = !members.empty() && !warning.text.starts_with(members + " ") &&
-                               warning.text.find(" run on " + members + ": ") == std::string::npos;
-    std::cout << "warning: " << one_line((needs_members ? members + ": " : "") + warning.text) << "\n";
-  }
-  return Status::ok();
+  return warnings;
 }
 
-void print_failover_note(const Table& health) {
-  size_t regular_members = 0;
-  for (size_t row = 0; row < health.rows.size(); row++) {
-    if (health.at(row, "is_replica").text != "1") regular_members++;
+void print_warnings(const std::vector<Warning>& warnings) {
+  for (const Warning& warning : warnings) {
+    const std::string members = base::join(warning.members);
+    const bool names_members = warning.names_machine || warning.text.starts_with(members + " ");
+    const std::string prefix = members.empty() || names_members ? "" : members + ": ";
+    std::cout << "warning: " << one_line(prefix + warning.text) << "\n";
   }
-  if (regular_members != 2 && health.rows.size() != 2) return;
+}
+
+void print_failover_note(const HealthReport& health) {
+  const auto regular_members = std::ranges::count(health.members, false, &MemberHealth::is_replica);
+  if (regular_members != 2 && health.members.size() != 2) return;
 
   std::cout
       << "note: two machines have no failover: writes stop while a voter is down; failover needs three voters\n";
@@ -288,23 +253,22 @@ std::string own_options(const Invocation& invocation) {
 
 Status show_status(const Invocation& invocation) {
   Target& target = invocation.target;
-  const Result<Table> health = with_progress(
+  const Result<HealthReport> health = with_progress(
       "asking the members", [&target] { target.interrupt(); }, [&target] { return target.health(); });
   DQLITE_TRY(health);
   const Table locks = known_locks(target);
   DQLITE_TRY(check_not_stopped());
   const ServiceReport units = check_local_units(target.location());
-  DQLITE_TRY_VALUE(const bool are_members_healthy, judge_health(target, *health));
-  const bool is_healthy = are_members_healthy && !units.has_failure();
+  const bool is_healthy = std::ranges::all_of(health->members, is_healthy_member) && !units.has_failure();
   // Without locks, no machine is active, and scripts expect only the members.
-  const std::string failover =
-      locks.rows.empty() ? "" : with_unreachable_members(failover_of(*health), *health, locks);
+  const std::string failover = locks.rows.empty() ? "" : failover_answer(*health, locks);
 
   if (invocation.wants_json()) {
     std::string failover_json;
     if (!failover.empty()) extension::append_json_text(failover_json, failover);
     std::cout << "{\"healthy\": " << (is_healthy ? "true" : "false") << ", \"members\":\n"
-              << json_array(*health) << (locks.rows.empty() ? "" : ",\n\"single\":\n" + json_array(locks))
+              << json_array(health->table)
+              << (locks.rows.empty() ? "" : ",\n\"single\":\n" + json_array(locks))
               << (failover.empty() ? "" : ",\n\"failover\": " + failover_json)
               << (units.problems.empty() ? "" : ",\n\"service\":\n" + problems_json(units)) << "}\n";
   } else {
@@ -313,10 +277,10 @@ Status show_status(const Invocation& invocation) {
     print_files(*health);
     if (!failover.empty()) std::cout << "failover: " << base::one_line(failover) << "\n";
     print_feature_level(*health);
-    DQLITE_TRY(print_warnings(invocation, *health));
+    print_warnings(collect_warnings(invocation, *health));
     for (const ServiceProblem& problem : units.problems)
       std::cout << "warning: " << one_line(problem.text) << "\n";
-    if (has_member_in_state(*health, "leaderless") && !has_member_in_state(*health, "leader"))
+    if (health->has_member_in(ReportedState::kLeaderless) && !health->has_member_in(ReportedState::kLeader))
       std::cout << "note: without a leader, these are the last known roles; votes may have moved since\n";
     print_failover_note(*health);
   }

@@ -192,11 +192,9 @@ Result<Table> Target::query_health(const std::string& sql, int limit_ms) {
   return rows;
 }
 
-Result<Table> Target::health() {
-  return query_health(
-      "SELECT id, address, role, state, lag, version, is_self, is_ready, silent_ms, problem, is_replica, advice, "
-      "copy_progress, copy_obstacle, files, failover, feature_level, feature_level_reason "
-      "FROM dqlite_ctl_health(?, ?) ORDER BY id");
+Result<HealthReport> Target::health(int limit_ms) {
+  DQLITE_TRY_VALUE(Table table, query_health(kHealthQuery, limit_ms));
+  return read_health_report(memory_, std::move(table));
 }
 
 Result<Table> Target::locks() {
@@ -210,14 +208,6 @@ Result<Table> Target::locks() {
   const std::string timeout_ms = std::to_string(std::max(wait_ms(), kShortestContactMs));
   return memory_.query("SELECT " + columns + " FROM json_each(dqlite_ctl_locks(?, " + timeout_ms + "))",
                        {node});
-}
-
-Result<Table> Target::paths_left_by_switchover() {
-  return query_health(
-      "SELECT address, json_extract(value, '$.left_by_lock') AS lock, json_extract(value, '$.text') AS text, "
-      "json_extract(value, '$.command') AS command, json_extract(value, '$.directory') AS directory, "
-      "json_extract(value, '$.is_stored_at_exit') AS is_stored_at_exit "
-      "FROM dqlite_ctl_health(?, ?), json_each(advice) WHERE lock IS NOT NULL");
 }
 
 Result<std::string> Target::why_not_ready() {
@@ -250,24 +240,19 @@ Status Target::with_cause(Status failure) {
       !failure.is_ok() && failure.code() != Code::kInvalid && failure.reason() != Reason::kUnexplained;
   if (!needs_cause || !is_responding_ || stop_signal() != 0) return failure;
 
-  const Result<Table> health = query_health(
-      "SELECT address, iif(is_self AND NOT is_ready, problem, NULL) AS problem, "
-      "(SELECT json_extract(value, '$.text') FROM json_each(advice) WHERE json_extract(value, '$.command') = 'import') AS plain "
-      "FROM dqlite_ctl_health(?, ?)",
-      kShortestContactMs);
-  if (!health.is_ok()) return failure;
+  const Result<HealthReport> report = health(kShortestContactMs);
+  if (!report.is_ok()) return failure;
 
   std::string lines = failure.message();
-  for (size_t row = 0; row < health->rows.size(); row++) {
-    const std::string problem = in_command_words(health->at(row, "problem").text, location_.options());
-    if (!has_end_of(lines, problem))
-      lines.append(1, kNextLine).append("the node is not ready: ").append(problem);
+  for (const MemberHealth& member : report->members) {
+    const std::string cause = in_command_words(member.problem, location_.options());
+    if (member.is_self && member.is_unready && !has_end_of(lines, cause))
+      lines.append(1, kNextLine).append("the node is not ready: ").append(cause);
 
-    const std::string plain = health->at(row, "plain").text;
-    if (failure.code() != Code::kNotFound || plain.empty()) continue;
-    lines.append(1, kNextLine).append(plain).append(" on ");
-    const std::string address = health->at(row, "address").text;
-    lines.append(address.empty() ? "this machine" : address).append(": dqlite-ctl import");
+    const MemberAdvice* plain_files = member.find_advice(AdviceKind::kImport);
+    if (failure.code() != Code::kNotFound || plain_files == nullptr) continue;
+    lines.append(1, kNextLine).append(plain_files->text).append(" on ");
+    lines.append(member.address.empty() ? "this machine" : member.address).append(": dqlite-ctl import");
   }
   return {failure.code(), lines, failure.reason()};
 }
@@ -283,9 +268,12 @@ Result<std::vector<std::string>> Target::database_names() {
 }
 
 bool Target::has_leader() {
-  const Result<Table> found = query_health(
-      "SELECT 1 FROM dqlite_ctl_health(?, ?) WHERE state = 'leader' OR (is_self AND state = 'follower')");
-  return found && !found->rows.empty();
+  const auto knows_leader = [](const MemberHealth& member) {
+    return member.state == ReportedState::kLeader ||
+           (member.is_self && member.state == ReportedState::kFollower);
+  };
+  const Result<HealthReport> report = health();
+  return report.is_ok() && std::ranges::any_of(report->members, knows_leader);
 }
 
 Result<bool> Target::has_database(const std::string& name) {

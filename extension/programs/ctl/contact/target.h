@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "extension/programs/ctl/contact/health_report.h"
 #include "extension/programs/ctl/contact/location.h"
 #include "extension/programs/ctl/contact/sql_connection.h"
 
@@ -31,11 +32,9 @@ class Target {
   static Result<Target> open(Location location, std::optional<int> timeout_ms, bool may_host);
 
   // Returns the rows of dqlite_health. Needs no database, leader or majority.
-  Result<Table> health();
+  Result<HealthReport> health() { return health(wait_ms()); }
   // Returns the rows of dqlite_single from the node that has answered `health`. Needs no database, leader or majority.
   Result<Table> locks();
-  // Returns each member's advice that has `left_by_lock`: address, lock, text, command, directory and is_stored_at_exit.
-  Result<Table> paths_left_by_switchover();
   // Returns an empty text if the node is ready to serve a read of current data and a write.
   Result<std::string> why_not_ready();
   // Returns an empty text if the node would serve a read of current data, even if writes are blocked.
@@ -124,6 +123,7 @@ class Target {
         memory_(std::move(memory)) {}
 
   Status attach_to_node();
+  Result<HealthReport> health(int limit_ms);
   Result<Table> query_health(const std::string& sql) { return query_health(sql, wait_ms()); }
   Result<Table> query_health(const std::string& sql, int limit_ms);
   Result<std::string> problem_unless(const std::string& condition);

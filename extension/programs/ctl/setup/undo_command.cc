@@ -136,13 +136,13 @@ Status Undo::examine_node() {
 
   DQLITE_TRY_VALUE(Target node, start_node_unit(setup_));
   node_.emplace(std::move(node));
-  DQLITE_TRY_VALUE(const Table health, node_->health());
-  for (size_t row = 0; row < health.rows.size(); row++) {
-    const std::string state = health.at(row, "state").text;
-    if (health.at(row, "is_self").text != "1") {
+  DQLITE_TRY_VALUE(const HealthReport health, node_->health());
+  for (const MemberHealth& member : health.members) {
+    const bool is_newcomer = member.state == ReportedState::kNew || member.state == ReportedState::kJoining;
+    if (!member.is_self) {
       other_members_++;
-    } else if (state != "removed" && (had_cluster_data_ || (state != "new" && state != "joining"))) {
-      own_id_ = health.at(row, "id").text;
+    } else if (member.state != ReportedState::kRemoved && (had_cluster_data_ || !is_newcomer)) {
+      own_id_ = member.id;
     }
   }
   if (!is_member()) return Status::ok();

@@ -17,9 +17,6 @@ using Phrase =
     std::pair<std::string_view, std::string_view>;  // the library's words, and those of the command
 
 // tests/process/ctl/ctl_wording_test.py checks that the library still has these words.
-constexpr std::string_view kRefusedPlan =
-    "Nothing was changed, and dqlite_recover('force') would be refused: ";
-
 constexpr Phrase kSettingPhrases[] = {
     {"create a client key with dqlite_client_key() and connect with TLS", "add --tls KEY"},
     {"tls= in the URI", "--tls"},
@@ -163,10 +160,6 @@ std::string listed(const std::vector<std::string>& names, std::string_view conju
     text += is_last && i + 1 < names.size() ? std::to_string(names.size() - i) + " others" : names[i];
   }
   return text;
-}
-
-bool announces_refusal(std::string_view plan) {
-  return plan.starts_with(kRefusedPlan);
 }
 
 std::string with_command_settings(std::string text) {

@@ -17,9 +17,6 @@ std::string suggestion(const std::string& typed, const std::vector<std::string>&
 // Returns "A, B and C", with the given last conjunction. A long list is cut off.
 std::string listed(const std::vector<std::string>& names, std::string_view conjunction);
 
-// True if the plan of dqlite_recover() says that the recovery would be refused. A node reports that only as text.
-bool announces_refusal(std::string_view plan);
-
 // Rewords only what a message of the library says about the settings of this process. For the errors of the operator's SQL.
 std::string with_command_settings(std::string text);
 // Rewords a message of the library, which speaks of SQL functions and URI parameters. `options` choose the node, and are

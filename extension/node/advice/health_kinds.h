@@ -1,0 +1,38 @@
+// Classifies the words in the rows of dqlite_health, so that dqlite-ctl decides by kinds. Pure functions.
+//
+// The members exchange these words, and members of the previous release send nothing else, so the words must not change.
+#pragma once
+
+#include <cstdint>
+#include <string_view>
+
+namespace dqlite::extension {
+
+// The states by which dqlite-ctl decides. docs/reference.md describes them. All others are kOther.
+enum class ReportedState : uint8_t {
+  kOther,
+  kNew,
+  kJoining,
+  kLeader,
+  kFollower,
+  kLeaderless,
+  kRemoved,
+  kRunning,
+  kSilent,
+  kUnreachable,
+};
+
+enum class ReportedRole : uint8_t { kUnknown, kVoter, kStandby, kSpare };
+
+// What an advice asks the operator to do.
+enum class AdviceKind : uint8_t { kOther, kRecover, kFound, kChangeRole, kImport };
+
+// The column `failover` if the cluster would survive the loss of the active machine. Any other text names an obstacle.
+constexpr const char* kFailoverWorks = "yes";
+
+ReportedState reported_state(std::string_view state);
+ReportedRole reported_role(std::string_view role);
+// `command` is Advice::command.
+AdviceKind advice_kind(std::string_view command);
+
+}  // namespace dqlite::extension
