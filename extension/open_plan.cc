@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "codec/base/io/descriptor_table.h"
+#include "codec/base/io/file_error.h"
 #include "codec/base/io/node_files.h"
 #include "codec/base/net/socket_address.h"
 #include "codec/base/text/lists.h"
@@ -218,8 +219,8 @@ class OpenPlan {
         codec::is_file_store(path_.name) && base::inode_at(path_.directory) == 0;
     if (!is_directory_missing && !base::has_node(path_.directory) &&
         ::access(path_.directory.c_str(), W_OK | X_OK) != 0) {
-      return {Code::kRefused, "cannot create " + node_directory_ + ": " + std::strerror(errno) +
-                                  "; give this user write permission on the directory"};
+      return {Code::kRefused, base::file_failure_text("create", node_directory_, errno,
+                                                      "give this user write permission on the directory")};
     }
     const bool uses_own_file = plan.action != Action::kResume && plan.action != Action::kJoin;
     if (uses_own_file) DQLITE_TRY(vfs::check_wal_has_database(vfs::posix_files(), file_));

@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <iterator>
 
-#include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
 #include "codec/base/io/posix_io.h"
+#include "codec/base/io/small_file.h"
 #include "codec/base/log/event_log.h"
 #include "codec/base/log/log_queue.h"
 #include "codec/base/text/utf8.h"

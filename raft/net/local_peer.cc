@@ -19,6 +19,7 @@
 #include "codec/base/io/descriptor_table.h"
 #include "codec/base/io/descriptors.h"
 #include "codec/base/io/node_files.h"
+#include "codec/base/io/small_file.h"
 
 namespace dqlite::raft::net {
 namespace {

@@ -15,6 +15,7 @@
 #include "codec/base/fork.h"
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
+#include "codec/base/io/small_file.h"
 #include "codec/base/log/log_queue.h"
 #include "codec/base/threads/mutex.h"
 #include "codec/options/path_values.h"

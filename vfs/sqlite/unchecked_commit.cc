@@ -12,6 +12,7 @@
 
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
+#include "codec/base/io/small_file.h"
 #include "codec/base/log/event_log.h"
 #include "codec/base/text/utf8.h"
 #include "vfs/os/call_stack.h"

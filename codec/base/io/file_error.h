@@ -35,10 +35,16 @@ inline std::string file_error_text(int error, const std::string& path) {
 }
 
 // Returns "cannot ACTION PATH: CAUSE", followed by "; REMEDY" if there is one.
+inline std::string file_failure_text(const std::string& action, const std::string& path, int error,
+                                     const std::string& remedy = "") {
+  const std::string message = "cannot " + action + " " + path + ": " + file_error_text(error, path);
+  return remedy.empty() ? message : message + "; " + remedy;
+}
+
+// Returns that text with the usual code of the errno.
 inline Status file_failure(const std::string& action, const std::string& path, int error,
                            const std::string& remedy = "") {
-  const std::string message = "cannot " + action + " " + path + ": " + file_error_text(error, path);
-  return {code_of(error), remedy.empty() ? message : message + "; " + remedy};
+  return {code_of(error), file_failure_text(action, path, error, remedy)};
 }
 
 // Returns "CALL of PATH failed: CAUSE". The Raft log and the databases name the system call, and choose the code themselves.

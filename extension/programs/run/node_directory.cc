@@ -4,10 +4,10 @@
 #include <unistd.h>
 
 #include <cerrno>
-#include <cstring>
 #include <filesystem>
 
 #include "codec/base/io/database_path.h"
+#include "codec/base/io/file_error.h"
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/standard_streams.h"
 #include "codec/base/text/quoting.h"
@@ -41,8 +41,8 @@ Status check_apart_from_files(const Options& options) {
 }
 
 Status cannot_create(const std::string& directory) {
-  return {Code::kRefused, "cannot create the node directory " + directory + ": " + std::strerror(errno) +
-                              "; create it, and give it to the user of dqlite-run"};
+  return {Code::kRefused, base::file_failure_text("create the node directory", directory, errno,
+                                                  "create it, and give it to the user of dqlite-run")};
 }
 
 // A node whose directory is lost in a power cut would forget its votes, so each new name is synced.

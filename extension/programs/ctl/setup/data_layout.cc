@@ -6,10 +6,10 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <cstring>
 #include <ranges>
 #include <sstream>
 
+#include "codec/base/io/file_error.h"
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/posix_io.h"
 #include "codec/base/text/quoting.h"
@@ -142,7 +142,7 @@ Status CreatedDirectories::provide_like(const std::string& path, const std::stri
 
   struct stat found {};
   if (::stat(model.c_str(), &found) != 0)
-    return {Code::kRefused, "cannot read " + model + ": " + std::strerror(errno)};
+    return {Code::kRefused, base::file_failure_text("read", model, errno)};
   return create(path, account.uid, found.st_gid, (found.st_mode & kPermissionBits) | S_IRWXU);
 }
 
@@ -161,7 +161,7 @@ Status CreatedDirectories::create(const std::filesystem::path& path, uid_t user,
   if (directory >= 0) ::close(directory);
 
   if (error == 0) return sync_directory_of(path);
-  return {Code::kRefused, "cannot create " + path.string() + ": " + std::strerror(error)};
+  return {Code::kRefused, base::file_failure_text("create", path, error)};
 }
 
 }  // namespace dqlite::ctl

@@ -47,9 +47,8 @@ Status SpoolFile::prepare() {
   if (chosen != nullptr && *chosen != '\0') parent_ = chosen;
   std::string name = parent_ + "/dqlite-ctl.XXXXXX";
   if (::mkdtemp(name.data()) == nullptr)
-    return {Code::kIo, "cannot create a temporary file in " + parent_ + ": " +
-                           base::file_error_text(errno, parent_) +
-                           "; set TMPDIR to a directory with room for the database"};
+    return {Code::kIo, base::file_failure_text("create a temporary file in", parent_, errno,
+                                               "set TMPDIR to a directory with room for the database")};
   directory_ = name;
   return Status::ok();
 }
@@ -59,8 +58,7 @@ Status SpoolFile::open_unnamed() {
   if (directory_.empty()) DQLITE_TRY(prepare());
   descriptor_ = base::open_descriptor(
       [this] { return ::open(path().c_str(), O_RDWR | O_CREAT | O_CLOEXEC, S_IRUSR | S_IWUSR); });
-  if (descriptor_ < 0)
-    return {Code::kIo, "cannot create " + path() + ": " + base::file_error_text(errno, parent_)};
+  if (descriptor_ < 0) return {Code::kIo, base::file_failure_text("create", path(), errno)};
 
   remove();
   return Status::ok();

@@ -9,6 +9,7 @@
 #include "codec/base/io/database_path.h"
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
+#include "codec/base/io/small_file.h"
 #include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
 #include "codec/fields.h"

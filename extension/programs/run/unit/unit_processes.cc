@@ -15,7 +15,7 @@
 #include <cstring>
 #include <utility>
 
-#include "codec/base/io/node_files.h"
+#include "codec/base/io/small_file.h"
 #include "extension/programs/run/messages.h"
 #include "extension/programs/run/supervisor/child_program.h"
 
