@@ -12,12 +12,13 @@
 #include <filesystem>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "codec/base/io/descriptor_table.h"
 #include "codec/base/io/file_error.h"
 #include "codec/base/io/node_files.h"
-#include "codec/base/io/posix_io.h"
+#include "codec/base/io/small_file.h"
 #include "codec/base/status.h"
 #include "codec/base/text/key_text.h"
 #include "codec/base/text/quoting.h"
@@ -101,7 +102,7 @@ Result<size_t> count_pem_blocks(const std::string& path, std::string_view text) 
   return begins;
 }
 
-constexpr off_t kLongestFile = 1 << 20;
+constexpr size_t kLongestFile = 1 << 20;
 
 struct FileText {
   ~FileText() { OPENSSL_cleanse(bytes.data(), bytes.size()); }
@@ -122,20 +123,16 @@ Status cannot_read(const std::string& path, int error, const std::string& advice
           message + ". Make it readable by the user of this process, uid " + std::to_string(::geteuid())};
 }
 
-// O_NONBLOCK: the open of a named pipe would wait for a writer.
-Status read_text(const std::string& path, const std::string& advice, FileText& text) {
-  const int descriptor = base::open_file(path, O_RDONLY | O_NONBLOCK | O_NOCTTY);
-  if (descriptor < 0) return cannot_read(path, errno, advice);
-  const FileCloser closer{descriptor};
-  struct stat found {};
-  if (::fstat(descriptor, &found) != 0) return cannot_read(path, errno, advice);
-  if (!S_ISREG(found.st_mode) || found.st_size > kLongestFile)
+Status load_key_file(const std::string& path, const std::string& advice, FileText& text) {
+  constexpr base::ReadRules kRules{.most_bytes = kLongestFile, .must_be_regular = true, .uses_reserve = true};
+  base::FileContent content = base::read_small_file(path, kRules);
+
+  // `text` takes the buffer also after an error, because it erases the secret.
+  text.bytes = std::move(content.bytes);
+  text.mode = content.mode;
+  if (content.error == EFBIG)
     return {Code::kInvalid, path + " is not a key or certificate file; check tls= in the URI"};
-  text.mode = found.st_mode;
-  text.bytes.resize(static_cast<size_t>(found.st_size));
-  const base::Transferred read = base::read_at(descriptor, 0, text.bytes);
-  if (read.error != 0) return cannot_read(path, read.error, advice);
-  text.bytes.resize(read.bytes);
+  if (content.error != 0) return cannot_read(path, content.error, advice);
   return Status::ok();
 }
 
@@ -196,8 +193,7 @@ Status encode_pem(const PemFile& content, FileText& text) {
 
 // Returns 0 or an errno.
 int fill_durably(int descriptor, const std::string& path, ByteView bytes) {
-  if (const int error = base::write_at(descriptor, 0, bytes).error; error != 0) return error;
-  if (::fsync(descriptor) != 0) return errno;
+  if (const int error = base::write_durably(descriptor, bytes); error != 0) return error;
   const int directory = base::open_file(std::filesystem::path(path).replace_filename("."), O_RDONLY);
   if (directory < 0) return 0;  // a directory may be writable and not readable
   const FileCloser closer{directory};
@@ -206,7 +202,7 @@ int fill_durably(int descriptor, const std::string& path, ByteView bytes) {
 
 Status cannot_write(const std::string& path, int error) {
   const Code code = error == EEXIST ? Code::kBusy : error == ENOSPC ? Code::kFull : Code::kRefused;
-  return {code, "cannot write " + path + ": " + base::file_error_text(error, path)};
+  return {code, base::file_failure_text("write", path, error)};
 }
 
 }  // namespace
@@ -234,7 +230,7 @@ Result<PemFile> parse_pem(const std::string& path, ByteView bytes) {
 
 Result<PemFile> read_pem_file(const std::string& path, const std::string& advice) {
   FileText text;
-  DQLITE_TRY(path == base::kKeyInVariable ? read_variable(text) : read_text(path, advice, text));
+  DQLITE_TRY(path == base::kKeyInVariable ? read_variable(text) : load_key_file(path, advice, text));
   Result<PemFile> file = parse_pem(path, text.bytes);
   if (file && !file->keys.empty() && (text.mode & S_IRWXO) != 0)
     return Status(Code::kRefused, "insecure permissions: every user of this machine can access " + path +

@@ -26,7 +26,7 @@ std::string first_given(std::initializer_list<std::string> values) {
 Result<std::map<std::string, AwsSection>> read_aws_file(const std::string& path) {
   std::error_code ignored;
   if (!std::filesystem::is_regular_file(path, ignored)) return parse_aws_file("");
-  const Result<Bytes> text = read_regular_file(path, kMostAwsFileBytes);
+  const Result<Bytes> text = load_file(path, kMostAwsFileBytes);
   if (!text) return Status(Code::kInvalid, text.status().message());
   if (as_text(*text).find('\0') != std::string_view::npos)
     return Status(Code::kInvalid, path + " is binary or UTF-16; save it as UTF-8 text");

@@ -76,7 +76,7 @@ Result<Credentials> if_complete(const Credentials& credentials) {
 // The file is read for each request, because the platform replaces it.
 Result<std::string> identity_token(const CredentialSource& source) {
   if (source.token_file.empty()) return source.token;
-  const Result<Bytes> text = read_regular_file(source.token_file, kMostCredentialBytes);
+  const Result<Bytes> text = load_file(source.token_file, kMostCredentialBytes);
   if (!text) return Status(Code::kRefused, text.status().message());
   return std::string(codec::trimmed(as_text(*text)));
 }

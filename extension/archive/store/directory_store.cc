@@ -126,7 +126,7 @@ Status DirectoryStore::put(const std::string& name, ByteView bytes, const Cancel
 }
 
 Result<Bytes> DirectoryStore::get(const std::string& name, const Cancel&) {
-  Result<Bytes> bytes = read_regular_file(path_of(name), kMostObjectBytes);
+  Result<Bytes> bytes = load_file(path_of(name), kMostObjectBytes);
   if (bytes) return bytes;
   const Status root = check_root();
   return root ? bytes.status() : root;

@@ -56,7 +56,7 @@ std::string system_bundle(const Settings& settings) {
 }
 
 Status add_authorities(const std::string& path, std::vector<raft::tls::Certificate>& authorities) {
-  DQLITE_TRY_VALUE(Bytes text, read_regular_file(path, kMostBundleBytes));
+  DQLITE_TRY_VALUE(Bytes text, load_file(path, kMostBundleBytes));
   DQLITE_TRY_VALUE(raft::tls::PemFile file, raft::tls::parse_pem(path, text));
   if (file.certificates.empty()) return {Code::kInvalid, path + " contains no certificate in PEM format"};
   for (raft::tls::Certificate& each : file.certificates) authorities.push_back(std::move(each));

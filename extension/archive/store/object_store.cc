@@ -100,7 +100,7 @@ Result<std::unique_ptr<ObjectStore>> ObjectStore::open(const std::string& locati
     return Status(Code::kIo, failure.message() + "; it must be an existing directory, or a file of settings");
   }
   const bool is_file = !is_url(location) && !S_ISDIR(found.st_mode);
-  Result<Bytes> text = is_file ? read_regular_file(location, kMostSettingsBytes) : Bytes();
+  Result<Bytes> text = is_file ? load_file(location, kMostSettingsBytes) : Bytes();
   if (!text) return Status(Code::kInvalid, "invalid archive settings: " + text.status().message());
   Result<Settings> settings = Settings{.store = location};
   if (is_file) settings = parse_settings(as_text(*text), std::filesystem::path(location).parent_path());
@@ -132,7 +132,7 @@ ObjectStore::ObjectStore(Settings settings, std::unique_ptr<Store> store)
 // The text is compared, because a file may change twice within the resolution of its time.
 bool ObjectStore::is_outdated() const {
   if (file_.empty()) return false;
-  const Result<Bytes> text = read_regular_file(file_, kMostSettingsBytes);
+  const Result<Bytes> text = load_file(file_, kMostSettingsBytes);
   return !text || *text != file_text_;
 }
 

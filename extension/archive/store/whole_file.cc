@@ -24,7 +24,7 @@ Status file_failure(const char* action, const std::string& path, int error) {
   return base::file_failure(action, path, error, error == EACCES ? remedy_for_denied_access() : "");
 }
 
-Result<Bytes> read_regular_file(const std::string& path, size_t most_bytes) {
+Result<Bytes> load_file(const std::string& path, size_t most_bytes) {
   base::FileContent content =
       base::read_small_file(path, {.most_bytes = most_bytes, .must_be_regular = true});
   if (content.error == EFBIG)

@@ -1,4 +1,4 @@
-// Reads a small file at once. Any thread; blocks on the disk.
+// The files of an archive and of its settings, with the archive's rules and messages. Any thread; blocks on the disk.
 #pragma once
 
 #include <string>
@@ -9,7 +9,7 @@
 namespace dqlite::extension::archive {
 
 // kNotFound: there is no such file. kCorrupt: it is no regular file, or is larger than `most_bytes`.
-Result<Bytes> read_regular_file(const std::string& path, size_t most_bytes);
+Result<Bytes> load_file(const std::string& path, size_t most_bytes);
 
 // Returns the failure "cannot <action> <path>: <errno's text>".
 Status file_failure(const char* action, const std::string& path, int error);
