@@ -18,8 +18,10 @@ constexpr size_t kReadStepBytes = 4096;
 constexpr size_t kLongestNoteBytes = 4096;
 
 int open_by_rules(const std::string& path, const ReadRules& rules) {
-  // Without O_NONBLOCK, the open of a FIFO would wait for a writer.
-  const int flags = O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC | (rules.follows_link ? 0 : O_NOFOLLOW);
+  int flags = O_RDONLY | O_NOCTTY | O_CLOEXEC;
+  if (!rules.follows_link) flags |= O_NOFOLLOW;
+  if (!rules.may_wait || rules.must_be_regular) flags |= O_NONBLOCK;
+
   if (rules.uses_reserve) return open_file(path, flags);
   return open_descriptor([&] { return ::open(path.c_str(), flags); });
 }
@@ -72,7 +74,8 @@ std::optional<std::string> read_text_file(const std::string& path, const ReadRul
 }
 
 std::string read_note(const std::string& path) {
-  constexpr ReadRules kRules{.most_bytes = kLongestNoteBytes, .follows_link = false, .uses_reserve = true};
+  constexpr ReadRules kRules{
+      .most_bytes = kLongestNoteBytes, .follows_link = false, .may_wait = false, .uses_reserve = true};
   return read_text_file(path, kRules).value_or("");
 }
 

@@ -1,7 +1,7 @@
 // Reads a file at once, and has the steps that replace one atomically.
 //
-// Any thread. Calls block on the disk, but never on a FIFO or a terminal, which cannot be read. Descriptors are entered in
-// descriptor_table.h. The Raft log and the databases use file_system.h instead, behind which tests inject faults.
+// Any thread; calls block on the disk. A FIFO or a terminal cannot be read. Descriptors are entered in descriptor_table.h.
+// The Raft log and the databases use file_system.h instead, behind which tests inject faults.
 #pragma once
 
 #include <sys/types.h>
@@ -20,6 +20,8 @@ struct ReadRules {
   // that no copy of a secret stays in freed memory. Not for files in /proc, whose size is 0.
   bool must_be_regular = false;
   bool follows_link = true;
+  // True if the open waits for the writer of a FIFO, or for the holder of a lease. Ignored with `must_be_regular`.
+  bool may_wait = true;
   // True if a node needs the file even while the process has no descriptor left (descriptors.h).
   bool uses_reserve = false;
 };
@@ -33,8 +35,8 @@ struct FileContent {
 FileContent read_small_file(const std::string& path, const ReadRules& rules);
 // Returns nothing after an error, with errno.
 std::optional<std::string> read_text_file(const std::string& path, const ReadRules& rules = {});
-// Returns the first 4 KB of a file, or an empty text after an error. Follows no link, because another user may own the
-// directory.
+// Returns the first 4 KB of a file, or an empty text after an error. Follows no link and waits for no FIFO, because
+// another user may own the directory.
 std::string read_note(const std::string& path);
 
 // To replace a file, the caller creates a temporary file with the right owner and mode, calls these two functions, and syncs

@@ -111,7 +111,8 @@ std::vector<codec::FilesStatus> read_files_status(const std::string& directory) 
 
 codec::FilesRisks read_files_risks(const std::string& directory, const std::string& lock) {
   const std::string path = codec::files_state_path(directory, lock, base::kRisksEnding);
-  constexpr base::ReadRules kRules{.most_bytes = kMaxRisksBytes, .follows_link = false, .uses_reserve = true};
+  constexpr base::ReadRules kRules{
+      .most_bytes = kMaxRisksBytes, .follows_link = false, .may_wait = false, .uses_reserve = true};
   const Bytes bytes = base::read_small_file(path, kRules).bytes;
 
   FieldReader reader(bytes);

@@ -51,10 +51,10 @@ TEST(SmallFile, a_note_ends_after_4_kb_and_is_no_link) {
   CHECK_EQUAL(5000, base::read_text_file(other)->size());
 }
 
-TEST(SmallFile, a_fifo_is_not_waited_for) {
+TEST(SmallFile, a_fifo_is_not_waited_for_as_a_note_or_a_regular_file) {
   CHECK_EQUAL(0, ::mkfifo(path.c_str(), 0600));
 
-  CHECK_FALSE(base::read_text_file(path).has_value());
+  CHECK(base::read_note(path).empty());
   CHECK_EQUAL(EFBIG, base::read_small_file(path, {.must_be_regular = true}).error);
 }
 
