@@ -15,39 +15,20 @@ namespace dqlite::vfs {
 namespace {
 
 constexpr std::chrono::seconds kCatalogAnswerTime{10};
-constexpr std::chrono::hours kVerificationTime{1};
 
 struct Offer {
   CheckpointRecord newest;
   size_t member_count = 0;
 };
 
-// Older versions name their databases only in the result of a verification, which reads all pages.
-Result<SnapshotHeader> ask_older_leader(Replicator& replicator) {
-  DQLITE_TRY_VALUE(const Bytes answer,
-                   replicator.ask_leader(encode_question(VerifyAll{}), Clock::now() + kVerificationTime));
-  DQLITE_TRY_VALUE(const std::vector<CopyFinding> copies, decode_findings(answer));
-  SnapshotHeader list;
-  for (const CopyFinding& copy : copies) {
-    if (copy.status && codec::is_database_name(copy.name))
-      list.databases.push_back(
-          {copy.database, copy.name, kAnyPageSize, copy.pages, copy.index, copy.term, copy.expected});
-  }
-  return list;
-}
-
-std::vector<SnapshotHeader> collect_lists(Catalog& catalog, Replicator& replicator, uint64_t horizon,
+std::vector<SnapshotHeader> collect_lists(Replicator& replicator, uint64_t horizon,
                                           CatalogFindings& findings) {
   const std::vector<Result<Bytes>> answers =
       replicator.ask_each(encode_question(ListAll{}), Clock::now() + kCatalogAnswerTime);
   std::vector<SnapshotHeader> lists;
   for (const Result<Bytes>& answer : answers) {
-    findings.has_older_member |= answer.status().code() == Code::kUnsupported;
     Result<SnapshotHeader> list = answer ? decode_snapshot_header(*answer) : answer.status();
     if (list && list->last.index >= horizon) lists.push_back(std::move(*list));
-  }
-  if (lists.empty() && findings.has_older_member && !catalog.check_complete()) {
-    if (Result<SnapshotHeader> list = ask_older_leader(replicator)) lists.push_back(std::move(*list));
   }
   findings.is_alone = answers.empty();
   findings.has_answer = !lists.empty();
@@ -126,7 +107,7 @@ Result<CatalogFindings> compare_catalogs(DatabaseSet& set, Replicator& replicato
   if (applier.known_applied_index() < horizon) return Status::unexplained(Code::kBusy);
   const std::vector<uint64_t> unnamed = catalog.unnamed();
   CatalogFindings findings;
-  const std::vector<SnapshotHeader> lists = collect_lists(catalog, replicator, horizon, findings);
+  const std::vector<SnapshotHeader> lists = collect_lists(replicator, horizon, findings);
   const MutexLock applying(databases.applying());
   // A snapshot may have removed databases that the lists still have.
   if (repairer.horizon() != horizon) return Status::unexplained(Code::kBusy);

@@ -25,12 +25,11 @@ Bytes encode_own_catalog(DatabaseDirectory& databases, uint64_t applied_index);
 
 struct CatalogFindings {
   bool is_alone = false;
-  bool has_answer = false;        // from a member that has reached the horizon
-  bool has_older_member = false;  // whose version cannot answer
+  bool has_answer = false;  // from a member that has reached the horizon
   // The databases that those members can serve. Each one that is quarantined here has learned its newest entry.
   std::set<uint64_t> offered{};
 
-  [[nodiscard]] bool is_final() const { return is_alone || has_answer || has_older_member; }
+  [[nodiscard]] bool is_final() const { return is_alone || has_answer; }
 };
 
 // `horizon`: this process sees every entry after it. kBusy: this node has not applied that entry yet. Waits for the

@@ -86,11 +86,10 @@ void DroppedCopies::forget(uint64_t id) {
 void DroppedCopies::fetch_marks(Replicator& replicator, const std::vector<uint64_t>& dropped) {
   const Bytes question = write_fields(kDroppedCopiesTag);
   const Result<Bytes> kept = replicator.ask_leader(question, Clock::now() + kDroppedCopiesTimeout);
-  if (failure_class(kept.status().code()) == FailureClass::kTemporary) {
+  if (!kept.is_ok()) {
     for (const uint64_t id : dropped) mark({id, true});
     return;
   }
-  if (!kept.is_ok()) return;  // as from a leader of an older version
 
   for (codec::Reader reader(*kept); reader.remaining() >= sizeof(uint64_t);) mark({reader.u64(), true});
 }

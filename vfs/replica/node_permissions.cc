@@ -58,7 +58,7 @@ bool is_denied(const std::string& path, int wanted) {
   return ::faccessat(AT_FDCWD, path.c_str(), wanted, AT_EACCESS) != 0 && errno == EACCES;
 }
 
-// Stands where the questions of vfs/replica/verification.h have their version, so older nodes refuse it.
+// Stands where the questions of vfs/replica/verification.h have their version, so that the two cannot be confused.
 constexpr uint16_t kCopyModeTag = 0x4d43;
 // No entry is applied during this wait. A shorter one would leave more copies private than necessary.
 constexpr std::chrono::seconds kCopyModeTimeout{2};

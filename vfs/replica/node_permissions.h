@@ -80,7 +80,7 @@ void restore_access(const std::string& node_directory);
 // The Raft log holds no file mode, so the leader is asked. A follower that writes a new database first tells
 // the leader the mode of its file. Every other node asks for the leader's when it creates its copy, before that
 // has a page. If the original is not readable by its group or by others, the copy gives that class nothing.
-// Without an answer, as from a leader before 0.2.0, only the copy's writers may read it.
+// Without an answer, only the copy's writers may read it.
 //
 // Question: u16 kCopyModeTag, u32 mode of the original (0777 if the asker only has a copy), text name.
 // Answer: u32 mode. The question about an original, and each answer, end with a u32 mode for each subdirectory in the name.

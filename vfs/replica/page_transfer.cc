@@ -11,8 +11,6 @@ namespace {
 
 // The window has 2 MiB. Answers are small, because the leader's loop thread sends them between its commits.
 constexpr size_t kWindowRequests = 16;
-// A member before version 0.16.0 sends each answer again ten times a second, as long as it travels.
-constexpr size_t kOlderMemberWindowRequests = 2;
 constexpr size_t kTransferAnswerBytes = 128 << 10;
 constexpr uint32_t kRangesPerPageRequest = kTransferAnswerBytes / sizeof(uint64_t) / kRangePages;
 // The sender reads 2 MB of page sums for such a request.
@@ -40,8 +38,6 @@ Clock::duration pause_after(const Status& failure, Clock::duration duration) {
 Status PageTransfer::run(uint64_t member, const std::vector<Source>& sources) {
   member_ = member;
   missing_bytes_.reset();
-  const bool is_older = std::ranges::any_of(sources, &Source::is_of_older_member);
-  window_requests_ = is_older ? kOlderMemberWindowRequests : kWindowRequests;
 
   for (const Source& source : sources) DQLITE_TRY(ask_shared_entry(source));
 
@@ -98,8 +94,6 @@ Status PageTransfer::fetch_all(const std::vector<Source>& sources) {
 }
 
 Status PageTransfer::ask_shared_entry(const Source& source) {
-  if (source.is_of_older_member) return Status::ok();
-
   return request(SharedEntry{source.export_id}, [copy = source.copy](ByteView answer) {
     if (uint64_t entry = 0; read_fields(answer, entry)) copy->set_shared_entry(entry);
     return Status::ok();
@@ -107,8 +101,6 @@ Status PageTransfer::ask_shared_entry(const Source& source) {
 }
 
 Status PageTransfer::compare_ranges(const Source& source, std::vector<uint32_t>& differing) {
-  if (source.is_of_older_member) return Status::ok();
-
   const StagedCopy& copy = *source.copy;
   const uint32_t page_count = copy.target().page_count;
   const uint32_t ranges = range_count(page_count);
@@ -239,10 +231,9 @@ Status PageTransfer::store_pages(StagedCopy& copy, const std::vector<uint32_t>& 
 // --- the window ---
 
 Status PageTransfer::request(const Question& question, Handler handle) {
-  if (window_.size() == window_requests_) DQLITE_TRY(finish_oldest());
+  if (window_.size() == kWindowRequests) DQLITE_TRY(finish_oldest());
 
-  window_.push_back({replicator_.send_question(member_, encode_question(question)), std::move(handle),
-                     std::holds_alternative<SharedEntry>(question)});
+  window_.push_back({replicator_.send_question(member_, encode_question(question)), std::move(handle)});
   return Status::ok();
 }
 
@@ -250,8 +241,6 @@ Status PageTransfer::finish_oldest() {
   const Request oldest = std::move(window_.front());
   window_.pop_front();
   const Result<Bytes> answer = await_answer(oldest.answer, [this] { return observer_(missing_bytes_); });
-  if (oldest.is_optional && answer.status().code() == Code::kUnsupported) return Status::ok();
-
   DQLITE_TRY(answer);
   return oldest.handle(*answer);
 }

@@ -7,9 +7,8 @@
 //   2. in the ranges that differ, the hash of each page is compared; then the free disk space is checked
 //   3. the pages that differ are fetched into the staged copies, and synced
 //
-// One window limits the requests in flight. No message grows with the size of a database, except the hashes from a
-// member before version 0.16.0. The hashes must XOR to the checksum in the Raft log, and each page must match its hash.
-// So nothing wrong is accepted, whichever member sends it.
+// One window limits the requests in flight, and no message grows with the size of a database. The hashes must XOR to the checksum
+// in the Raft log, and each page must match its hash. So nothing wrong is accepted, whichever member sends it.
 //
 // One thread.
 #pragma once
@@ -30,8 +29,6 @@ class PageTransfer {
   struct Source {
     StagedCopy* copy = nullptr;
     uint64_t export_id = 0;
-    // True if the sender is older than version 0.16.0, and has sent all page hashes with the export.
-    bool is_of_older_member = false;
   };
   // Called for each answer, and periodically during a wait. Returns true to cancel the transfer. `missing_bytes` is
   // unset until the hashes have been compared.
@@ -49,7 +46,6 @@ class PageTransfer {
   struct Request {
     PendingAnswer answer;
     Handler handle;
-    bool is_optional = false;  // true if the member need not know the question
   };
 
   Status ask_shared_entry(const Source& source);
@@ -76,7 +72,6 @@ class PageTransfer {
   const Observer observer_;
   uint64_t member_ = 0;
   std::deque<Request> window_;
-  size_t window_requests_ = 0;
   std::optional<uint64_t> missing_bytes_;
   uint64_t install_bytes_ = 0;
   std::optional<double> compression_ratio_;  // the disk space that a staged byte takes

@@ -230,11 +230,9 @@ void Repairer::resync_all() {
     {
       MutexLock lock(mutex_);
       if (worker_.is_stopping()) return;
-      if (findings_)
-        differences_.at(database).is_offered = findings_->has_older_member || findings_->offered.contains(id);
+      if (findings_) differences_.at(database).is_offered = findings_->offered.contains(id);
       if (findings_ && findings_->has_answer)
-        differences_.at(database).is_everywhere =
-            !findings_->has_older_member && !findings_->offered.contains(id);
+        differences_.at(database).is_everywhere = !findings_->offered.contains(id);
     }
     // A snapshot may have replaced the copy meanwhile, or another object this one.
     const bool is_over = database->availability() || databases_.find_id(id) != database;
@@ -263,8 +261,7 @@ void Repairer::resync_all() {
 Status Repairer::fetch_copy(Database& database, const Difference& difference) {
   const bool knows_index = !databases_.catalog().is_outdated(database.id()) ||
                            (findings_ && findings_->offered.contains(database.id()));
-  if (!knows_index && !(findings_ && findings_->has_older_member))
-    return {Code::kNotFound, "no member that is reachable and up to date has a copy"};
+  if (!knows_index) return {Code::kNotFound, "no member that is reachable and up to date has a copy"};
 
   const auto observe = [&](std::optional<uint64_t> missing_bytes) {
     if (missing_bytes) note_progress(database, *missing_bytes);

@@ -60,11 +60,6 @@ Result<Bytes> Responder::find_answer(const Question& question) {
     DQLITE_TRY_VALUE(const ExportedState exported, begin_export(*name));
     return write_fields(exported);
   }
-  if (const auto* name = std::get_if<StateName>(&question)) {
-    DQLITE_TRY_VALUE(const ExportedState exported, begin_export(*name));
-    DQLITE_TRY_VALUE(std::vector<uint64_t> hashes, exports_.all_hashes(exported.export_id));
-    return encode_sums(exported.export_id, {exported.state, std::move(hashes)});
-  }
   return encode_own_catalog(databases_, applier_.known_applied_index());
 }
 
@@ -73,7 +68,7 @@ Result<SharedDatabase> Responder::find_database(uint64_t id) {
   return Status(Code::kNotFound, "the sending member has no database with ID " + std::to_string(id));
 }
 
-Result<ExportedState> Responder::begin_export(const StateName& name) {
+Result<ExportedState> Responder::begin_export(const BeginExport& name) {
   DQLITE_TRY_VALUE(const SharedDatabase database, find_database(name.database));
   return exports_.begin_repair(*database, name.at_least);
 }

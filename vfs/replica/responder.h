@@ -43,7 +43,7 @@ class Responder {
   Deadline step();
   Result<Bytes> find_answer(const Question& question);
   Result<SharedDatabase> find_database(uint64_t id);
-  Result<ExportedState> begin_export(const StateName& name);
+  Result<ExportedState> begin_export(const BeginExport& name);
 
   DatabaseDirectory& databases_;
   LogApplier& applier_;

@@ -63,22 +63,13 @@ Result<Resync::Offer> Resync::find_offer() {
 }
 
 Result<Resync::Offer> Resync::ask_for_export(uint64_t member) {
-  const StateName name{database_.id(), needed_index()};
+  const Bytes question = encode_question(BeginExport{database_.id(), needed_index()});
+  const PendingAnswer pending = replication_.replicator().send_question(member, question);
+  DQLITE_TRY_VALUE(const Bytes answer, await_answer(pending, is_cancelled_));
+
   Offer offer{member};
-  const Result<Bytes> answer = ask(member, BeginExport{name});
-  if (answer.is_ok() && read_fields(*answer, offer.exported)) return offer;
-  if (!answer.is_ok() && answer.status().code() != Code::kUnsupported) return answer.status();
-
-  DQLITE_TRY_VALUE(const Bytes older_answer, ask(member, name));
-  DQLITE_TRY_VALUE(StateSums sums, decode_sums(older_answer, offer.exported.export_id));
-  offer.exported.state = std::move(sums.state);
-  offer.hashes = std::move(sums.hashes);
-  return offer;
-}
-
-Result<Bytes> Resync::ask(uint64_t member, const Question& question) {
-  return await_answer(replication_.replicator().send_question(member, encode_question(question)),
-                      is_cancelled_);
+  if (read_fields(answer, offer.exported)) return offer;
+  return Status(Code::kCorrupt, "a member sent a malformed export of " + database_.name());
 }
 
 Status Resync::check_page_size(const CheckpointRecord& state) {
@@ -93,10 +84,8 @@ Status Resync::check_page_size(const CheckpointRecord& state) {
 }
 
 Status Resync::fetch(const Offer& offer) {
-  const CheckpointRecord& state = offer.exported.state;
-  DQLITE_TRY(copy_->retarget(state));
-  for (uint32_t i = 0; offer.hashes && i < state.page_count; i++) copy_->expect(i + 1, (*offer.hashes)[i]);
-  return transfer_.run(offer.member, {{&*copy_, offer.exported.export_id, offer.hashes.has_value()}});
+  DQLITE_TRY(copy_->retarget(offer.exported.state));
+  return transfer_.run(offer.member, {{&*copy_, offer.exported.export_id}});
 }
 
 Status Resync::install() {

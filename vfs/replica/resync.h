@@ -41,14 +41,11 @@ class Resync {
   struct Offer {
     uint64_t member = 0;
     ExportedState exported{};
-    std::optional<std::vector<uint64_t>>
-        hashes{};  // of all pages, if the member is older than version 0.16.0
   };
 
   [[nodiscard]] uint64_t needed_index() const;
   Result<Offer> find_offer();
   Result<Offer> ask_for_export(uint64_t member);
-  Result<Bytes> ask(uint64_t member, const Question& question);
   Status check_page_size(const CheckpointRecord& state);
   Status fetch(const Offer& offer);
   Status install();

@@ -11,7 +11,7 @@ namespace {
 
 // An export keeps old pages in memory or on disk. Beyond this limit, the least recently used export is ended.
 constexpr size_t kMaxRepairExports = 4;
-// Older members ask for 1 MiB of pages at once.
+// Limits the memory that one question can claim. It must not be below the size that a page transfer asks for.
 constexpr uint64_t kMaxExportAnswerBytes = 4 << 20;
 
 Status invalid_export_request(const CheckpointRecord& state) {
@@ -29,7 +29,7 @@ Result<ExportedState> StateExports::begin_repair(Database& database, uint64_t at
                                        " has not been applied on the sending member yet");
   }
 
-  // The ID is random, because an older member sends its questions to all others.
+  // The ID is random, so that a question from before a restart of this node finds no other export.
   DQLITE_TRY_VALUE(const uint64_t export_id, base::random_number());
   std::optional<uint64_t> replaced;
   {
@@ -122,19 +122,6 @@ Result<Bytes> StateExports::answer(const ExportedPages& question) {
         return found->reader.read_run(first_page, run);
       }));
   return pages;
-}
-
-Result<std::vector<uint64_t>> StateExports::all_hashes(uint64_t export_id) {
-  DQLITE_TRY_VALUE(const std::shared_ptr<Export> found, find(export_id));
-  const uint32_t page_count = found->reader.state().page_count;
-
-  std::vector<uint64_t> hashes(page_count);
-  for (uint32_t number = 0; number < range_count(page_count); number++) {
-    const PageRange range = range_at(number, page_count);
-    DQLITE_TRY(found->reader.read_hashes(range.first_page,
-                                         std::span(hashes).subspan(range.first_page - 1, range.page_count)));
-  }
-  return hashes;
 }
 
 Deadline StateExports::expire(Deadline now) {

@@ -34,8 +34,6 @@ class StateExports {
   Result<Bytes> answer(const PageHashes& question);
   Result<Bytes> answer(const ExportedPages& question);
   Result<Bytes> answer(const SharedEntry& question);
-  // Returns the hashes of all pages, for a member before version 0.16.0.
-  Result<std::vector<uint64_t>> all_hashes(uint64_t export_id);
 
   // Ends the exports for repairs that were not used for kIdleTime. Returns the time for the next call.
   Deadline expire(Deadline now);

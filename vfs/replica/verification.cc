@@ -115,8 +115,8 @@ Bytes encode_question(const Question& question) {
 
 Result<Question> decode_question(ByteView bytes) {
   for (Question question :
-       std::initializer_list<Question>{VerifyAll{}, PageName{}, StateName{}, ExportedPages{}, ListAll{},
-                                       BeginExport{}, RangeHashes{}, PageHashes{}, SharedEntry{}}) {
+       std::initializer_list<Question>{VerifyAll{}, PageName{}, ExportedPages{}, ListAll{}, BeginExport{},
+                                       RangeHashes{}, PageHashes{}, SharedEntry{}}) {
     const auto read = [&](auto& body) {
       FieldReader reader(bytes);
       if (reader.u16() != kVersion1 || reader.u8() != body.kKind) return false;
@@ -140,28 +140,6 @@ Result<std::vector<CopyFinding>> decode_findings(ByteView answer) {
   reader(findings);
   if (!reader.is_well_formed()) return unknown_answer();
   return findings;
-}
-
-bool StateSums::is_whole() const {
-  uint64_t total = 0;
-  for (const uint64_t hash : hashes) total ^= hash;
-  return hashes.size() == state.page_count && total == state.checksum;
-}
-
-Bytes encode_sums(uint64_t export_id, const StateSums& sums) {
-  return write_fields(kVersion1, export_id, sums);
-}
-
-Result<StateSums> decode_sums(ByteView answer, uint64_t& export_id) {
-  FieldReader reader(answer);
-  if (reader.u16() != kVersion1) return unknown_answer();
-  StateSums sums;
-  reader(export_id, sums);
-  if (!reader.is_well_formed()) return unknown_answer();
-  sums.state.page_count = static_cast<uint32_t>(sums.hashes.size());
-  if (sums.is_whole()) return sums;
-  return Status(Code::kCorrupt, "checksum mismatch in the database that a member exported at index " +
-                                    std::to_string(sums.state.index));
 }
 
 }  // namespace dqlite::vfs

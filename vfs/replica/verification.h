@@ -15,12 +15,10 @@
 //            u32 pages, u64 expected checksum, u64 found, u32 pages that are wrong, u8 code, text message
 //   kind 2   one page: u64 database, u32 page number, u64 hash
 //   answer   the page that has this hash, canonical, or kNotFound
-//   kind 3   like kind 6, between members of which one is older than version 0.16.0
-//   answer   u16 version (1), u64 export id, u64 index, u64 term, u32 page size, u64 rolling checksum,
-//            u32 pages, then per page u64 hash
+//   kind 3   no longer used
 //   kind 4   pages of an export: u64 export id, u32 count, then for each u32 page number
 //   answer   the pages, canonical, or kNotFound
-//   kind 5   the databases of the member (catalog_check.h); from version 0.8.0 on
+//   kind 5   the databases of the member (catalog_check.h)
 //   answer   a snapshot header (snapshot_header.h) with its applied index and the newest commit of each
 //   kind 6   export a state (state_export.h): u64 database, u64 the index that it must have reached
 //   answer   u64 export id, and the state as in a snapshot header
@@ -29,7 +27,7 @@
 //   answer   u32 count, then per range u64 the XOR of its page hashes
 //   kind 8   hashes of the pages in some ranges: u64 export id, u32 count, then for each u32 range
 //   answer   u32 count, then per page u64 hash
-//   kind 9   the last entry of an export that also changed another database: u64 export id; from version 0.19.0 on
+//   kind 9   the last entry of an export that also changed another database: u64 export id
 //   answer   u64 index, which may be too high
 //
 // Example: the question for page 3 of database 7 is
@@ -83,16 +81,12 @@ struct PageName {
   static void fields(auto& m, auto& each) { each(m.database, m.page_number, m.hash); }
 };
 
-// The newest state of a database, which must have reached the log index `at_least`.
-struct StateName {
-  static constexpr uint8_t kKind = 3;
+// Asks for an export of the newest state of a database, which must have reached the log index `at_least`.
+struct BeginExport {
+  static constexpr uint8_t kKind = 6;
   uint64_t database = 0;
   uint64_t at_least = 0;
   static void fields(auto& m, auto& each) { each(m.database, m.at_least); }
-};
-
-struct BeginExport : StateName {
-  static constexpr uint8_t kKind = 6;
 };
 
 struct ExportedState {
@@ -145,18 +139,6 @@ struct SharedEntry {
   static void fields(auto& m, auto& each) { each(m.export_id); }
 };
 
-// The hashes of all pages of one state.
-struct StateSums {
-  CheckpointRecord state;  // without id and name if it comes from another member
-  std::vector<uint64_t> hashes;
-
-  // True if the hashes give the checksum that the cluster agreed on.
-  [[nodiscard]] bool is_whole() const;
-  static void fields(auto& m, auto& each) {
-    each(m.state.index, m.state.term, m.state.page_size, m.state.checksum, m.hashes);
-  }
-};
-
 struct VerifyAll {
   static constexpr uint8_t kKind = 1;
   static void fields(auto& /*m*/, auto& /*each*/) {}
@@ -167,8 +149,8 @@ struct ListAll {
   static void fields(auto& /*m*/, auto& /*each*/) {}
 };
 
-using Question = std::variant<VerifyAll, PageName, StateName, ExportedPages, ListAll, BeginExport,
-                              RangeHashes, PageHashes, SharedEntry>;
+using Question = std::variant<VerifyAll, PageName, ExportedPages, ListAll, BeginExport, RangeHashes,
+                              PageHashes, SharedEntry>;
 
 using Answer = std::function<void(Result<Bytes>)>;
 
@@ -191,8 +173,5 @@ Bytes encode_question(const Question& question);
 Result<Question> decode_question(ByteView question);
 Bytes encode_findings(const std::vector<CopyFinding>& findings);
 Result<std::vector<CopyFinding>> decode_findings(ByteView answer);
-Bytes encode_sums(uint64_t export_id, const StateSums& sums);
-// `export_id`: names the state in questions for its pages. kCorrupt: the hashes do not give the checksum.
-Result<StateSums> decode_sums(ByteView answer, uint64_t& export_id);
 
 }  // namespace dqlite::vfs

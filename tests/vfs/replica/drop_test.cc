@@ -264,14 +264,13 @@ TEST(Drop, a_snapshot_leaves_a_copy_if_the_leader_does_not_respond) {
   const std::vector<LogEntry> log = leader.cluster().log();
   const std::string copy = infer_drop(leader, "tenant.db") + ".incomplete";
 
-  for (const Code failure : {Code::kTimeout, Code::kNoQuorum, Code::kUnsupported}) {
+  for (const Code failure : {Code::kTimeout, Code::kNoQuorum, Code::kPoisoned}) {
     const TemporaryDirectory own;
     TestNode node(own.path(), log);
     node.cluster().drop_marks_failure = failure;
     CHECK_TRUE(receive(node, stream_of(leader)).is_ok());
     CHECK_FALSE(node.databases().knows("tenant.db"));
-    const bool is_older_leader = failure == Code::kUnsupported;
-    CHECK_EQUAL(!is_older_leader, std::filesystem::exists(own.path() + copy));
+    CHECK_TRUE(std::filesystem::exists(own.path() + copy));
   }
 }
 

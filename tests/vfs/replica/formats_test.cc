@@ -72,10 +72,9 @@ TEST(ReplicaFormats, a_snapshot_header_has_the_lowest_version_that_holds_it) {
 TEST(ReplicaFormats, a_question_is_its_version_its_kind_and_its_fields) {
   check_question(VerifyAll{}, {1, 0, 1});
   check_question(PageName{7, 3, 5}, little_endian({{8, 7}, {4, 3}, {8, 5}}, {1, 0, 2}));
-  check_question(StateName{7, 9}, little_endian({{8, 7}, {8, 9}}, {1, 0, 3}));
   check_question(ExportedPages{7, {3}}, little_endian({{8, 7}, {4, 1}, {4, 3}}, {1, 0, 4}));
   check_question(ListAll{}, {1, 0, 5});
-  check_question(BeginExport{{7, 9}}, little_endian({{8, 7}, {8, 9}}, {1, 0, 6}));
+  check_question(BeginExport{7, 9}, little_endian({{8, 7}, {8, 9}}, {1, 0, 6}));
   check_question(RangeHashes{7, 3, 2}, little_endian({{8, 7}, {4, 3}, {4, 2}}, {1, 0, 7}));
   check_question(PageHashes{7, {3}}, little_endian({{8, 7}, {4, 1}, {4, 3}}, {1, 0, 8}));
   check_question(SharedEntry{7}, little_endian({{8, 7}}, {1, 0, 9}));
@@ -88,8 +87,6 @@ TEST(ReplicaFormats, the_answers_have_their_documented_form) {
       {{4, 1}, {8, 7}, {4, 1}, {1, 'a'}, {8, 9}, {8, 2}, {4, 3}, {8, 5}, {8, 6}, {4, 4}}, {1, 0});
   CHECK(encode_findings({{7, "a", 9, 2, 3, 5, 6, 4, {Code::kCorrupt, "b"}}}) ==
         little_endian({{1, 11}, {4, 1}, {1, 'b'}}, finding));
-  CHECK(encode_sums(8, {documented_record(), {1, 4, 0}}) ==
-        little_endian({{8, 8}, {8, 9}, {8, 2}, {4, 4096}, {8, 5}, {4, 3}, {8, 1}, {8, 4}, {8, 0}}, {1, 0}));
 }
 
 TEST(ReplicaFormats, the_blocks_of_a_checkpoint_record_have_their_documented_form) {

@@ -466,13 +466,13 @@ TEST(Resync, an_exported_state_stays_as_it_was) {
   writer.run("VACUUM");
   leader->checkpoint();
 
-  const StateSums sums{exported.state, *exports.all_hashes(exported.export_id)};
-  CHECK(sums.is_whole());
-  for (uint32_t number = 1; number <= sums.state.page_count; number++) {
+  uint64_t checksum = 0;
+  for (uint32_t number = 1; number <= exported.state.page_count; number++) {
     Result<Bytes> page = exports.answer(ExportedPages{exported.export_id, {number}});
     if (!page) FAIL(page.status().message().c_str());
-    CHECK(codec::page_hash(number, *page) == sums.hashes[number - 1]);
+    checksum ^= codec::page_hash(number, *page);
   }
+  CHECK(checksum == exported.state.checksum);
 }
 
 TEST(Resync, a_state_that_is_not_there_yet_is_not_exported) {
@@ -493,31 +493,6 @@ TEST(Resync, an_export_refuses_unknown_pages_and_expires) {
   CHECK(exports.answer(RangeHashes{id, 0, 1}).is_ok());
   exports.expire(Clock::now() + StateExports::kIdleTime);
   CHECK(exports.answer(RangeHashes{id, 0, 1}).status().code() == Code::kNotFound);
-}
-
-TEST(Resync, what_an_older_member_has_exported_is_checked) {
-  StateExports& exports = leader->storage().responder().exports();
-  const auto [id, state] = *exports.begin_repair(leader->database(), 1);
-  StateSums sums{state, *exports.all_hashes(id)};
-  uint64_t export_id = 0;
-  CHECK(decode_sums(encode_sums(7, sums), export_id).is_ok());
-  CHECK_EQUAL(7, export_id);
-  sums.hashes[3] ^= 1;
-  CHECK(decode_sums(encode_sums(7, sums), export_id).status().code() == Code::kCorrupt);
-}
-
-TEST(Resync, an_older_member_provides_a_copy) {
-  node->cluster().at_answer([](const Question& question, Result<Bytes>& answer) {
-    const bool is_known =
-        std::holds_alternative<StateName>(question) || std::holds_alternative<ExportedPages>(question);
-    if (!is_known) answer = decode_question({}).status();
-  });
-  spoil(11);
-  Sql(*leader).run("UPDATE t SET x = randomblob(3000)");
-  leader->checkpoint();
-  catch_up();
-  CHECK(comes_true([this] { return is_equal() && is_served(); }));
-  check_whole();
 }
 
 TEST(Resync, a_copy_follows_a_database_that_shrinks_and_grows_between_attempts) {
