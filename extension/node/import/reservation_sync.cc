@@ -9,19 +9,13 @@
 namespace dqlite::extension {
 namespace {
 
-constexpr uint16_t kHolderNoticeTag = 0x4e48;
 constexpr uint16_t kReservationExchangeTag = 0x4c52;
 constexpr std::chrono::seconds kReservationExchangeTimeout{20};
 // A voter that is down delays the answer of the next voter by this much.
 constexpr std::chrono::milliseconds kWaitForOneVoter{2};
 
-SharedBytes reservation_question(const auto&... fields) {
-  return std::make_shared<const Bytes>(write_fields(fields...));
-}
-
-// True also for the refusal of an older version.
-bool is_members_reply(const std::optional<Result<Bytes>>& reply) {
-  return reply && reply->status().code() != Code::kTimeout && reply->status().code() != Code::kPoisoned;
+SharedBytes exchange_question(uint64_t digest, const Bytes& lists) {
+  return std::make_shared<const Bytes>(write_fields(kReservationExchangeTag, digest, lists));
 }
 
 }  // namespace
@@ -66,32 +60,21 @@ void ReservationSync::spread(raft::Node& node, bool only_voters) {
   if (peers.empty()) return;
 
   const uint64_t round = reservations_.round();
-  const SharedBytes question =
-      reservation_question(kReservationExchangeTag, reservations_.digest(), reservations_.offer());
+  const SharedBytes question = exchange_question(reservations_.digest(), reservations_.offer());
   std::vector<std::unique_ptr<raft::PendingAnswer>> answers(peers.size());
   for (size_t i = 0; i < peers.size(); i++) answers[i] = node.inquire(peers[i].member.id, question, kSilence);
 
   const Deadline deadline = Clock::now() + (only_voters ? kSilence : kReservationExchangeTimeout);
   for (size_t i = 0; i < peers.size(); i++) {
     const std::optional<Result<Bytes>> reply = answers[i]->wait(deadline);
-    if (!is_members_reply(reply)) continue;
+    if (!reply || !reply->is_ok()) continue;
 
-    const bool is_informed = reply->is_ok() ? reservations_.merge(**reply).is_ok()
-                                            : send_notices(node, peers[i].member.id, deadline);
-    if (is_informed) reservations_.note_informed(peers[i], round);
+    if (reservations_.merge(**reply).is_ok()) reservations_.note_informed(peers[i], round);
   }
 }
 
-bool ReservationSync::send_notices(raft::Node& node, raft::NodeId member, Deadline deadline) {
-  return std::ranges::all_of(reservations_.notices(), [&](const raft::MachineData& holder) {
-    const SharedBytes notice =
-        reservation_question(kHolderNoticeTag, holder.instance, holder.address, holder.summary->bytes());
-    return is_members_reply(node.inquire(member, notice, kSilence)->wait(deadline));
-  });
-}
-
 Status ReservationSync::learn(raft::Node& node, Deadline deadline) {
-  const SharedBytes question = reservation_question(kReservationExchangeTag, reservations_.digest(), Bytes());
+  const SharedBytes question = exchange_question(reservations_.digest(), Bytes());
   const bool was_leader = node.node_state() == raft::NodeState::kLeader;
   std::map<raft::NodeId, std::unique_ptr<raft::PendingAnswer>> pending;
   std::set<raft::NodeId> answered;
@@ -118,32 +101,26 @@ Status ReservationSync::learn(raft::Node& node, Deadline deadline) {
     const raft::NodeId id = awaited[turn % awaited.size()];
     const std::optional<Result<Bytes>> reply = pending[id]->wait(Clock::now() + kWaitForOneVoter);
     if (reply) pending.erase(id);
-    if (reply && reply->is_ok()) DQLITE_TRY(reservations_.merge(**reply));
-    if (is_members_reply(reply)) answered.insert(id);
+    if (!reply || !reply->is_ok()) continue;
+
+    DQLITE_TRY(reservations_.merge(**reply));
+    answered.insert(id);
   }
 }
 
 bool ReservationSync::is_question(ByteView question) {
-  const uint16_t tag = codec::Reader(question).u16();
-  return tag == kReservationExchangeTag || tag == kHolderNoticeTag;
+  return codec::Reader(question).u16() == kReservationExchangeTag;
 }
 
-Result<Bytes> ReservationSync::answer(ByteView question, raft::Index last_drop) {
+Result<Bytes> ReservationSync::answer(ByteView question) {
   uint16_t tag = 0;
   uint64_t digest = 0;
-  if (Bytes lists; read_fields(question, tag, digest, lists) && tag == kReservationExchangeTag) {
-    DQLITE_TRY(reservations_.merge(lists));
-    return reservations_.offer(digest);
-  }
-
-  raft::MachineData holder;
-  if (SharedBytes summary; read_fields(question, tag, holder.instance, holder.address, summary))
-    holder.summary = raft::DataSummary::decode(summary);
-  if (holder.summary == nullptr)
+  Bytes lists;
+  if (!read_fields(question, tag, digest, lists))
     return Status(Code::kInvalid, "malformed list of reserved database names received");
 
-  reservations_.amend(holder, last_drop);
-  return Bytes();
+  DQLITE_TRY(reservations_.merge(lists));
+  return reservations_.offer(digest);
 }
 
 }  // namespace dqlite::extension

@@ -1,7 +1,7 @@
 // Stores a member's reservations (reservations.h), and exchanges them with the other members.
 //
 // An exchange is an inquiry: u16 tag, u64 digest, and the lists as a blob, which may be empty. The answer has the lists if their
-// digest differs. Older versions refuse it, and send and get notices: u16 tag, u64 instance, the address, and the summary.
+// digest differs.
 // Any thread. All functions but `answer` block, on the disk or on the cluster.
 #pragma once
 
@@ -27,11 +27,9 @@ class ReservationSync {
   Status learn(raft::Node& node, Deadline deadline);
 
   static bool is_question(ByteView question);
-  Result<Bytes> answer(ByteView question, raft::Index last_drop);
+  Result<Bytes> answer(ByteView question);
 
  private:
-  bool send_notices(raft::Node& node, raft::NodeId member, Deadline deadline);
-
   Reservations& reservations_;
   const std::string node_directory_;
   Mutex saving_;  // held over disk calls

@@ -311,25 +311,6 @@ void Reservations::merge_holder(Holder other) {
   round_++;
 }
 
-std::vector<raft::MachineData> Reservations::notices() {
-  const MutexLock lock(mutex_);
-  std::vector<raft::MachineData> machines;
-  for (const Holder& holder : holders_) {
-    const bool is_joining = !holder.has_joined && holder.stamp.is_amended;
-    if (holder.instance != self_ && !is_joining) continue;
-
-    std::vector<raft::SummarizedFile> files;
-    files.reserve(holder.names.size());
-    for (const std::string& name : holder.names) files.push_back({name});
-    raft::SharedSummary summary = raft::DataSummary::of(std::move(files));
-    if (holder.is_partial)
-      summary = raft::DataSummary::decode(std::make_shared<const Bytes>(
-          write_fields(true, std::vector<raft::SummarizedFile>(), raft::DataRequests())));
-    machines.push_back({holder.instance, holder.address, summary});
-  }
-  return machines;
-}
-
 uint64_t Reservations::round() {
   const MutexLock lock(mutex_);
   return round_;

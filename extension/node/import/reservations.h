@@ -1,5 +1,5 @@
 // The names under which machines, the holders, have plain files with data: one member's copy, and the rules by which members
-// agree on them. The Raft log cannot hold them, because older members must be able to read it.
+// agree on them. They are not in the Raft log, which has no kind of entry for them.
 //
 // 1. The founder makes the first edition of each holder's list (raft/bootstrap/local_data.h), and the holder makes all others.
 // 2. A reservation ends when the cluster has or drops the database, when the file is gone, or when the holder has left.
@@ -8,7 +8,7 @@
 // 5. A member passes additions on to all members, and asks a majority of the voters before it takes a name for unused.
 //
 // The node file `reserved`, JoinReply::reservations and an exchange have the list of the holders. Its last element has no names,
-// so older versions discard it, and has the `Stamp` of each holder in the place of an address.
+// and has the `Stamp` of each holder in the place of an address. The file of an older version lacks that element.
 // A holder lists a name twice if the founding has decided for its file. The other holders then count only if that file is lost.
 //
 // Any thread. Has no I/O and no clock; reservation_sync.h drives it, and tests/sim/reservations_test.cc simulates it.
@@ -37,8 +37,8 @@ class Reservations {
   [[nodiscard]] SharedBytes encode();
   void replace(const std::vector<raft::MachineData>& machines);
   Status replace(const SharedBytes& encoded);
-  // These two add files that the founding did not cover: those of this member, and those of a machine that is not a member yet
-  // or runs an older version. A complete list replaces a partial one. `last_drop` is the newest drop that was applied here.
+  // These two add files that the founding did not cover: those of this member, and those of a machine that is not a member yet.
+  // A complete list replaces a partial one. `last_drop` is the newest drop that was applied here.
   void announce(const raft::NodeStatus& status, const raft::SharedSummary& files, raft::Index last_drop);
   void amend(const raft::MachineData& machine, raft::Index last_drop);
 
@@ -70,8 +70,6 @@ class Reservations {
   // Returns the lists, including the empty ones, or nothing if they have this digest.
   [[nodiscard]] Bytes offer(std::optional<uint64_t> known_digest = {});
   Status merge(ByteView offered);
-  // Returns the lists that this member must give to members of older versions.
-  [[nodiscard]] std::vector<raft::MachineData> notices();
   // Returns a number that grows whenever all members are due for an exchange. Must be read before `offer`.
   [[nodiscard]] uint64_t round();
   // Called if this member may have missed the end of a reservation.

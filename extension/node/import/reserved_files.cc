@@ -244,7 +244,7 @@ bool ReservedFiles::is_question(ByteView question) {
 
 Result<Bytes> ReservedFiles::answer(ByteView question) {
   if (ReservationSync::is_question(question)) {
-    Result<Bytes> lists = sync_.answer(question, databases_.catalog().last_drop().index);
+    Result<Bytes> lists = sync_.answer(question);
     if (!reservations_.is_empty()) wake_();
     return lists;
   }

@@ -89,7 +89,7 @@ TEST(Reservations, a_machine_that_was_given_up_counts_again_when_it_announces) {
   CHECK_FALSE(other.is_empty());
 }
 
-TEST(Reservations, notices_of_an_older_version_are_united_without_the_ended_names) {
+TEST(Reservations, amended_lists_are_united_without_the_ended_names) {
   holder.amend({3, "3", file("a")}, 0);
   other.amend({3, "3", file("b")}, 0);
   tell(holder, other);
@@ -134,7 +134,7 @@ TEST(Reservations, a_partial_list_of_an_older_version_reserves_every_name_until_
       write_fields(uint32_t{1}, uint64_t{1}, std::string("1"), true, true, std::vector<std::string>{"a"});
   CHECK(holder.merge(stored).is_ok());
   holder.follow_members(status_of(1));
-  CHECK(holder.notices().at(0).summary->is_partial());
+  CHECK(holder.is_partial(1));
   tell(holder, other);
   LONGS_EQUAL(1, other.holders_of("any").size());
 
