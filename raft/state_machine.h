@@ -23,8 +23,6 @@ class SnapshotSource {
   // are applied.
   [[nodiscard]] virtual EntryId last() const = 0;
   [[nodiscard]] virtual uint64_t size_bytes() const = 0;
-  // True if the stream names parts of the state that it lacks. Older versions would fail on it.
-  [[nodiscard]] virtual bool is_partial() const { return false; }
   // Returns exactly `size` bytes, or fewer at the end. May be called again for the same offset.
   virtual Result<Bytes> read(uint64_t offset, size_t size) = 0;
 };
@@ -36,16 +34,12 @@ struct SnapshotFetchState {
   std::optional<Status> outcome = Status::ok();  // unset while the fetch continues
 };
 
-// Destination of an arriving snapshot. Used by the reader thread. If it is destroyed without `install` or
-// `keep`, the stream leaves no trace, and a fetch is cancelled.
+// Destination of an arriving snapshot. Used by the reader thread. If it is destroyed without `install`, the state stays
+// as it was, and a fetch is cancelled.
 class SnapshotSink {
  public:
   virtual ~SnapshotSink() = default;
-  // Checksums of the pieces that are here already, from the first on. A piece that the sender's stream has as
-  // well need not be written.
-  virtual Result<std::vector<uint64_t>> held(size_t piece_bytes) = 0;
-  // Keeps what was written, for the next installation to begin with. It also stays if the process is killed.
-  virtual void keep() = 0;
+  // The pieces come in their order, from offset 0.
   virtual Status write(uint64_t offset, ByteView bytes) = 0;
   // Called when the whole stream is written. A stream may only describe the state, whose content the state machine
   // then fetches from `sender` by its own questions. The sender's source stays open meanwhile. Does not wait.
@@ -89,10 +83,6 @@ class StateMachine {
   // Opens a snapshot, which stays valid while later checkpoints run. Its `last` must not be before `log_start`,
   // which was a durable point once, because the log could not continue it. Any thread.
   virtual Result<std::unique_ptr<SnapshotSource>> open_snapshot(EntryId log_start) = 0;
-  // Like `open_snapshot`, for a member that can fetch (SnapshotSink::begin_fetch).
-  virtual Result<std::unique_ptr<SnapshotSource>> open_snapshot_to_fetch(EntryId log_start) {
-    return open_snapshot(log_start);
-  }
   virtual Result<std::unique_ptr<SnapshotSink>> begin_install(EntryId last, uint64_t size_bytes) = 0;
   // Answers a question of the state machine of a member, this one or another. Only state machines know what
   // the bytes mean. Loop thread: never waits. `answer` is called once, by any thread, at any time, or never

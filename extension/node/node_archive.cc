@@ -137,7 +137,7 @@ Result<std::vector<raft::Entry>> NodeArchive::read(raft::Index from, size_t max_
 
 Result<std::unique_ptr<raft::SnapshotSource>> NodeArchive::open_base() {
   const raft::NodeStatus status = node_->status();
-  return state_machine_.open_snapshot({status.log_start, status.log_start_term});
+  return state_machine_.open_plain_snapshot({status.log_start, status.log_start_term});
 }
 
 bool NodeArchive::lacks_database(uint64_t id) {

@@ -16,7 +16,6 @@ class DatabasesSource : public raft::SnapshotSource {
 
   [[nodiscard]] raft::EntryId last() const override { return {reader_->last().index, reader_->last().term}; }
   [[nodiscard]] uint64_t size_bytes() const override { return reader_->size_bytes(); }
-  [[nodiscard]] bool is_partial() const override { return reader_->is_partial(); }
   Result<Bytes> read(uint64_t offset, size_t size) override { return reader_->read(offset, size); }
 
  private:
@@ -27,16 +26,12 @@ class DatabasesSink : public raft::SnapshotSink {
  public:
   explicit DatabasesSink(std::unique_ptr<vfs::SnapshotWriter> writer) : writer_(std::move(writer)) {}
 
-  Result<std::vector<uint64_t>> held(size_t piece_bytes) override { return writer_->held(piece_bytes); }
-  void keep() override { writer_->keep(); }
   Status write(uint64_t offset, ByteView bytes) override { return writer_->write(offset, bytes); }
   Status begin_fetch(raft::NodeId sender) override { return writer_->begin_fetch(sender); }
   [[nodiscard]] raft::SnapshotFetchState fetch_state() const override {
-    const vfs::SnapshotFetch* fetch = writer_->fetch();
-    if (fetch == nullptr) return {};
-
-    const std::optional<Status> outcome = fetch->has_ended ? std::optional(fetch->outcome) : std::nullopt;
-    return {fetch->held_bytes, fetch->total_bytes, outcome};
+    const vfs::SnapshotFetch& fetch = writer_->fetch();
+    const std::optional<Status> outcome = fetch.has_ended ? std::optional(fetch.outcome) : std::nullopt;
+    return {fetch.held_bytes, fetch.total_bytes, outcome};
   }
   Status install() override { return writer_->install(); }
 
@@ -89,12 +84,12 @@ raft::EntryId ReplicatedDatabases::newest_held() {
   return {point.index, point.term};
 }
 
-Result<std::unique_ptr<raft::SnapshotSource>> ReplicatedDatabases::open_snapshot(raft::EntryId log_start) {
+Result<std::unique_ptr<raft::SnapshotSource>> ReplicatedDatabases::open_plain_snapshot(
+    raft::EntryId log_start) {
   return open_source(storage_, log_start, vfs::SnapshotReader::Pages::kInStream);
 }
 
-Result<std::unique_ptr<raft::SnapshotSource>> ReplicatedDatabases::open_snapshot_to_fetch(
-    raft::EntryId log_start) {
+Result<std::unique_ptr<raft::SnapshotSource>> ReplicatedDatabases::open_snapshot(raft::EntryId log_start) {
   return open_source(storage_, log_start, vfs::SnapshotReader::Pages::kExported);
 }
 
@@ -113,7 +108,7 @@ void ReplicatedDatabases::inquire(Bytes question, std::function<void(Result<Byte
   storage_.responder().ask(question, std::move(answer));
 }
 
-// If the file cannot be removed, the next installation begins with it.
+// If the file cannot be removed, the next snapshot replaces it.
 void ReplicatedDatabases::discard_kept_install() {
   (void)vfs::discard_kept_stream(storage_);
 }

@@ -40,10 +40,12 @@ class ReplicatedDatabases : public raft::StateMachine {
   raft::EntryId newest_held() override;
   raft::Index partly_held() override { return storage_.database_set().withheld().awaited_entry(); }
   Result<std::unique_ptr<raft::SnapshotSource>> open_snapshot(raft::EntryId log_start) override;
-  Result<std::unique_ptr<raft::SnapshotSource>> open_snapshot_to_fetch(raft::EntryId log_start) override;
   Result<std::unique_ptr<raft::SnapshotSink>> begin_install(raft::EntryId last, uint64_t size_bytes) override;
   void discard_kept_install() override;
   void inquire(Bytes question, std::function<void(Result<Bytes>)> answer) override;
+
+  // Like `open_snapshot`, but the stream has the pages, too. For the archive.
+  Result<std::unique_ptr<raft::SnapshotSource>> open_plain_snapshot(raft::EntryId log_start);
 
  private:
   vfs::NodeStorage& storage_;

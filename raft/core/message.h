@@ -59,9 +59,7 @@ struct SnapshotChunk {
   Index configuration_index = 0;
   uint64_t offset = 0;
   uint64_t total = 0;  // length of the whole stream
-  // Null if `held`: the receiver has said that it has this piece already, with this checksum.
   SharedBytes data;
-  bool held = false;
   uint64_t data_checksum = 0;   // codec::checksum of this piece
   uint64_t total_checksum = 0;  // checksum of the whole stream; set in the last chunk only
   bool done = false;
@@ -75,9 +73,6 @@ struct SnapshotAck {
   uint64_t next_offset = 0;  // bytes stored so far
   bool installed = false;    // the snapshot is durable, and the log begins after it
   bool failed = false;       // the receiver gave this stream up: begin a new one
-  // Sent once, at the stream's beginning: codec::checksum of each piece that the receiver has already, from
-  // an interrupted transmission or from its own older state.
-  std::vector<uint64_t> held{};
 };
 
 // Asks the leader for a ReadIndex round that begins now. A member never uses a `number` twice, not even after

@@ -26,13 +26,17 @@ void fields(Is<AppendResponse> auto& m, auto& each) {
 }
 void fields(Is<TimeoutNow> auto& /*m*/, auto& /*each*/) {}
 void fields(Is<SnapshotChunk> auto& m, auto& each) {
-  each(m.stream, m.last, m.configuration, m.configuration_index, m.offset, m.total, m.held, m.data,
+  bool is_held =
+      false;  // 0.30.0 leaves out the data of a piece that the receiver has reported, and this node reports none
+  each(m.stream, m.last, m.configuration, m.configuration_index, m.offset, m.total, is_held, m.data,
        m.data_checksum, m.total_checksum, m.done);
   each.appended(m.feature_level, kFirstFeatureLevel);
-  each.require(!m.held || !m.data);
+  each.require(!is_held);
 }
 void fields(Is<SnapshotAck> auto& m, auto& each) {
-  each(m.stream, m.next_offset, m.installed, m.failed, m.held);
+  std::vector<uint64_t>
+      held_pieces;  // 0.30.0 expects the list, and may fill it; its pieces are sent all the same
+  each(m.stream, m.next_offset, m.installed, m.failed, held_pieces);
 }
 void fields(Is<ReadRequest> auto& m, auto& each) {
   each(m.number);
@@ -104,8 +108,6 @@ size_t estimated_size(const Message& message) {
     for (const Entry& entry : append->entries) size += kEntryOverhead + entry.size_bytes();
   } else if (const auto* chunk = std::get_if<SnapshotChunk>(&message.body)) {
     size += chunk->configuration.size() + (chunk->data ? chunk->data->size() : 0);
-  } else if (const auto* ack = std::get_if<SnapshotAck>(&message.body)) {
-    size += ack->held.size() * sizeof(uint64_t);
   }
   return size;
 }
@@ -135,9 +137,9 @@ Result<Message> decode_message(ByteView bytes) {
   if (!reader.is_well_formed()) {
     return Status(Code::kCorrupt, "malformed Raft message of kind " + std::to_string(kind));
   }
-  // Only a held piece has null data.
+  // An empty piece is read as null, but the receiver expects data.
   auto* chunk = std::get_if<SnapshotChunk>(&message.body);
-  if (chunk != nullptr && !chunk->held && !chunk->data) chunk->data = std::make_shared<const Bytes>();
+  if (chunk != nullptr && !chunk->data) chunk->data = std::make_shared<const Bytes>();
   return message;
 }
 

@@ -57,8 +57,7 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
                  services.options},
                 files.replicas),
       sender_(core_, services.network, services.loop, services.reader, services.state_machine,
-              services.options.election_ticks, identity.boot_nonce,
-              [this](NodeId peer) { return services_.handshake.features_of(peer).fetches_snapshots; }),
+              services.options.election_ticks, identity.boot_nonce),
       receiver_(core_, services.network, services.loop, services.reader, services.applier,
                 services.state_machine, services.disk, files.log, services.options.directory,
                 {[this](const LogStart& start) { installed(start); }, services.poison, services.raise_level}),
@@ -425,8 +424,7 @@ void MemberRuntime::process(Output& output) {
     if (output.transfer->code() == Code::kRefused) fitness_.hand_over_refused();
   }
   for (const LogReadRequest& request : output.log_reads) read_log(request);
-  for (const SnapshotRequest& request : output.snapshots)
-    sender_.begin(request.peer, services_.handshake.features_of(request.peer).takes_partial_snapshots);
+  for (const SnapshotRequest& request : output.snapshots) sender_.begin(request.peer);
   for (const Message& chunk : output.snapshot_chunks) receiver_.handle_chunk(chunk);
   for (const Message& ack : output.snapshot_acks) sender_.handle_ack(ack);
 }

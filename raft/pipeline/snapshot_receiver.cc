@@ -13,9 +13,6 @@ namespace {
 
 constexpr int kMaxIdleTicks = 1200;  // a minute at the usual tick: the leader has forgotten this stream
 constexpr int kAliveTicks = 20;
-// Most pieces that are reported as held, each with 8 bytes in one message. What lies after 256 GiB is always
-// sent.
-constexpr size_t kMostHeld = 4 << 20;
 // Bytes after which the leader is told what is stored. It sends much more than that ahead, so it need not
 // hear of every piece.
 constexpr uint64_t kToldBytes = 4 * kSnapshotPieceBytes;
@@ -41,10 +38,6 @@ SnapshotReceiver::SnapshotReceiver(Core& core, net::Network& network, EventLoop&
       directory_(std::move(directory)),
       events_(std::move(events)) {}
 
-SnapshotReceiver::~SnapshotReceiver() {
-  if (stream_ && stream_->incoming->sink) stream_->incoming->sink->keep();
-}
-
 void SnapshotReceiver::handle_chunk(const Message& message) {
   const auto& chunk = std::get<SnapshotChunk>(message.body);
   if (accept(message, chunk)) return;
@@ -66,27 +59,18 @@ bool SnapshotReceiver::accept(const Message& message, const SnapshotChunk& chunk
   stream_->idle_ticks = 0;
   const bool is_next = chunk.offset == stream_->taken && !stream_->whole;
   if (is_next && is_sound(chunk)) return take(chunk);
-  // Held pieces are reported with every request for the beginning: without them the leader assumes that there
-  // are none.
-  std::vector<uint64_t> held;
-  if (stream_->stored == 0 && stream_->held) held = *stream_->held;
-  acknowledge(message.from, {.stream = stream_->id, .next_offset = stream_->stored, .held = std::move(held)});
+
+  acknowledge(message.from, {.stream = stream_->id, .next_offset = stream_->stored});
   return false;
 }
 
-// True for a piece with the right data, and for one without data that was here when the stream began.
 bool SnapshotReceiver::is_sound(const SnapshotChunk& chunk) const {
-  if (!chunk.held) {
-    return chunk.data && codec::checksum(*chunk.data) == chunk.data_checksum &&
-           chunk.data->size() <= stream_->total - stream_->taken;
-  }
-  const size_t number = chunk.offset / kSnapshotPieceBytes;
-  return chunk.offset % kSnapshotPieceBytes == 0 && stream_->held && number < stream_->held->size() &&
-         (*stream_->held)[number] == chunk.data_checksum;
+  return chunk.data && codec::checksum(*chunk.data) == chunk.data_checksum &&
+         chunk.data->size() <= stream_->total - stream_->taken;
 }
 
 bool SnapshotReceiver::begin(const Message& message, const SnapshotChunk& chunk) {
-  forget_stream(Kept::kWhatCame);
+  forget_stream();
   Result<Configuration> configuration = decode_configuration(chunk.configuration);
   if (!configuration) return false;
   Stream stream;
@@ -99,30 +83,17 @@ bool SnapshotReceiver::begin(const Message& message, const SnapshotChunk& chunk)
   stream_ = std::move(stream);
   may_have_leftover_ = true;
   stalled_commit_ = core_.commit_index();
-  reader_.post(
-      [this, id = chunk.stream, incoming = stream_->incoming, last = chunk.last, total = chunk.total] {
-        Result<std::unique_ptr<SnapshotSink>> sink = state_machine_.begin_install(last, total);
-        incoming->failure = sink.status();
-        if (!sink) return;
-        incoming->sink = std::move(*sink);
-        Result<std::vector<uint64_t>> held = incoming->sink->held(kSnapshotPieceBytes);
-        // A failure only means that everything comes over the network.
-        if (held) loop_.post([this, id, pieces = std::move(*held)] { held_known(id, pieces); });
-      });
+  reader_.post([this, incoming = stream_->incoming, last = chunk.last, total = chunk.total] {
+    Result<std::unique_ptr<SnapshotSink>> sink = state_machine_.begin_install(last, total);
+    incoming->failure = sink.status();
+    if (sink) incoming->sink = std::move(*sink);
+  });
   return true;
-}
-
-void SnapshotReceiver::held_known(uint64_t id, std::vector<uint64_t> held) {
-  if (!stream_ || stream_->id != id || held.empty()) return;
-  held.resize(std::min(held.size(), kMostHeld));
-  stream_->held = held;
-  acknowledge(stream_->from, {.stream = id, .next_offset = stream_->stored, .held = std::move(held)});
 }
 
 bool SnapshotReceiver::take(const SnapshotChunk& chunk) {
   Stream& stream = *stream_;
-  const uint64_t size =
-      chunk.held ? std::min<uint64_t>(kSnapshotPieceBytes, stream.total - chunk.offset) : chunk.data->size();
+  const uint64_t size = chunk.data->size();
   stream.taken += size;
   stream.chain = extend_chain(stream.chain, chunk.data_checksum);
   const bool is_wrong = chunk.done && (stream.taken != stream.total || stream.chain != chunk.total_checksum);
@@ -135,7 +106,7 @@ bool SnapshotReceiver::take(const SnapshotChunk& chunk) {
                 data = chunk.data, level = chunk.feature_level] {
     Status& status = incoming->failure;
     if (status && level != kFirstFeatureLevel) status = events_.raise_level(level);
-    if (status && data) status = incoming->sink->write(offset, *data);
+    if (status) status = incoming->sink->write(offset, *data);
     loop_.post([this, id, stored = offset + size, status] { piece_stored(id, stored, status); });
   });
   return true;
@@ -195,16 +166,13 @@ std::pair<uint64_t, uint64_t> SnapshotReceiver::progress() const {
 
 void SnapshotReceiver::give_up_stream() {
   acknowledge(stream_->from, {.stream = stream_->id, .failed = true});
-  forget_stream(Kept::kNothing);
+  forget_stream();
 }
 
-// Drops the stream. The reader thread destroys the sink, since removing what it stored may block.
-void SnapshotReceiver::forget_stream(Kept kept) {
+// Drops the stream. The reader thread destroys the sink, since closing its files may block.
+void SnapshotReceiver::forget_stream() {
   if (!stream_) return;
-  reader_.post([incoming = std::move(stream_->incoming), kept] {
-    if (incoming->sink && kept == Kept::kWhatCame) incoming->sink->keep();
-    incoming->sink.reset();
-  });
+  reader_.post([incoming = std::move(stream_->incoming)] { incoming->sink.reset(); });
   stream_.reset();
 }
 
@@ -273,7 +241,7 @@ void SnapshotReceiver::tick() {
 
   stream_->idle_ticks++;
   if (!stream_->whole) {
-    if (stream_->idle_ticks > kMaxIdleTicks) forget_stream(Kept::kWhatCame);
+    if (stream_->idle_ticks > kMaxIdleTicks) forget_stream();
     return;
   }
   // The core hands out no chunks while it waits for the outcome, so the leader is told from time to time that

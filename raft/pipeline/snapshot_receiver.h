@@ -2,8 +2,8 @@
 //
 // The reader thread stores the pieces in their order. The leader is told the stored offset every 256 KiB, and
 // when no piece waits; after a loss it sends again from there. A restart or a change of leader may cut a
-// stream off. Its pieces are kept, and reported to the leader at the beginning of the next stream, so that
-// they are not sent again. They are removed if the log makes a snapshot unnecessary.
+// stream off. The next stream then begins anew, but the state machine keeps what it has fetched, until the log makes a
+// snapshot unnecessary.
 //
 // When all pieces are there and the checksums are right:
 //   1. The core takes no appends and does not campaign until it is told of the outcome. The core hands out the
@@ -46,8 +46,6 @@ class SnapshotReceiver {
                    StateMachine& state_machine, Disk& disk, std::shared_ptr<Log> log, std::string directory,
                    Events events);
 
-  // Called when every thread of the node has ended. The pieces that came are kept for the next start.
-  ~SnapshotReceiver();
   SnapshotReceiver(const SnapshotReceiver&) = delete;
   SnapshotReceiver& operator=(const SnapshotReceiver&) = delete;
 
@@ -76,8 +74,6 @@ class SnapshotReceiver {
     uint64_t stored = 0;
     uint64_t told = 0;  // how much of `stored` the leader knows
     uint64_t chain = 0;
-    // Checksums of the pieces that were here before the stream; unset until they are known.
-    std::optional<std::vector<uint64_t>> held;
     bool whole = false;  // the last piece was taken: the core waits for the outcome
     bool is_fetching = false;
     SnapshotFetchState fetch;
@@ -90,10 +86,8 @@ class SnapshotReceiver {
   [[nodiscard]] bool is_sound(const SnapshotChunk& chunk) const;
   bool begin(const Message& message, const SnapshotChunk& chunk);
   bool take(const SnapshotChunk& chunk);
-  void held_known(uint64_t id, std::vector<uint64_t> held);
   void piece_stored(uint64_t id, uint64_t stored, const Status& status);
-  enum class Kept : uint8_t { kNothing, kWhatCame };
-  void forget_stream(Kept kept);
+  void forget_stream();
   void give_up_stream();
   void acknowledge(NodeId to, const SnapshotAck& ack);
   void fail_stream(const Status& cause);
@@ -117,7 +111,7 @@ class SnapshotReceiver {
   const Events events_;
   std::optional<Stream> stream_;
   std::optional<LogStart> unfinished_;  // of an installed state, while the log has no space
-  bool may_have_leftover_ = true;       // true if pieces of an earlier stream or start may be left
+  bool may_have_leftover_ = true;       // true if an earlier stream or start may have left files
   // The commit index when the last stream began, or at the start. A higher one shows that the log continues.
   Index stalled_commit_ = core_.commit_index();
   std::string trouble_;

@@ -29,29 +29,24 @@ uint64_t extend_chain(uint64_t chain, uint64_t piece_checksum) {
 }
 
 SnapshotSender::SnapshotSender(Core& core, net::Network& network, EventLoop& loop, JobQueue& reader,
-                               StateMachine& state_machine, int election_ticks, uint64_t first_stream,
-                               Fetches fetches)
+                               StateMachine& state_machine, int election_ticks, uint64_t first_stream)
     : core_(core),
       network_(network),
       loop_(loop),
       reader_(reader),
       state_machine_(state_machine),
       election_ticks_(election_ticks),
-      next_stream_(first_stream),
-      fetches_(std::move(fetches)) {}
+      next_stream_(first_stream) {}
 
-void SnapshotSender::begin(NodeId peer, bool takes_partial) {
+void SnapshotSender::begin(NodeId peer) {
   for (const auto& [id, stream] : streams_) {
     if (stream.peer == peer) return;
   }
   const uint64_t id = next_stream_++;
   streams_[id].peer = peer;
   streams_[id].term = core_.term();
-  const bool fetches = streams_[id].is_fetched = fetches_(peer);
-  reader_.post([this, id, takes_partial, fetches, log_start = core_.log_start()] {
-    Result<std::unique_ptr<SnapshotSource>> source =
-        fetches ? state_machine_.open_snapshot_to_fetch(log_start) : state_machine_.open_snapshot(log_start);
-    if (source && (*source)->is_partial() && !takes_partial) source = Status::unexplained(Code::kUnsupported);
+  reader_.post([this, id, log_start = core_.log_start()] {
+    Result<std::unique_ptr<SnapshotSource>> source = state_machine_.open_snapshot(log_start);
     const std::shared_ptr<SnapshotSource> shared = source ? std::move(*source) : nullptr;
     loop_.post([this, id, shared, status = source.status()] { opened(id, shared, status); });
   });
@@ -83,8 +78,7 @@ void SnapshotSender::opened(uint64_t id, std::shared_ptr<SnapshotSource> source,
 // end first.
 void SnapshotSender::pump(uint64_t id, Stream& stream) {
   if (!stream.source || (!stream.reading.empty() && stream.reading.front() != stream.next)) return;
-  const uint64_t window = stream.answered ? kWindowBytes : kSnapshotPieceBytes;
-  const uint64_t end = std::min(std::max<uint64_t>(stream.total, 1), stream.acknowledged + window);
+  const uint64_t end = std::min(std::max<uint64_t>(stream.total, 1), stream.acknowledged + kWindowBytes);
   while (stream.reading.size() < kReadsAhead) {
     const uint64_t offset = stream.next + stream.reading.size() * kSnapshotPieceBytes;
     if (offset >= end) return;
@@ -110,8 +104,7 @@ void SnapshotSender::piece_read(uint64_t id, uint64_t offset, Result<Bytes> piec
   Stream& stream = found->second;
   stream.reading.pop_front();
   if (!may_continue(stream)) return;
-  // A member that has restarted with an older version would fail on such a stream.
-  if (!piece || (stream.is_fetched && !fetches_(stream.peer))) return finish(found, false);
+  if (!piece) return finish(found, false);
   if (offset != stream.next) return pump(id, stream);  // the receiver asked for another one
   // An empty stream has one piece, after which `next` is 1.
   stream.next = stream.total == 0 ? 1 : offset + piece->size();
@@ -134,10 +127,9 @@ void SnapshotSender::send_piece(uint64_t id, Stream& stream, uint64_t offset, By
   chunk.offset = offset;
   chunk.total = stream.total;
   chunk.data_checksum = checksum;
-  chunk.held = number < stream.held.size() && stream.held[number] == checksum;
   chunk.done = offset + piece.size() == stream.total;
   if (chunk.done) chunk.total_checksum = stream.chain[number];
-  if (!chunk.held) chunk.data = std::make_shared<const Bytes>(std::move(piece));
+  chunk.data = std::make_shared<const Bytes>(std::move(piece));
   network_.send(Message{core_.self(), stream.peer, core_.term(), std::move(chunk)});
 }
 
@@ -154,14 +146,7 @@ void SnapshotSender::handle_ack(const Message& message) {
   if (found == streams_.end() || found->second.peer != message.from) return;
   Stream& stream = found->second;
   stream.ticks_without_word = 0;
-  // A request for the beginning that reports no held pieces is no answer yet: it may be older than that
-  // report.
-  if (ack.next_offset > 0 || !ack.held.empty()) stream.answered = true;
   if (ack.installed || ack.failed) return finish(found, ack.installed);
-  // A request for the beginning reports what the receiver holds, or comes from a receiver that has begun anew
-  // and will report it. Any other piece that was believed to be held would be sent without data for ever, and
-  // refused.
-  if (ack.next_offset == 0) stream.held = ack.held;
   if (!may_have_stored(stream, ack.next_offset)) return pump(ack.stream, stream);
   if (ack.next_offset > stream.acknowledged) {
     stream.acknowledged = ack.next_offset;
@@ -171,8 +156,6 @@ void SnapshotSender::handle_ack(const Message& message) {
     // The receiver was restarted, and has less than it reported before.
     stream.acknowledged = ack.next_offset;
     stream.next = ack.next_offset;
-    // A receiver that begins anew will report again what it holds.
-    if (ack.next_offset == 0) stream.answered = false;
   }
   pump(ack.stream, stream);
 }

@@ -4,9 +4,8 @@
 // MiB are under way. The receiver reports how far it has stored, and after a loss the stream continues from
 // there.
 //
-// At the beginning the receiver reports the checksums of the pieces that it holds already, from a stream that
-// was cut off or, before version 0.16.0, from its own state. Of these only the checksums are sent. Each piece carries its checksum,
-// and the last piece also the chain over all of them:
+// The stream only describes the state. The receiver's state machine fetches the content while the stream stays open.
+// Each piece carries its checksum, and the last piece also the chain over all of them:
 //   chain(0) = 0
 //   chain(n) = checksum(checksum of piece n, seed chain(n-1))
 //
@@ -16,7 +15,6 @@
 #pragma once
 
 #include <deque>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -35,15 +33,10 @@ uint64_t extend_chain(uint64_t chain, uint64_t piece_checksum);
 
 class SnapshotSender {
  public:
-  // Returns true if the present version of a member can fetch (SnapshotSink::begin_fetch).
-  using Fetches = std::function<bool(NodeId)>;
+  SnapshotSender(Core& core, net::Network& network, EventLoop& loop, JobQueue& reader,
+                 StateMachine& state_machine, int election_ticks, uint64_t first_stream);
 
-  SnapshotSender(
-      Core& core, net::Network& network, EventLoop& loop, JobQueue& reader, StateMachine& state_machine,
-      int election_ticks, uint64_t first_stream, Fetches fetches = [](NodeId) { return false; });
-
-  // `takes_partial`: see SnapshotSource::is_partial.
-  void begin(NodeId peer, bool takes_partial = false);
+  void begin(NodeId peer);
   void handle_ack(const Message& message);
   void tick();
   // Called when leadership is lost.
@@ -57,16 +50,12 @@ class SnapshotSender {
     NodeId peer = 0;
     Term term = 0;                           // in which this node leads while it sends
     std::shared_ptr<SnapshotSource> source;  // null while it is being opened
-    bool is_fetched = false;
     LogStart start;
     Bytes configuration;
     uint64_t total = 0;
     uint64_t acknowledged = 0;
-    uint64_t next = 0;                 // offset of the next piece to send
-    std::vector<uint64_t> chain = {};  // one value for each piece that was read
-    std::vector<uint64_t> held = {};   // checksums of the pieces that the receiver has
-    // True once the receiver has answered. Until then only one piece goes out, since it may hold the others.
-    bool answered = false;
+    uint64_t next = 0;                  // offset of the next piece to send
+    std::vector<uint64_t> chain = {};   // one value for each piece that was read
     std::deque<uint64_t> reading = {};  // offsets of the pieces that the reader thread was asked for
     int ticks_without_progress = 0;
     int ticks_without_word = 0;
@@ -93,7 +82,6 @@ class SnapshotSender {
   StateMachine& state_machine_;
   const int election_ticks_;
   uint64_t next_stream_;
-  const Fetches fetches_;
   Streams streams_;
   std::map<NodeId, Linger> lingering_;
 };

@@ -380,18 +380,12 @@ mutation("a process that another one has replaced goes on", GREETER, "if (!from_
 RECEIVER = "raft/pipeline/snapshot_receiver.cc"
 mutation("a broken piece of a snapshot is stored", RECEIVER,
          "codec::checksum(*chunk.data) == chunk.data_checksum &&", "")
-mutation("a receiver that asks for the beginning keeps what it holds to itself", RECEIVER,
-         "if (stream_->stored == 0 && stream_->held)", "if (false)")
 mutation("a snapshot is installed whatever its checksum", RECEIVER,
          "stream.taken != stream.total || stream.chain != chunk.total_checksum", "stream.taken != stream.total")
 mutation("a piece out of order is stored", RECEIVER, "chunk.offset == stream_->taken && !stream_->whole", "!stream_->whole")
-mutation("a piece of a snapshot counts as held though it is not", RECEIVER, "(*stream_->held)[number] == chunk.data_checksum;", "true;",
-         "stream_->held && number < stream_->held->size() &&", "")
 SENDER = "raft/pipeline/snapshot_sender.cc"
 mutation("a deposed leader sends snapshot pieces", SENDER,
          "core_.role() == Role::kLeader && core_.term() == stream.term", "stream.term != 0")
-mutation("a piece is named that the receiver does not hold any more", SENDER,
-         "if (ack.next_offset == 0) stream.held = ack.held;", "if (!ack.held.empty()) stream.held = ack.held;")
 mutation("a lost piece of a snapshot is not sent again", SENDER,
          "    stream.next =\n        stream.acknowledged < stream.total ? stream.acknowledged : begin_of_last_piece(stream.total);\n", "")
 

@@ -191,7 +191,6 @@ void SimHost::end(End how, bool in_the_middle) {
   }
   world.network.detach(*process_, is_stopping_ && how == End::kKill);
   if (std::exchange(has_successor_, false)) world.timeline.after(kOpening, [this] { start(); });
-  process_->state_machine().die();
   ended_.push_back(std::move(process_));
   is_paused_ = is_stopping_ = false;
 }

@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include "codec/checksum.h"
-
 namespace dqlite::raft::sim {
 
 namespace {
@@ -79,24 +77,9 @@ class SimStateMachine::Sink final : public SnapshotSink {
   Sink(SimStateMachine& state_machine, EntryId last, uint64_t size)
       : state_machine_(state_machine), last_(last), size_(size) {}
 
-  ~Sink() override {
-    if (!is_kept_ && !state_machine_.is_dead_) state_machine_.storage_.incoming.clear();
-  }
-
-  Result<std::vector<uint64_t>> held(size_t piece_bytes) override {
-    const ByteView bytes = state_machine_.storage_.incoming;
-    std::vector<uint64_t> checksums;
-    for (size_t at = 0; at < bytes.size(); at += piece_bytes)
-      checksums.push_back(codec::checksum(bytes.subspan(at, std::min(piece_bytes, bytes.size() - at))));
-    return checksums;
-  }
-  void keep() override { is_kept_ = true; }
-
   Status write(uint64_t offset, ByteView bytes) override {
-    Bytes& incoming = state_machine_.storage_.incoming;
-    if (offset > incoming.size()) state_machine_.checker_.fail("a piece of a snapshot was left out");
-    incoming.resize(std::max<size_t>(incoming.size(), offset + bytes.size()));
-    std::copy(bytes.begin(), bytes.end(), incoming.begin() + static_cast<ptrdiff_t>(offset));
+    if (offset != stream_.size()) state_machine_.checker_.fail("a piece of a snapshot is out of order");
+    stream_.insert(stream_.end(), bytes.begin(), bytes.end());
     return Status::ok();
   }
 
@@ -123,10 +106,8 @@ class SimStateMachine::Sink final : public SnapshotSink {
     if (!has_fetched_) state_machine_.checker_.fail("a snapshot was installed before it was fetched");
     if (state_machine_.random_.below(1000) < state_machine_.full_installs_)
       return {Code::kFull, "no space for a snapshot: injected fault"};
-    Bytes bytes = std::exchange(state_machine_.storage_.incoming, {});
-    if (bytes.size() > size_) bytes.resize(size_);  // the rest of a longer one before
-    const AppliedState state = decode_state(bytes);
-    if (bytes.size() != size_ || state.last != last_)
+    const AppliedState state = decode_state(stream_);
+    if (stream_.size() != size_ || state.last != last_)
       state_machine_.checker_.fail("a snapshot was installed that is not whole");
     if (state.hash != state_machine_.checker_.state_hash(last_.index))
       state_machine_.checker_.fail("state-machine equality: a snapshot at " + text(last_) +
@@ -146,7 +127,7 @@ class SimStateMachine::Sink final : public SnapshotSink {
   SimStateMachine& state_machine_;
   const EntryId last_;
   const uint64_t size_;
-  bool is_kept_ = false;
+  Bytes stream_;
   Status outcome_;
   mutable uint64_t polls_left_ = 0;
   mutable bool has_fetched_ = false;

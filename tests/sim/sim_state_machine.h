@@ -32,7 +32,6 @@ constexpr uint64_t kTenantName = 3;
 struct Storage {
   AppliedState checkpoint;                  // all files have the entries up to here
   std::map<uint64_t, EntryId> newer_files;  // by stream: the newest entry of each file that has more
-  Bytes incoming;                           // snapshot that was cut off: the next one may continue from there
 };
 
 class SimStateMachine final : public StateMachine {
@@ -66,13 +65,11 @@ class SimStateMachine final : public StateMachine {
   Result<std::unique_ptr<SnapshotSource>> open_snapshot(EntryId log_start) override;
   Result<std::unique_ptr<SnapshotSink>> begin_install(EntryId last, uint64_t size_bytes) override;
 
-  void discard_kept_install() override { storage_.incoming.clear(); }
+  void discard_kept_install() override {}
   void inquire(Bytes, std::function<void(Result<Bytes>)>) override {}
 
   // Called if the log was damaged, and may begin again below the state.
   void expect_replay() { is_replayed_ = true; }
-  // Called when the process ends: from then on nothing has an effect.
-  void die() { is_dead_ = true; }
   // Checkpoints one database, and leaves the durable point where it is.
   void update_file(uint64_t stream);
   // Checkpoints each database except `blocked`. Returns true if the durable point has moved.
@@ -108,7 +105,6 @@ class SimStateMachine final : public StateMachine {
   AppliedState state_;
   Configuration members_;  // empty until this process applies a configuration, and after a snapshot
   Term leads_ = 0;
-  bool is_dead_ = false;
   bool is_replayed_ = false;
   uint64_t full_installs_ = 0;
 };

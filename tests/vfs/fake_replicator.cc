@@ -513,9 +513,9 @@ void FakeReplicator::at_answer(AnswerHook hook) {
   at_answer_ = std::move(hook);
 }
 
-void FakeReplicator::set_other(NodeStorage* other) {
+NodeStorage* FakeReplicator::set_other(NodeStorage* other) {
   std::lock_guard lock(mutex_);
-  other_ = other;
+  return std::exchange(other_, other);
 }
 
 std::string FakeReplicator::corruption() {

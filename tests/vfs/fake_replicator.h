@@ -107,8 +107,8 @@ class FakeReplicator : public Replicator {
   void hold_durable(uint64_t index);  // durable_index() stops at `index`, as with a slow disk; 0: no limit
   void set_caught_up(bool caught_up);
   void await_first_state(bool awaits) { awaits_first_state_ = awaits; }
-  // Sets the node that is asked; null: there is none.
-  void set_other(NodeStorage* other);
+  // Sets the node that is asked; null: there is none. Returns the previous one.
+  NodeStorage* set_other(NodeStorage* other);
   std::atomic<Code> drop_marks_failure{Code::kOk};  // of the question for the leader's dropped copies
   // Calls `hook` with each answer to `send_question`, on the thread that takes it. The hook may change the answer.
   using AnswerHook = std::function<void(const Question&, Result<Bytes>& answer)>;

@@ -13,7 +13,7 @@
 #include "tests/lib/fault_file_system.h"
 #include "tests/lib/sanitizers.h"
 #include "tests/vfs/fixture.h"
-#include "vfs/replica/snapshot.h"
+#include "tests/vfs/replica/sent_snapshot.h"
 
 using namespace dqlite;
 using namespace dqlite::vfs;
@@ -209,7 +209,8 @@ TEST(MachineCrash, A12_B12_all_that_was_acknowledged_is_there_after_a_stop_at_an
   }
 }
 
-TEST(MachineCrash, B10_a_first_copy_stopped_at_any_call_leaves_a_node_that_takes_it_again) {
+TEST(MachineCrash,
+     B10_a_first_copy_from_a_plain_stream_stopped_at_any_call_leaves_a_node_that_takes_it_again) {
   TestNode sender(other_directory.path());
   for (const char* name : {"app.db", "second.db", "third.db"}) {
     Sql sql(sender, name);
@@ -217,20 +218,7 @@ TEST(MachineCrash, B10_a_first_copy_stopped_at_any_call_leaves_a_node_that_takes
     for (int i = 1; i <= 20; i++) sql.run("INSERT INTO t(x) VALUES(randomblob(500))");
   }
   sender.checkpoint();
-  Result<std::unique_ptr<SnapshotReader>> reader = SnapshotReader::open(sender.storage());
-  CHECK_TRUE(reader.is_ok());
-  Result<Bytes> stream = (*reader)->read(0, (*reader)->size_bytes());
-  CHECK_TRUE(stream.is_ok());
-  constexpr size_t kPiece = 10000;
-  const auto install = [&](TestNode& node) -> Status {
-    Result<std::unique_ptr<SnapshotWriter>> writer = SnapshotWriter::open(node.storage());
-    if (!writer) return writer.status();
-    for (size_t at = 0; at < stream->size(); at += kPiece) {
-      const ByteView piece = ByteView(*stream).subspan(at, std::min(kPiece, stream->size() - at));
-      if (Status status = (*writer)->write(at, piece); !status) return status;
-    }
-    return (*writer)->install();
-  };
+  const Bytes stream = plain_stream_of(sender);
   bool in_time = true;
   uint64_t call = 1;
   for (; in_time; call += every_call() ? 1 : kFewer) {
@@ -240,13 +228,13 @@ TEST(MachineCrash, B10_a_first_copy_stopped_at_any_call_leaves_a_node_that_takes
         ProcessRun process(disk, directory.path(), {});
         CHECK_TRUE(process.node().storage().database_set().open_database("app.db", true).is_ok());
         disk.crash_at(call);
-        const Status installed = install(process.node());
+        const Status installed = finish_plain_stream(process.node(), stream);
         in_time = disk.is_off();
         CHECK_TRUE(in_time || installed.is_ok());
       }
       is_power ? disk.power_loss() : disk.kill();
       ProcessRun process(disk, directory.path(), {});
-      const Status again = install(process.node());
+      const Status again = finish_plain_stream(process.node(), stream);
       if (!again) FAIL(again.message().c_str());
       check_equal(process.node(), sender);
     }
@@ -254,7 +242,7 @@ TEST(MachineCrash, B10_a_first_copy_stopped_at_any_call_leaves_a_node_that_takes
   CHECK(call > 20);
 }
 
-TEST(MachineCrash, B10_an_installation_stopped_at_any_call_leaves_a_node_that_takes_it_again) {
+TEST(MachineCrash, B10_a_plain_installation_stopped_at_any_call_leaves_a_node_that_takes_it_again) {
   TestNode sender(other_directory.path());
   {
     Sql sql(sender);
@@ -276,16 +264,7 @@ TEST(MachineCrash, B10_an_installation_stopped_at_any_call_leaves_a_node_that_ta
     second.run("DELETE FROM t WHERE id % 2");
   }
   sender.checkpoint();
-  Result<std::unique_ptr<SnapshotReader>> reader = SnapshotReader::open(sender.storage());
-  CHECK_TRUE(reader.is_ok());
-  Result<Bytes> stream = (*reader)->read(0, (*reader)->size_bytes());
-  CHECK_TRUE(stream.is_ok());
-  const auto install = [&](TestNode& node) -> Status {
-    Result<std::unique_ptr<SnapshotWriter>> writer = SnapshotWriter::open(node.storage());
-    if (!writer) return writer.status();
-    if (Status status = (*writer)->write(0, *stream); !status) return status;
-    return (*writer)->install();
-  };
+  const Bytes stream = plain_stream_of(sender);
   bool in_time = true;
   size_t stops = 0;
   for (uint64_t call = 1; in_time; call += every_call() ? 1 : 3) {
@@ -294,14 +273,14 @@ TEST(MachineCrash, B10_an_installation_stopped_at_any_call_leaves_a_node_that_ta
       ProcessRun process(disk, directory.path(), old_log);
       process.node().checkpoint();
       disk.crash_at(call);
-      const Status installed = install(process.node());
+      const Status installed = finish_plain_stream(process.node(), stream);
       in_time = disk.is_off();
       if (in_time) stops++;
       CHECK_TRUE(in_time || installed.is_ok());
     }
     call % 2 == 0 ? disk.kill() : disk.power_loss();
     ProcessRun process(disk, directory.path(), {});
-    const Status again = install(process.node());
+    const Status again = finish_plain_stream(process.node(), stream);
     if (!again) FAIL(again.message().c_str());
     check_equal(process.node(), sender);
   }

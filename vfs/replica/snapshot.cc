@@ -7,7 +7,6 @@
 #include <set>
 
 #include "codec/base/random.h"
-#include "codec/checksum.h"
 #include "vfs/replica/copy_installer.h"
 #include "vfs/replica/incoming_stream.h"
 #include "vfs/replica/repairer.h"
@@ -94,7 +93,7 @@ CheckpointRecord missing_record(Catalog& catalog, Database& database) {
   return record;
 }
 
-// Moves the databases to their pages in a plain stream.
+// Moves the databases to their pages in a plain stream, whose installation an older version has begun.
 Status install_from_stream(DatabaseSet& set, Repairer& repairer, const SnapshotHeader& header,
                            std::unique_ptr<IncomingStream> stream, size_t& moved) {
   DatabaseDirectory& databases = set.directory();
@@ -293,26 +292,11 @@ Result<std::unique_ptr<SnapshotWriter>> SnapshotWriter::open(NodeStorage& storag
   return std::unique_ptr<SnapshotWriter>(new SnapshotWriter(storage, std::move(stream)));
 }
 
-Result<std::vector<uint64_t>> SnapshotWriter::held(size_t piece_bytes) {
-  std::vector<uint64_t> checksums;
-  Bytes piece(piece_bytes);
-  for (uint64_t offset = 0;; offset += piece_bytes) {
-    DQLITE_TRY_VALUE(size_t got, stream_->read(offset, piece));
-    if (got > 0) checksums.push_back(codec::checksum(ByteView(piece).first(got)));
-    if (got < piece_bytes) return checksums;
-  }
-}
-
 bool is_temporary(const Status& status) {
   return failure_class(status.code()) == FailureClass::kTemporary;
 }
 
-SnapshotWriter::~SnapshotWriter() {
-  stream_.reset();
-  if (stays_) return;
-  (void)IncomingStream::discard(databases_.files(),
-                                directory_of(databases_));  // if it stays, the next stream replaces it
-}
+SnapshotWriter::~SnapshotWriter() = default;
 
 Status SnapshotWriter::write(uint64_t offset, ByteView bytes) {
   return stream_->write(offset, bytes);
@@ -320,31 +304,23 @@ Status SnapshotWriter::write(uint64_t offset, ByteView bytes) {
 
 Status SnapshotWriter::begin_fetch(uint64_t member) {
   DQLITE_TRY_VALUE(SnapshotHeader header, stream_->header());
-  if (header.first_export == 0) return Status::ok();
+  if (header.first_export == 0) return unusable_snapshot("it names no export to fetch from");
 
-  DQLITE_TRY(stream_->discard_pages());
   DQLITE_TRY_VALUE(fetch_, storage_.snapshot_fetcher().begin(std::move(header), member));
   return Status::ok();
 }
 
 Status SnapshotWriter::install() {
-  DQLITE_TRY_VALUE(SnapshotHeader header, stream_->header());
-  StagedCopies copies;
-  if (header.first_export == 0) {
-    for (size_t i = 0; i < header.databases.size(); i++) DQLITE_TRY(stream_->hashes_of(i).status());
-  } else {
-    if (!DQLITE_CHECK(databases_.checks(), fetch_ != nullptr && fetch_->has_ended && fetch_->outcome.is_ok()))
-      return databases_.checks().failure();
-    copies = std::move(fetch_->copies);
-  }
+  if (!DQLITE_CHECK(databases_.checks(), fetch_ != nullptr && fetch_->has_ended && fetch_->outcome.is_ok()))
+    return databases_.checks().failure();
 
+  const SnapshotHeader& header = fetch_->header;
   if (header.last_drop.index > databases_.catalog().last_drop().index && databases_.has_data())
     storage_.database_set().dropped_copies().fetch_marks(storage_.replication().replicator(), header.dropped);
-  Status status = stream_->complete();
-  stays_ = stream_->is_complete();
-  if (!status) return status;
+  DQLITE_TRY(stream_->complete());
+
   size_t moved = 0;
-  status = install_complete(storage_, std::move(stream_), std::move(copies), moved);
+  Status status = install_complete(storage_, std::move(stream_), std::move(fetch_->copies), moved);
   if (!is_temporary(status)) return status;
   // After a temporary failure the node continues from its log as if nothing had happened. So if no database has
   // moved, the stream goes, and the next start does not find it. If one has, only a new start can complete
@@ -368,7 +344,7 @@ Status finish_installation(NodeStorage& storage) {
   Files& files = databases.files();
   DQLITE_TRY_VALUE(std::unique_ptr<IncomingStream> stream,
                    IncomingStream::open_complete(files, directory_of(databases)));
-  if (stream == nullptr) return IncomingStream::sweep(files, directory_of(databases));
+  if (stream == nullptr) return IncomingStream::discard(files, directory_of(databases));
   size_t moved = 0;
   return install_complete(storage, std::move(stream), {}, moved);
 }

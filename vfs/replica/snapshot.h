@@ -2,15 +2,15 @@
 //
 // A snapshot's stream begins with a header (vfs/replica/snapshot_header.h). Databases may be at different log indexes;
 // each skips entries at or below its own [A5]. The sender pins their states, so its checkpoints continue. A database
-// that the sender lacks and cannot fetch is named as missing. The pages come in one of two ways:
+// that the sender lacks and cannot fetch is named as missing.
 //
-//   - The receiver fetches the pages that differ from its own files (vfs/replica/page_transfer.h).
-//   - If one of the two members is older than version 0.16.0, all pages follow the header, as of each database's
-//     newest checkpoint. The archive stores this plain stream, too.
+// A member gets only the header, and fetches the pages that differ from its own files (vfs/replica/page_transfer.h).
+// In a *plain* stream, all pages follow the header, as of each database's newest checkpoint. The archive stores that form,
+// and an older version may have left one behind in an interrupted installation.
 //
-// The receiver keeps the stream in the node's directory (vfs/replica/incoming_stream.h). `install` has these steps:
+// The receiver keeps the stream in the node's directory (vfs/replica/incoming_stream.h). A snapshot has these steps:
 //
-//   1. every database in a plain stream is compared with its rolling checksum; fetched pages were checked on arrival
+//   1. the pages are fetched, and checked on arrival
 //   2. the stream and the fetched pages are made durable, with a note that an installation has begun
 //   3. databases that the stream names as dropped are erased, and others that may have been dropped are moved aside
 //   4. each database here moves to its state in the stream
@@ -45,7 +45,6 @@ class SnapshotReader {
 
   [[nodiscard]] LogPoint last() const { return header_.last; }
   [[nodiscard]] uint64_t size_bytes() const { return size_bytes_; }
-  [[nodiscard]] bool is_partial() const { return !header_.missing.empty(); }
   // Returns `size` bytes at `offset`, or fewer at the end. May be called again for the same offset.
   Result<Bytes> read(uint64_t offset, size_t size);
 
@@ -81,20 +80,16 @@ class SnapshotReader {
 class SnapshotWriter {
  public:
   static Result<std::unique_ptr<SnapshotWriter>> open(NodeStorage& storage);
-  ~SnapshotWriter();  // without `install` or `keep`, only the fetched pages stay
+  ~SnapshotWriter();  // cancels the fetch; the files stay until the next snapshot or `discard_kept_stream`
 
-  // Returns codec::checksum of each piece that was there when the stream was opened; the last one may be
-  // shorter.
-  Result<std::vector<uint64_t>> held(size_t piece_bytes);
-  // Keeps what was written, for the next transfer to begin with.
-  void keep() { stays_ = true; }
+  // `write` and `begin_fetch` fail for a plain stream. A leader of 0.30.0 sends one if it has no hello of this node yet,
+  // and tries again after a failure.
   Status write(uint64_t offset, ByteView bytes);
-  // Called when the stream is complete. Begins to fetch its pages from `member`, unless they are in the stream.
+  // Called when the stream is complete. Begins to fetch its pages from `member`.
   Status begin_fetch(uint64_t member);
-  // Returns null if there is nothing to fetch. Otherwise `install` must wait until the fetch has succeeded.
-  [[nodiscard]] const SnapshotFetch* fetch() const { return fetch_.get(); }
-  // Moves all databases to the stream's state. kCorrupt: the stream is not what its header says, and nothing
-  // has changed.
+  // Valid after `begin_fetch` has succeeded.
+  [[nodiscard]] const SnapshotFetch& fetch() const { return *fetch_; }
+  // Moves all databases to the stream's state. The fetch must have succeeded.
   Status install();
 
  private:
@@ -104,7 +99,6 @@ class SnapshotWriter {
   DatabaseDirectory& databases_ = storage_.databases();
   std::unique_ptr<IncomingStream> stream_;
   std::shared_ptr<SnapshotFetch> fetch_;
-  bool stays_ = false;
 };
 
 // Removes what an interrupted transfer has left. Called when the node needs no snapshot any more.

@@ -66,9 +66,6 @@ std::map<std::string, Body> bodies() {
                             .data_checksum = 0x38,
                             .total_checksum = 0x39,
                             .done = true};
-  SnapshotChunk held = chunk;
-  held.data = nullptr;
-  held.held = true;
   SnapshotChunk with_level = chunk;
   with_level.feature_level = 2;
   return {
@@ -83,10 +80,8 @@ std::map<std::string, Body> bodies() {
                                          .cannot_lead = false}},
       {"timeout_now", TimeoutNow{}},
       {"snapshot_chunk", chunk},
-      {"snapshot_chunk_held", held},
       {"snapshot_chunk_with_level", with_level},
-      {"snapshot_ack",
-       SnapshotAck{.stream = 0x51, .next_offset = 0x52, .installed = false, .failed = true, .held = {0x53}}},
+      {"snapshot_ack", SnapshotAck{.stream = 0x51, .next_offset = 0x52, .installed = false, .failed = true}},
       {"read_request", ReadRequest{.number = 0x54}},
       {"read_response", ReadResponse{.number = 0x55, .index = 0x56}},
       {"vote_consent", VoteConsent{.pre_vote = true}},

@@ -49,8 +49,7 @@ std::vector<Message> all_messages() {
           message(AppendResponse{true, 5, {4, 1}, 6, 2, true}),
           message(TimeoutNow{}),
           message(chunk),
-          message(SnapshotAck{77, 8, false, true, {}}),
-          message(SnapshotAck{77, 8, false, false, {1, 2, 3}}),
+          message(SnapshotAck{77, 8, false, true}),
           message(ReadRequest{9}),
           message(ReadResponse{9, 10}),
           message(VoteConsent{true}),
@@ -188,6 +187,16 @@ TEST(Wire, a_hello_has_the_release_after_the_url_and_one_of_an_older_release_has
     STRCMP_EQUAL(url, decode_hello(body)->url.c_str());
     STRCMP_EQUAL("12.3.4", decode_hello(body)->release.c_str());
   }
+}
+
+TEST(Wire, the_held_pieces_in_an_acknowledgement_of_the_previous_release_are_ignored) {
+  Bytes body = body_of(encode(Message{1, 2, 3, SnapshotAck{77, 8, false, false}}));
+  body.resize(body.size() - sizeof(uint32_t));
+  codec::Writer(body).raw(write_fields(std::vector<uint64_t>{5, 6}));
+
+  const Result<Message> decoded = decode_message(body);
+  CHECK(decoded.is_ok());
+  LONGS_EQUAL(8, std::get<SnapshotAck>(decoded->body).next_offset);
 }
 
 TEST(Wire, A13_a_report_of_promises_keeps_each_field) {

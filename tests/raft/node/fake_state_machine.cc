@@ -4,7 +4,6 @@
 #include <new>
 
 #include "codec/base/threads/mutex.h"
-#include "codec/checksum.h"
 
 namespace dqlite::raft {
 
@@ -12,9 +11,7 @@ namespace {
 
 class FakeSource final : public SnapshotSource {
  public:
-  FakeSource(EntryId last, Bytes bytes, bool is_partial)
-      : last_(last), bytes_(std::move(bytes)), is_partial_(is_partial) {}
-  [[nodiscard]] bool is_partial() const override { return is_partial_; }
+  FakeSource(EntryId last, Bytes bytes) : last_(last), bytes_(std::move(bytes)) {}
   [[nodiscard]] EntryId last() const override { return last_; }
   [[nodiscard]] uint64_t size_bytes() const override { return bytes_.size(); }
   Result<Bytes> read(uint64_t offset, size_t size) override {
@@ -27,25 +24,11 @@ class FakeSource final : public SnapshotSource {
  private:
   EntryId last_;
   Bytes bytes_;
-  bool is_partial_;
 };
 
 class FakeSink final : public SnapshotSink {
  public:
   explicit FakeSink(FakeStateMachine& state_machine) : state_machine_(state_machine) {}
-  ~FakeSink() override {
-    if (!kept_) state_machine_.discard_kept_install();
-  }
-  Result<std::vector<uint64_t>> held(size_t piece_bytes) override {
-    const Bytes bytes = state_machine_.incoming();
-    std::vector<uint64_t> checksums;
-    for (size_t at = 0; at < bytes.size(); at += piece_bytes) {
-      checksums.push_back(
-          codec::checksum(ByteView(bytes).subspan(at, std::min(piece_bytes, bytes.size() - at))));
-    }
-    return checksums;
-  }
-  void keep() override { kept_ = true; }
   Status write(uint64_t offset, ByteView bytes) override {
     state_machine_.write_incoming(offset, bytes);
     return Status::ok();
@@ -58,7 +41,6 @@ class FakeSink final : public SnapshotSink {
 
  private:
   FakeStateMachine& state_machine_;
-  bool kept_ = false;
 };
 
 std::string text_of(const Entry& entry) {
@@ -132,8 +114,7 @@ EntryId FakeStateMachine::durable_point() {
 
 Result<std::unique_ptr<SnapshotSource>> FakeStateMachine::open_snapshot(EntryId) {
   std::lock_guard lock(mutex_);
-  return std::unique_ptr<SnapshotSource>(
-      std::make_unique<FakeSource>(file_.last, encode(file_), file_.is_partial));
+  return std::unique_ptr<SnapshotSource>(std::make_unique<FakeSource>(file_.last, encode(file_)));
 }
 
 Result<std::unique_ptr<SnapshotSink>> FakeStateMachine::begin_install(EntryId, uint64_t) {
@@ -203,9 +184,8 @@ void FakeStateMachine::write_incoming(uint64_t offset, ByteView bytes) {
     changed_.notify_all();
     changed_.wait(lock, [&] { return offset < hold_incoming_at_; });
   }
-  if (file_.incoming.size() < offset + bytes.size()) file_.incoming.resize(offset + bytes.size());
+  file_.incoming.resize(offset + bytes.size());
   std::copy(bytes.begin(), bytes.end(), file_.incoming.begin() + static_cast<ptrdiff_t>(offset));
-  incoming_written_ += bytes.size();
 }
 
 Bytes FakeStateMachine::incoming() const {
@@ -220,11 +200,6 @@ void FakeStateMachine::hold_incoming_at(uint64_t bytes) {
 
 bool FakeStateMachine::wait_incoming_held() const {
   return wait_for([this] { return incoming_held_; });
-}
-
-uint64_t FakeStateMachine::incoming_bytes_written() const {
-  std::lock_guard lock(mutex_);
-  return incoming_written_;
 }
 
 void FakeStateMachine::fail_with(const Status& status) {

@@ -22,7 +22,6 @@ struct Checkpoint {
   EntryId last;
   std::vector<std::string> commands;
   Bytes incoming = {};  // a snapshot that is arriving, or did not arrive whole
-  bool is_partial = false;
 };
 
 Bytes encode(const Checkpoint& checkpoint);
@@ -56,8 +55,6 @@ class FakeStateMachine : public StateMachine {
   // Makes the thread that stores an arriving snapshot wait at this size until `open_gate`.
   void hold_incoming_at(uint64_t bytes);
   bool wait_incoming_held() const;
-  // Bytes of snapshots that this machine has stored.
-  [[nodiscard]] uint64_t incoming_bytes_written() const;
   // Makes questions wait until `answer_inquiries`.
   void hold_inquiries();
   void answer_inquiries();
@@ -100,7 +97,6 @@ class FakeStateMachine : public StateMachine {
   bool gate_closed_ = false;
   uint64_t hold_incoming_at_ = UINT64_MAX;
   bool incoming_held_ = false;
-  uint64_t incoming_written_ = 0;
 };
 
 }  // namespace dqlite::raft

@@ -227,44 +227,15 @@ TEST(SnapshotReceiver, S2_a_lost_piece_is_asked_for_by_the_offset_stored) {
   check_installed();
 }
 
-TEST(SnapshotReceiver, S3_one_that_was_restarted_asks_for_the_beginning_and_says_what_it_holds) {
+TEST(SnapshotReceiver, S3_one_that_was_restarted_asks_for_the_beginning) {
   arrives(piece(0));
   arrives(piece(1));
   network.sent.clear();
   start_receiver();
   arrives(piece(2));
   stored_up_to(0);
-  arrives(piece(0));
-  const SnapshotAck said = answer();
-  CHECK(said.held == (std::vector<uint64_t>{piece(0).data_checksum, piece(1).data_checksum}));
-  // The sender names the second piece instead of sending it again.
-  SnapshotChunk named = piece(1);
-  named.held = true;
-  named.data = nullptr;
-  arrives(named);
-  arrives(piece(2));
+  for (size_t number = 0; number < 3; number++) arrives(piece(number));
   check_installed();
-}
-
-TEST(SnapshotReceiver, S3_a_piece_that_it_does_not_hold_cannot_be_named) {
-  arrives(piece(0));
-  stored_up_to(kSnapshotPieceBytes);
-  SnapshotChunk named = piece(1);
-  named.held = true;
-  named.data = nullptr;
-  arrives(named);
-  stored_up_to(kSnapshotPieceBytes);
-}
-
-TEST(SnapshotReceiver, S3_whenever_it_asks_for_the_beginning_it_says_what_it_holds) {
-  arrives(piece(0));
-  arrives(piece(1));
-  start_receiver();
-  SnapshotChunk damaged = flipped(0);
-  arrives(damaged);
-  network.sent.clear();
-  arrives(damaged);
-  CHECK(last_answer().held == (std::vector<uint64_t>{piece(0).data_checksum, piece(1).data_checksum}));
 }
 
 TEST(SnapshotReceiver, S3_the_last_piece_alone_after_a_restart_lets_entries_in_again) {
@@ -352,7 +323,7 @@ TEST(SnapshotReceiver, a_new_term_cancels_the_fetch) {
   STRCMP_EQUAL("", receiver->trouble().c_str());
 }
 
-TEST(SnapshotReceiver, pieces_are_kept_through_any_pause_until_the_log_continues) {
+TEST(SnapshotReceiver, files_are_kept_through_any_pause_until_the_log_continues) {
   arrives(piece(0));
   for (int i = 0; i < 5000; i++) receiver->tick();
   run_all();

@@ -127,7 +127,7 @@ TEST_GROUP(SnapshotSender) {
     CHECK(chunks().back().done);
   }
   void acknowledge(uint64_t next_offset) {
-    sender.handle_ack({kPeer, kSender, core.term(), SnapshotAck{1, next_offset, false, false, {}}});
+    sender.handle_ack({kPeer, kSender, core.term(), SnapshotAck{1, next_offset, false, false}});
   }
   [[nodiscard]] std::vector<SnapshotChunk> chunks() const {
     std::vector<SnapshotChunk> found;
@@ -143,9 +143,8 @@ TEST_GROUP(SnapshotSender) {
     uint64_t chain = 0;
     for (const SnapshotChunk& chunk : chunks()) {
       LONGS_EQUAL(offset, chunk.offset);
-      offset += chunk.data ? chunk.data->size() : kSnapshotPieceBytes;
-      if (chunk.data) CHECK(codec::checksum(*chunk.data) == chunk.data_checksum);
-      CHECK(chunk.held == !chunk.data);
+      offset += chunk.data->size();
+      CHECK(codec::checksum(*chunk.data) == chunk.data_checksum);
       chain = extend_chain(chain, chunk.data_checksum);
     }
     LONGS_EQUAL(encode(file).size(), offset);
@@ -155,25 +154,7 @@ TEST_GROUP(SnapshotSender) {
 
 TEST(SnapshotSender, the_pieces_go_out_in_order_with_the_checksum_of_all) {
   sender.begin(kPeer);
-  CHECK(eventually([this] {
-    step();
-    return !mirror.messages.empty();
-  }));
-  run_on();
-  LONGS_EQUAL(1, chunks().size());  // the receiver may have the others already
-  acknowledge(kSnapshotPieceBytes);
   check_all_pieces_came_in_order();
-}
-
-TEST(SnapshotSender, a_partial_snapshot_goes_only_to_a_member_that_takes_one) {
-  file.is_partial = true;
-  sender.begin(kPeer, false);
-  run_on();
-  CHECK_FALSE(sender.is_sending());
-  LONGS_EQUAL(0, transport.messages_sent());
-  sender.begin(kPeer, true);
-  run_on();
-  CHECK_TRUE(sender.is_sending());
 }
 
 TEST(SnapshotSender, a_leader_deposed_while_the_snapshot_is_opened_sends_no_piece_in_the_next_term) {
@@ -196,54 +177,17 @@ TEST(SnapshotSender, a_leader_deposed_while_a_piece_is_read_does_not_send_it_in_
 TEST(SnapshotSender, an_acknowledgement_of_pieces_that_were_never_read_is_ignored) {
   sender.begin(kPeer);
   step();  // opens the snapshot
-  step();  // sends the first piece
-  LONGS_EQUAL(1, transport.messages_sent());
   acknowledge(3 * kSnapshotPieceBytes);
   check_all_pieces_came_in_order();
 }
 
 TEST(SnapshotSender, an_acknowledgement_in_the_middle_of_a_piece_is_ignored) {
   sender.begin(kPeer);
-  step();
-  step();
-  LONGS_EQUAL(1, transport.messages_sent());
+  all_arrives();
   acknowledge(kSnapshotPieceBytes);
   acknowledge(100);
+  all_arrives();
   check_all_pieces_came_in_order();
-}
-
-TEST(SnapshotSender, S3_a_piece_that_the_receiver_holds_is_only_named) {
-  const Bytes stream = encode(file);
-  const auto checksum_of = [&](size_t number) {
-    return codec::checksum(ByteView(stream).subspan(number * kSnapshotPieceBytes, kSnapshotPieceBytes));
-  };
-  sender.begin(kPeer);
-  step();
-  step();
-  // The receiver has the second piece, and another one in the place of the third.
-  SnapshotAck ack{1, 0, false, false, {checksum_of(0), checksum_of(1), checksum_of(0)}};
-  sender.handle_ack({kPeer, kSender, core.term(), ack});
-  check_all_pieces_came_in_order();
-  LONGS_EQUAL(4, chunks().size());
-  CHECK(chunks()[1].held);
-  CHECK_FALSE(chunks()[2].held);
-  CHECK_FALSE(chunks()[3].held);
-}
-
-// The receiver has lost its pieces or dropped them, and the answer that said so was lost as well.
-TEST(SnapshotSender, S3_a_receiver_that_begins_anew_and_names_nothing_gets_every_piece) {
-  sender.begin(kPeer);
-  step();
-  step();
-  const uint64_t checksum = codec::checksum(ByteView(encode(file)).first(kSnapshotPieceBytes));
-  sender.handle_ack({kPeer, kSender, core.term(), SnapshotAck{1, 0, false, false, {checksum, checksum}}});
-  all_arrives();
-  acknowledge(kSnapshotPieceBytes);
-  all_arrives();
-  acknowledge(0);
-  all_arrives();
-  LONGS_EQUAL(0, chunks().back().offset);
-  CHECK_FALSE(chunks().back().held);
 }
 
 TEST(SnapshotSender, S2_a_piece_without_answer_is_sent_again_from_the_offset_acknowledged) {
@@ -274,10 +218,7 @@ TEST(SnapshotSender, S3_a_receiver_that_was_restarted_gets_the_stream_from_its_b
   all_arrives();
   acknowledge(0);
   all_arrives();
-  LONGS_EQUAL(5, chunks().size());  // one piece, until the receiver says what it has
-  LONGS_EQUAL(0, chunks().back().offset);
-  acknowledge(kSnapshotPieceBytes);
-  all_arrives();
+  LONGS_EQUAL(0, chunks().at(4).offset);
   LONGS_EQUAL(8, chunks().size());
   CHECK(chunks().back().done);
   CHECK(chunks().back().total_checksum == chunks().at(3).total_checksum);

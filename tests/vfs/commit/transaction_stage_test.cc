@@ -6,7 +6,7 @@
 
 #include "codec/command.h"
 #include "tests/vfs/commit/fragments_fixture.h"
-#include "vfs/replica/snapshot.h"
+#include "tests/vfs/replica/sent_snapshot.h"
 
 using namespace dqlite;
 using namespace dqlite::vfs;
@@ -98,16 +98,9 @@ TEST(TransactionStage, A3_a_snapshot_between_parts_lets_its_receiver_get_all_of_
   checkpoint(*sender, "app.db", 7);
   auto receiver = node_in(third);
   CHECK_TRUE(apply(*receiver, log, 1, 6).is_ok());  // a snapshot replaces these fragments
-  {
-    auto reader = SnapshotReader::open(sender->storage());
-    CHECK_TRUE(reader.is_ok());
-    CHECK_EQUAL(4U, (*reader)->last().index);
-    auto writer = SnapshotWriter::open(receiver->storage());
-    CHECK_TRUE(writer.is_ok());
-    auto bytes = (*reader)->read(0, (*reader)->size_bytes());
-    CHECK_TRUE(bytes.is_ok() && (*writer)->write(0, *bytes).is_ok());
-    CHECK_TRUE((*writer)->install().is_ok());
-  }
+  const SentSnapshot snapshot = snapshot_of(*sender);
+  CHECK_EQUAL(4U, snapshot.reader->last().index);
+  CHECK_TRUE(receive(*receiver, snapshot).is_ok());
   check_at_boundary(*receiver);
   CHECK_TRUE(apply(*receiver, log, 5, log.size()).is_ok());
   STRCMP_EQUAL("18|66303\n", rows(*receiver).c_str());
@@ -121,16 +114,9 @@ TEST(TransactionStage, A3_a_snapshot_that_cannot_be_installed_for_now_leaves_the
   auto receiver = node_in(third);
   CHECK_TRUE(apply(*receiver, log, 1, 6).is_ok());
   checkpoint(*receiver, "app.db", 3);  // with content in its file, the installation needs a journal
-  {
-    auto reader = SnapshotReader::open(sender->storage());
-    auto writer = SnapshotWriter::open(receiver->storage());
-    CHECK_TRUE(reader.is_ok() && writer.is_ok());
-    auto bytes = (*reader)->read(0, (*reader)->size_bytes());
-    CHECK_TRUE(bytes.is_ok() && (*writer)->write(0, *bytes).is_ok());
-    faults.journals_full = true;
-    CHECK_TRUE((*writer)->install().code() == Code::kFull);
-    faults.journals_full = false;
-  }
+  faults.journals_full = true;
+  CHECK_TRUE(finish_plain_stream(*receiver, plain_stream_of(*sender)).code() == Code::kFull);
+  faults.journals_full = false;
   // The node continues with its own log.
   CHECK_EQUAL(4U, receiver->storage().applier().transaction_boundary().index);
   CHECK_TRUE(apply(*receiver, log, 7, log.size()).is_ok());

@@ -33,7 +33,7 @@ SnapshotHeader header_in(const Bytes& stream) {
   return *decode_snapshot_header(ByteView(stream).first(snapshot_header_size(stream)));
 }
 
-// Returns the stream that an older version sends if it does not have the last database.
+// Returns the plain stream that an older version has got from a member without the last database.
 Bytes without_last_database(const Bytes& stream) {
   SnapshotHeader header = header_in(stream);
   const size_t begin = snapshot_header_size(stream);
@@ -274,7 +274,7 @@ TEST(Catalog, a_snapshot_names_a_missing_database_and_carries_the_others) {
   stop_and_delete({"tenant.db"});
   restart(Members::kAlone);
   TestNode joiner(third_directory.path());
-  CHECK_TRUE(receive(joiner, stream_of(*member)).is_ok());
+  CHECK_TRUE(receive(joiner, snapshot_of(*member)).is_ok());
   STRCMP_EQUAL("first", Sql(joiner).value("SELECT x FROM t").c_str());
   STRCMP_CONTAINS("did not have it either", joiner.database("tenant.db").availability().message().c_str());
   check_heals(joiner);
@@ -287,7 +287,7 @@ TEST(Catalog, a_snapshot_that_lacks_a_database_leaves_a_current_copy_in_service)
   catch_up(*member);
   stop_and_delete({"tenant.db"});
   restart(Members::kAlone);
-  CHECK_TRUE(receive(healthy, stream_of(*member)).is_ok());
+  CHECK_TRUE(receive(healthy, snapshot_of(*member)).is_ok());
   CHECK_TRUE(serves_tenant(healthy));
   CHECK_FALSE(std::filesystem::exists(third_directory.path() + "/job.db"));
   CHECK_FALSE(std::filesystem::exists(third_directory.path() + "/job.db.aside-1"));
@@ -297,7 +297,7 @@ TEST(Catalog, a_copy_that_may_have_missed_entries_is_kept_but_not_served) {
   const std::string content = file_content(path("tenant.db"));
   write_tenant();
   leader->checkpoint();
-  CHECK_TRUE(receive(*member, without_last_database(stream_of(*leader))).is_ok());
+  CHECK_TRUE(finish_plain_stream(*member, without_last_database(plain_stream_of(*leader))).is_ok());
   CHECK_FALSE(serves_tenant(*member));
   restart();
   CHECK_FALSE(serves_tenant(*member));
@@ -308,7 +308,7 @@ TEST(Catalog, a_copy_that_may_have_missed_entries_is_kept_but_not_served) {
 TEST(Catalog, a_snapshot_erases_nothing_without_the_drop_of_that_database) {
   const std::string content = file_content(path("tenant.db"));
   drop_and_wait(*leader, "job.db");
-  CHECK_TRUE(receive(*member, without_last_database(stream_of(*leader))).is_ok());
+  CHECK_TRUE(finish_plain_stream(*member, without_last_database(plain_stream_of(*leader))).is_ok());
   CHECK_TRUE(content == file_content(path("tenant.db.aside-1")));
   check_heals(*member);
   CHECK_FALSE(member->databases().knows("job.db"));

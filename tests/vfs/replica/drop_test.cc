@@ -253,7 +253,7 @@ TEST(Drop, a_snapshot_leaves_a_copy_only_if_the_drop_was_inferred) {
   const std::string copy = directory.path() + infer_drop(leader, "inferred.db") + ".incomplete";
   drop_and_wait(leader, "ordered.db");
   leader.checkpoint();
-  CHECK_TRUE(receive(node, stream_of(leader)).is_ok());
+  CHECK_TRUE(receive(node, snapshot_of(leader)).is_ok());
   STRCMP_EQUAL("row", Sql(copy).value("SELECT x FROM t").c_str());
   CHECK_EQUAL(1U, posix_files().list(directory.path() + "/dqlite-node/dropped")->size());
 }
@@ -268,7 +268,7 @@ TEST(Drop, a_snapshot_leaves_a_copy_if_the_leader_does_not_respond) {
     const TemporaryDirectory own;
     TestNode node(own.path(), log);
     node.cluster().drop_marks_failure = failure;
-    CHECK_TRUE(receive(node, stream_of(leader)).is_ok());
+    CHECK_TRUE(receive(node, snapshot_of(leader)).is_ok());
     CHECK_FALSE(node.databases().knows("tenant.db"));
     CHECK_TRUE(std::filesystem::exists(own.path() + copy));
   }
@@ -345,7 +345,7 @@ TEST(Drop, a_snapshot_that_is_stopped_at_any_call_removes_what_the_sender_has_dr
   TestNode leader(other_directory.path(), {}, kFragmentLimits);
   const std::vector<LogEntry> log = history_with_drops(leader);
   const std::vector<LogEntry> early(log.begin(), std::ranges::find_if(log, &LogEntry::is_checkpoint) + 1);
-  const Bytes stream = stream_of(leader);  // the files are behind the log, so entries follow
+  const Bytes stream = plain_stream_of(leader);  // the files are behind the log, so entries follow
   const uint64_t last =
       decode_snapshot_header(ByteView(stream).first(snapshot_header_size(stream)))->last.index;
   uint64_t call = 1;
@@ -354,14 +354,14 @@ TEST(Drop, a_snapshot_that_is_stopped_at_any_call_removes_what_the_sender_has_dr
     {
       NodeOnDisk run(disk, directory.path(), early);
       disk.crash_at(call);
-      const Status installed = receive(run.node, stream);
+      const Status installed = finish_plain_stream(run.node, stream);
       is_stopped = disk.is_off();
       CHECK_TRUE(is_stopped || installed.is_ok());
     }
     call % 4 == 0 ? disk.kill() : disk.power_loss();
     if (is_stopped) {
       NodeOnDisk run(disk, directory.path(), {});
-      CHECK_TRUE(receive(run.node, stream).is_ok());
+      CHECK_TRUE(finish_plain_stream(run.node, stream).is_ok());
     }
     NodeOnDisk run(disk, directory.path(), log, last);
     STRCMP_EQUAL(inventory(leader).c_str(), inventory(run.node).c_str());
@@ -373,9 +373,9 @@ TEST(Drop, an_older_snapshot_brings_no_database_back) {
   TestNode node(directory.path());
   create_with(node, "tenant.db", "old");
   node.checkpoint();
-  const Bytes stream = stream_of(node);
+  const SentSnapshot snapshot = snapshot_of(node);
   drop_and_wait(node, "tenant.db");
-  CHECK_TRUE(receive(node, stream).is_ok());
+  CHECK_TRUE(receive(node, snapshot).is_ok());
   STRCMP_EQUAL("", inventory(node).c_str());
 }
 
@@ -383,7 +383,7 @@ TEST(Drop, a_snapshot_that_is_being_sent_stays_whole) {
   TestNode node(directory.path());
   create_with(node, "tenant.db", "old");
   node.checkpoint();
-  const Bytes before = stream_of(node);
+  const Bytes before = plain_stream_of(node);
   const Result<std::unique_ptr<SnapshotReader>> reader = SnapshotReader::open(node.storage());
   drop_and_wait(node, "tenant.db");
   create_with(node, "tenant.db", "new");
@@ -400,7 +400,6 @@ TEST(Drop, a_snapshot_arrives_although_its_header_is_longer_than_the_receivers) 
   NodeOnDisk follower(other_disk, directory.path(), leader.node.cluster().log());
   for (int i = 0; i < 20; i++) create_with(leader.node, std::string(200, 'x') + std::to_string(i), "more");
   leader.node.checkpoint();
-  const Bytes stream = stream_of(leader.node);
-  CHECK_TRUE(receive(follower.node, stream).is_ok());
+  CHECK_TRUE(receive(follower.node, snapshot_of(leader.node)).is_ok());
   STRCMP_EQUAL(inventory(leader.node).c_str(), inventory(follower.node).c_str());
 }

@@ -17,10 +17,10 @@
 #include "codec/checksum.h"
 #include "tests/vfs/bad_files.h"
 #include "tests/vfs/fixture.h"
+#include "tests/vfs/replica/sent_snapshot.h"
 #include "vfs/access/local_snapshot.h"
 #include "vfs/replica/repairer.h"
 #include "vfs/replica/responder.h"
-#include "vfs/replica/snapshot.h"
 #include "vfs/replica/state_export.h"
 #include "vfs/replica/verifier.h"
 #include "vfs/sqlite/error_codes.h"
@@ -332,7 +332,7 @@ TEST(Resync, B9_until_then_the_others_continue_and_this_one_says_why_it_does_not
   Sql second(*node, "second.db");
   STRCMP_EQUAL("goes on", second.value("SELECT x FROM t").c_str());
   CHECK(comes_true([this] { return node->storage().repairer().cannot_fetch(node->database()); }));
-  CHECK_TRUE((*SnapshotReader::open(node->storage()))->is_partial());
+  LONGS_EQUAL(1, decode_snapshot_header(snapshot_of(*node).stream)->missing.size());
   // Older log entries are still needed until the copy is replaced.
   CHECK(node->storage().applier().durable_point().index < node->database().skipped_entry());
   node->cluster().set_other(&leader->storage());
@@ -444,12 +444,7 @@ TEST(Resync, an_arrived_snapshot_ends_it_as_well) {
   leader->checkpoint();
   catch_up();
   CHECK(comes_true([this] { return !node->database().availability().is_ok(); }));
-  Result<std::unique_ptr<SnapshotReader>> reader = SnapshotReader::open(leader->storage());
-  CHECK(reader.is_ok());
-  Result<std::unique_ptr<SnapshotWriter>> arriving = SnapshotWriter::open(node->storage());
-  if (!arriving) FAIL(arriving.status().message().c_str());
-  CHECK((*arriving)->write(0, *(*reader)->read(0, (*reader)->size_bytes())).is_ok());
-  CHECK((*arriving)->install().is_ok());
+  CHECK(receive(*node, snapshot_of(*leader)).is_ok());
   CHECK(comes_true([this] { return is_served(); }));
   check_whole();
   node->cluster().set_other(nullptr);

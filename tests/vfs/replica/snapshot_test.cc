@@ -1,4 +1,4 @@
-// One node sends its state as a stream of bytes, and another one installs it.
+// One node sends its state, and another one installs it. The plain streams are those of the archive and of older versions.
 
 #include "vfs/replica/snapshot.h"
 
@@ -7,9 +7,8 @@
 #include <filesystem>
 #include <fstream>
 
-#include "codec/checksum.h"
 #include "tests/vfs/fixture.h"
-#include "tests/vfs/forwarding_files.h"
+#include "tests/vfs/replica/sent_snapshot.h"
 
 using namespace dqlite;
 using namespace dqlite::vfs;
@@ -27,31 +26,6 @@ uint64_t inode_of(const std::string& path) {
   CHECK_EQUAL(0, ::stat(path.c_str(), &info));
   return info.st_ino;
 }
-
-// Counts how often the pages of an arriving snapshot are read.
-class PagesReads final : public ForwardingFiles {
- public:
-  Result<std::shared_ptr<DataFile>> open(const std::string& path, bool create) override {
-    Result<std::shared_ptr<DataFile>> opened = ForwardingFiles::open(path, create);
-    if (!opened || !path.ends_with("incoming.pages")) return opened;
-    return std::shared_ptr<DataFile>(std::make_shared<File>(std::move(*opened), count));
-  }
-
-  int count = 0;
-
- private:
-  class File final : public ForwardingFile {
-   public:
-    File(std::shared_ptr<DataFile> below, int& count) : ForwardingFile(std::move(below)), count_(count) {}
-    Result<size_t> read(uint64_t offset, std::span<uint8_t> out) override {
-      count_++;
-      return ForwardingFile::read(offset, out);
-    }
-
-   private:
-    int& count_;
-  };
-};
 
 }  // namespace
 
@@ -75,19 +49,6 @@ TEST_GROUP(Snapshot) {
     return all;
   }
 
-  Bytes snapshot_of(TestNode & node, size_t chunk = 10000) {
-    Result<std::unique_ptr<SnapshotReader>> reader = SnapshotReader::open(node.storage());
-    if (!reader) FAIL(reader.status().message().c_str());
-    return read_all(**reader, chunk);
-  }
-
-  Status arrive(TestNode & node, const Bytes& stream) {
-    Result<std::unique_ptr<SnapshotWriter>> writer = SnapshotWriter::open(node.storage());
-    if (!writer) FAIL(writer.status().message().c_str());
-    if (Status status = (*writer)->write(0, stream); !status) return status;
-    return (*writer)->install();
-  }
-
   void fill(Sql & sql, int rows) {
     for (int i = 0; i < rows; i++) sql.run("INSERT INTO t(x) VALUES(randomblob(2000))");
   }
@@ -106,7 +67,7 @@ TEST(Snapshot, a_copy_has_the_same_rows_and_the_same_bytes) {
   make_table(sender, sql, 40);
   TestNode receiver(receiver_directory.path());
   Sql reader(receiver);
-  CHECK(arrive(receiver, snapshot_of(sender)).is_ok());
+  CHECK(receive(receiver, snapshot_of(sender)).is_ok());
   STRCMP_EQUAL(sql.rows("SELECT id, hex(x) FROM t").c_str(), reader.rows("SELECT id, hex(x) FROM t").c_str());
   STRCMP_EQUAL("ok", reader.value("PRAGMA integrity_check").c_str());
   CHECK(content_of(sender_directory.path() + "/app.db") == content_of(receiver_directory.path() + "/app.db"));
@@ -124,7 +85,7 @@ TEST(Snapshot, an_empty_database_takes_the_arrived_file_for_its_own) {
   const auto only_the_owner = std::filesystem::perms::owner_read | std::filesystem::perms::owner_write;
   std::filesystem::permissions(path, only_the_owner);
   const uint64_t inode = inode_of(path);
-  CHECK(arrive(receiver, snapshot_of(sender, 4096)).is_ok());
+  CHECK(finish_plain_stream(receiver, plain_stream_of(sender)).is_ok());
   CHECK(inode_of(path) != inode);
   CHECK(std::filesystem::status(path).permissions() == only_the_owner);
   CHECK(!std::filesystem::exists(receiver_directory.path() + "/dqlite-node/incoming.pages"));
@@ -134,27 +95,9 @@ TEST(Snapshot, an_empty_database_takes_the_arrived_file_for_its_own) {
   LONGS_EQUAL(SQLITE_BUSY, stock.attempt("DELETE FROM t"));
   sql.run("DELETE FROM t WHERE id > 30");
   checkpoint(sender);
-  CHECK(arrive(receiver, snapshot_of(sender)).is_ok());
+  CHECK(finish_plain_stream(receiver, plain_stream_of(sender)).is_ok());
   STRCMP_EQUAL("30", reader.value("SELECT count(*) FROM t").c_str());
   STRCMP_EQUAL("30", stock.value("SELECT count(*) FROM t").c_str());
-}
-
-TEST(Snapshot, pages_that_come_in_pieces_are_not_read_again) {
-  TestNode sender(sender_directory.path());
-  Sql sql(sender);
-  make_table(sender, sql, 40);
-  const Bytes stream = snapshot_of(sender);
-  PagesReads reads;
-  TestNode receiver(receiver_directory.path(), {}, {}, reads);
-  Result<std::unique_ptr<SnapshotWriter>> writer = SnapshotWriter::open(receiver.storage());
-  constexpr size_t kPiece = 10000;
-  for (size_t at = 0; at < stream.size(); at += kPiece) {
-    CHECK((*writer)->write(at, ByteView(stream).subspan(at, std::min(kPiece, stream.size() - at))).is_ok());
-  }
-  CHECK((*writer)->install().is_ok());
-  LONGS_EQUAL(0, reads.count);
-  Sql reader(receiver);
-  STRCMP_EQUAL("40", reader.value("SELECT count(*) FROM t").c_str());
 }
 
 TEST(Snapshot, who_has_the_empty_file_open_sees_the_rows_that_arrive) {
@@ -165,7 +108,7 @@ TEST(Snapshot, who_has_the_empty_file_open_sees_the_rows_that_arrive) {
   Sql reader(receiver);
   Sql stock(stock_uri(receiver));
   STRCMP_EQUAL("0", stock.value("SELECT count(*) FROM sqlite_schema").c_str());
-  CHECK(arrive(receiver, snapshot_of(sender)).is_ok());
+  CHECK(finish_plain_stream(receiver, plain_stream_of(sender)).is_ok());
   STRCMP_EQUAL("10", stock.value("SELECT count(*) FROM t").c_str());
   STRCMP_EQUAL("10", reader.value("SELECT count(*) FROM t").c_str());
 }
@@ -180,9 +123,9 @@ TEST(Snapshot, A5_each_database_has_its_own_index_and_skips_what_its_copy_holds)
   checkpoint(sender);
   fill(second, 5);
   fill(first, 5);
-  Bytes stream = snapshot_of(sender);
+  Bytes stream = plain_stream_of(sender);
   TestNode receiver(receiver_directory.path());
-  CHECK(arrive(receiver, stream).is_ok());
+  CHECK(finish_plain_stream(receiver, stream).is_ok());
   // The whole log arrives again. Entries that the copies have already must not be applied twice.
   std::vector<LogEntry> log = sender.cluster().log();
   for (size_t i = 0; i < log.size(); i++) {
@@ -214,25 +157,19 @@ TEST(Snapshot, B2_checkpoints_continue_while_a_copy_is_read_and_the_copy_stays_w
   sql.run("DELETE FROM t WHERE id < 30; VACUUM");
   checkpoint(sender);
   TestNode receiver(receiver_directory.path());
-  CHECK(arrive(receiver, read_all(**reader, 4096)).is_ok());
+  CHECK(finish_plain_stream(receiver, read_all(**reader, 4096)).is_ok());
   Sql copy(receiver);
   STRCMP_EQUAL(before.c_str(), copy.rows("SELECT id, hex(x) FROM t").c_str());
 }
 
-TEST(Snapshot, B10_an_installation_that_a_crash_cut_off_is_finished_at_the_next_start) {
+TEST(Snapshot, B10_a_plain_stream_that_an_older_version_began_to_install_is_finished_at_the_next_start) {
   TestNode sender(sender_directory.path());
   Sql sql(sender);
   make_table(sender, sql, 10);
-  Bytes stream = snapshot_of(sender);
+  Bytes stream = plain_stream_of(sender);
   std::string node_directory = receiver_directory.path() + "/dqlite-node";
   std::filesystem::create_directories(node_directory);
-  const auto put = [&](const std::string& name, ByteView bytes) {
-    std::ofstream(node_directory + name, std::ios::binary)
-        .write(reinterpret_cast<const char*>(bytes.data()), static_cast<std::streamsize>(bytes.size()));
-  };
-  const size_t header_size = snapshot_header_size(stream);
-  put("/incoming", ByteView(stream).first(header_size));
-  put("/incoming.pages", ByteView(stream).subspan(header_size));
+  CHECK(leave_plain_stream(posix_files(), node_directory, stream).is_ok());
   TestNode receiver(receiver_directory.path());
   Sql copy(receiver);
   STRCMP_EQUAL("10", copy.value("SELECT count(*) FROM t").c_str());
@@ -252,7 +189,7 @@ TEST(Snapshot, A5_a_state_that_is_only_in_memory_is_moved_to_the_file_by_the_cop
     CHECK(receiver.storage().applier().apply(i + 1, log[i].term, *log[i].payload, std::nullopt).is_ok());
   }
   checkpoint(sender);
-  CHECK(arrive(receiver, snapshot_of(sender)).is_ok());
+  CHECK(receive(receiver, snapshot_of(sender)).is_ok());
   DatabaseView view = receiver.database().committed();
   CHECK_EQUAL(sender.database().committed().mark.index, view.file->record().index);
   CHECK_EQUAL(view.mark.index, view.file->record().index);
@@ -291,22 +228,22 @@ TEST(Snapshot, B10_an_installation_that_finds_the_file_busy_leaves_no_trace) {
   TestNode sender(sender_directory.path());
   Sql sql(sender);
   make_table(sender, sql, 5);
-  Bytes old_state = snapshot_of(sender);
+  const SentSnapshot old_state = snapshot_of(sender);
   fill(sql, 5);
   checkpoint(sender);
   TestNode receiver(receiver_directory.path());
-  CHECK(arrive(receiver, old_state).is_ok());
+  CHECK(receive(receiver, old_state).is_ok());
   Sql stock("file:" + receiver_directory.path() + "/app.db?vfs=unix-excl&mode=ro");
   sqlite3_stmt* reading = nullptr;
   sqlite3_prepare_v2(stock.handle(), "SELECT x FROM t", -1, &reading, nullptr);
   CHECK_EQUAL(SQLITE_ROW, sqlite3_step(reading));
-  Status status = arrive(receiver, snapshot_of(sender));
+  Status status = receive(receiver, snapshot_of(sender));
   CHECK(status.code() == Code::kBusy);
   CHECK(!std::filesystem::exists(receiver_directory.path() + "/dqlite-node/incoming"));
   sqlite3_finalize(reading);
   Sql reader(receiver);
   STRCMP_EQUAL("5", reader.value("SELECT count(*) FROM t").c_str());
-  CHECK(arrive(receiver, snapshot_of(sender)).is_ok());
+  CHECK(receive(receiver, snapshot_of(sender)).is_ok());
   STRCMP_EQUAL("10", reader.value("SELECT count(*) FROM t").c_str());
 }
 
@@ -317,19 +254,19 @@ TEST(Snapshot, B10_an_installation_cut_off_between_two_databases_is_for_the_next
   first.run("CREATE TABLE t(id INTEGER PRIMARY KEY, x)");
   second.run("CREATE TABLE t(id INTEGER PRIMARY KEY, x)");
   checkpoint(sender);
-  Bytes old_state = snapshot_of(sender);
+  const SentSnapshot old_state = snapshot_of(sender);
   fill(first, 5);
   fill(second, 5);
   checkpoint(sender);
-  Bytes stream = snapshot_of(sender);
+  const SentSnapshot stream = snapshot_of(sender);
   {
     TestNode receiver(receiver_directory.path());
-    CHECK(arrive(receiver, old_state).is_ok());
+    CHECK(receive(receiver, old_state).is_ok());
     Sql stock("file:" + receiver_directory.path() + "/second.db?vfs=unix-excl&mode=ro");
     sqlite3_stmt* reading = nullptr;
     sqlite3_prepare_v2(stock.handle(), "SELECT * FROM sqlite_schema", -1, &reading, nullptr);
     CHECK_EQUAL(SQLITE_ROW, sqlite3_step(reading));
-    Status status = arrive(receiver, stream);
+    Status status = receive(receiver, stream);
     CHECK(status.code() == Code::kPoisoned);
     STRCMP_CONTAINS("when the process restarts", status.message().c_str());
     CHECK(std::filesystem::exists(receiver_directory.path() + "/dqlite-node/incoming"));
@@ -352,7 +289,7 @@ TEST(Snapshot, B8_an_adopted_file_arrives_though_no_entry_ever_changed_it) {
   CHECK(sender.storage().database_set().adopt("app.db").is_ok());
   sender.storage().applier().applied(1, 1);
   TestNode receiver(receiver_directory.path());
-  Status arrived = arrive(receiver, snapshot_of(sender));
+  Status arrived = receive(receiver, snapshot_of(sender));
   if (!arrived) FAIL(arrived.message().c_str());
   Sql copy(receiver);
   STRCMP_EQUAL("from before", copy.value("SELECT x FROM t").c_str());
@@ -364,7 +301,7 @@ TEST(Snapshot, an_empty_database_arrives_too) {
   CHECK(sender.storage().database_set().open_database("app.db", true).is_ok());
   CHECK(sender.database().create(3, 4096, 3, 1).is_ok());
   TestNode receiver(receiver_directory.path());
-  Status arrived = arrive(receiver, snapshot_of(sender));
+  Status arrived = receive(receiver, snapshot_of(sender));
   if (!arrived) FAIL(arrived.message().c_str());
   UNSIGNED_LONGS_EQUAL(3, receiver.database().id());
   UNSIGNED_LONGS_EQUAL(3, receiver.database().committed().mark.index);
@@ -374,77 +311,61 @@ TEST(Snapshot, a_stream_with_a_flipped_bit_is_refused_and_changes_nothing) {
   TestNode sender(sender_directory.path());
   Sql sql(sender);
   make_table(sender, sql, 5);
-  Bytes stream = snapshot_of(sender);
+  SentSnapshot snapshot = snapshot_of(sender);
+  const size_t size = snapshot.stream.size();
   TestNode receiver(receiver_directory.path());
-  for (size_t position :
-       {size_t{0}, size_t{7}, size_t{20}, size_t{60}, stream.size() / 2, stream.size() - 1}) {
-    Bytes flipped = stream;
-    flipped[position] ^= 0x10;
-    CHECK(!arrive(receiver, flipped).is_ok());
+  for (size_t position : {size_t{0}, size_t{7}, size_t{20}, size_t{60}, size / 2, size - 1}) {
+    snapshot.stream[position] ^= 0x10;
+    CHECK(!receive(receiver, snapshot).is_ok());
+    snapshot.stream[position] ^= 0x10;
   }
-  Bytes cut(stream.begin(), stream.end() - 1);
-  CHECK(!arrive(receiver, cut).is_ok());
+  snapshot.stream.pop_back();
+  CHECK(!receive(receiver, snapshot).is_ok());
   CHECK(receiver.databases().all().empty());
-  CHECK(!std::filesystem::exists(receiver_directory.path() + "/dqlite-node/incoming.part"));
 }
 
-TEST(Snapshot, S3_what_came_of_a_stream_that_was_cut_off_is_held_by_the_next) {
+TEST(Snapshot, a_plain_stream_is_refused_and_the_next_snapshot_arrives) {
   TestNode sender(sender_directory.path());
   Sql sql(sender);
-  make_table(sender, sql, 40);
-  const Bytes stream = snapshot_of(sender);
+  make_table(sender, sql, 5);
+  const Bytes stream = plain_stream_of(sender);
   TestNode receiver(receiver_directory.path());
-  constexpr size_t kPiece = 10000;
   {
-    Result<std::unique_ptr<SnapshotWriter>> cut_off = SnapshotWriter::open(receiver.storage());
-    CHECK(cut_off.is_ok());
-    LONGS_EQUAL(0, (*cut_off)->held(kPiece)->size());  // an empty node has no piece of the stream yet
-    CHECK((*cut_off)->write(0, ByteView(stream).first(3 * kPiece)).is_ok());
-    (*cut_off)->keep();
+    const std::unique_ptr<SnapshotWriter> writer = std::move(*SnapshotWriter::open(receiver.storage()));
+    CHECK(!writer->write(0, stream).is_ok());
+    CHECK(writer->write(0, ByteView(stream).first(snapshot_header_size(stream))).is_ok());
+    CHECK(!writer->begin_fetch(2).is_ok());
   }
-  Result<std::unique_ptr<SnapshotWriter>> next = SnapshotWriter::open(receiver.storage());
-  CHECK(next.is_ok());
-  const std::vector<uint64_t> held = *(*next)->held(kPiece);
-  LONGS_EQUAL(3, held.size());
-  for (size_t i = 0; i < held.size(); i++) {
-    CHECK(held[i] == codec::checksum(ByteView(stream).subspan(i * kPiece, kPiece)));
-  }
-  CHECK((*next)->write(3 * kPiece, ByteView(stream).subspan(3 * kPiece)).is_ok());
-  CHECK((*next)->install().is_ok());
-  Sql reader(receiver);
-  STRCMP_EQUAL("40", reader.value("SELECT count(*) FROM t").c_str());
+
+  CHECK(receive(receiver, snapshot_of(sender)).is_ok());
+  STRCMP_EQUAL("5", Sql(receiver).value("SELECT count(*) FROM t").c_str());
 }
 
-TEST(Snapshot, a_stream_that_nobody_continues_with_can_be_discarded) {
+TEST(Snapshot, an_incomplete_stream_is_removed_on_request_and_at_a_start) {
   TestNode receiver(receiver_directory.path());
-  const std::string part = receiver_directory.path() + "/dqlite-node/incoming.part";
-  {
-    Result<std::unique_ptr<SnapshotWriter>> cut_off = SnapshotWriter::open(receiver.storage());
-    CHECK((*cut_off)->write(0, Bytes(100, 1)).is_ok());
-    (*cut_off)->keep();
+  const std::string stem = receiver_directory.path() + "/dqlite-node/incoming";
+  for (const auto clean_up : {discard_kept_stream, finish_installation}) {
+    for (const char* suffix : {".part", ".pages"}) std::ofstream(stem + suffix) << "cut off";
+    CHECK(clean_up(receiver.storage()).is_ok());
+    CHECK(!std::filesystem::exists(stem + ".part") && !std::filesystem::exists(stem + ".pages"));
   }
-  CHECK(std::filesystem::exists(part));
-  CHECK(finish_installation(receiver.storage()).is_ok());  // the node does this when it starts
-  CHECK(std::filesystem::exists(part));
-  CHECK(discard_kept_stream(receiver.storage()).is_ok());
-  CHECK(!std::filesystem::exists(part));
 }
 
 TEST(Snapshot, a_reader_of_the_replaced_copy_gets_an_error_and_then_the_new_rows) {
   TestNode sender(sender_directory.path());
   Sql sql(sender);
   make_table(sender, sql, 10);
-  Bytes early = snapshot_of(sender);
+  const SentSnapshot early = snapshot_of(sender);
   fill(sql, 200);
   checkpoint(sender);
-  Bytes late = snapshot_of(sender);
+  const SentSnapshot late = snapshot_of(sender);
   TestNode receiver(receiver_directory.path());
-  CHECK(arrive(receiver, early).is_ok());
+  CHECK(receive(receiver, early).is_ok());
   Sql reader(receiver);
   reader.run("BEGIN");
   STRCMP_EQUAL("10", reader.value("SELECT count(*) FROM t").c_str());
   reader.run("PRAGMA cache_size=1; PRAGMA shrink_memory");
-  CHECK(arrive(receiver, late).is_ok());
+  CHECK(receive(receiver, late).is_ok());
   LONGS_EQUAL(SQLITE_IOERR, reader.attempt("SELECT sum(length(x)) FROM t") & 0xff);
   reader.attempt("ROLLBACK");
   STRCMP_EQUAL("210", reader.value("SELECT count(*) FROM t").c_str());
@@ -463,10 +384,10 @@ TEST(Snapshot, A5_no_export_begins_while_a_database_is_ahead_of_the_applied_entr
             .status()
             .is_ok());
   TestNode receiver(receiver_directory.path());
-  CHECK(arrive(receiver, snapshot_of(sender)).is_ok());
+  CHECK(finish_plain_stream(receiver, plain_stream_of(sender)).is_ok());
   CHECK(receiver.storage().exports().begin(Clock::now(), {}).status().code() == Code::kTimeout);
   checkpoint(sender);
-  CHECK(arrive(receiver, snapshot_of(sender)).is_ok());
+  CHECK(finish_plain_stream(receiver, plain_stream_of(sender)).is_ok());
   CHECK(receiver.storage().exports().begin(Clock::now(), {}).status().is_ok());
 }
 

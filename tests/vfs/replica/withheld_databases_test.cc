@@ -104,7 +104,7 @@ TEST(Withheld, C5_open_connections_wait_for_the_entries_after_a_snapshot_of_uneq
   follower.fall_behind();
   raise_both();
   DatabaseSet::flush(host.node().database("second.db"));
-  CHECK(receive(follower.node(), stream_of(host.node())).is_ok());
+  CHECK(finish_plain_stream(follower.node(), plain_stream_of(host.node())).is_ok());
 
   LONGS_EQUAL(1, Session(follower).number(kCounter));
   LONGS_EQUAL(codec::kSnapshotLost, in_host.attempt(kOther));

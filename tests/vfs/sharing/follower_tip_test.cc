@@ -3,8 +3,8 @@
 #include <cstdlib>
 
 #include "tests/vfs/failing_new.h"
+#include "tests/vfs/replica/sent_snapshot.h"
 #include "tests/vfs/sharing/rounds.h"
-#include "vfs/replica/snapshot.h"
 
 using namespace dqlite;
 using namespace dqlite::vfs;
@@ -95,10 +95,7 @@ void check_adoption(const std::vector<std::string>& texts, long counter) {
 void install_snapshot() {
   host.checkpoint();
   follower.replicator().wait_idle();
-  const std::unique_ptr<SnapshotReader> from = std::move(*SnapshotReader::open(host.node().storage()));
-  const std::unique_ptr<SnapshotWriter> to = std::move(*SnapshotWriter::open(follower.node().storage()));
-  STRCMP_EQUAL("", to->write(0, *from->read(0, from->size_bytes())).message().c_str());
-  STRCMP_EQUAL("", to->install().message().c_str());
+  STRCMP_EQUAL("", receive(follower.node(), snapshot_of(host.node())).message().c_str());
 }
 
 long counter_in_file() {

@@ -2,8 +2,8 @@
 
 #include <unistd.h>
 
+#include "tests/vfs/replica/sent_snapshot.h"
 #include "tests/vfs/sharing/machines.h"
-#include "vfs/replica/snapshot.h"
 #include "vfs/sharing/mapping.h"
 #include "vfs/sharing/publisher.h"
 
@@ -286,10 +286,7 @@ TEST(GuestRead, G39_a_quarantined_copy_is_refused_and_the_one_that_replaces_it_i
 
   own.run(kRaiseAll);
   host.checkpoint();
-  const auto sent = SnapshotReader::open(host.node().storage());
-  const auto received = SnapshotWriter::open(follower.node().storage());
-  CHECK_TRUE((*received)->write(0, *(*sent)->read(0, (*sent)->size_bytes())).is_ok());
-  CHECK_TRUE((*received)->install().is_ok());
+  CHECK_TRUE(receive(follower.node(), snapshot_of(host.node())).is_ok());
   LONGS_EQUAL(40, reader.number(kSumOfAll));
   LONGS_EQUAL(codec::kSnapshotLost, old.attempt(kSumOfAll));
 }
