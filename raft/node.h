@@ -123,9 +123,8 @@ struct MemberStatus {
   int64_t last_contact_ms = -1;                 // -1: never or unknown here
   std::optional<std::string> failure_domain{};  // unset: this node has not heard
   uint64_t weight = 0;
-  std::string problem;                  // why one of the two refuses to talk to the other, or empty
-  std::string key{};                    // fingerprint of the key that it showed last; empty for plain text
-  std::optional<bool> grants_leases{};  // true if its version grants leases; unset: this node has not heard
+  std::string problem;  // why one of the two refuses to talk to the other, or empty
+  std::string key{};    // fingerprint of the key that it showed last; empty for plain text
   std::string url{};
   bool is_refused = false;  // `problem` is about the link to it
   // Time for which it has not answered this node: its entries if this node leads, else its pings.
@@ -133,7 +132,7 @@ struct MemberStatus {
   // Bytes of the committed log that it lacks. A leader knows that of all members, a follower of itself.
   std::optional<uint64_t> lag_bytes{};
   std::string version{};  // of the library that its newest start runs; empty: unknown here
-  // A leader knows these two of the followers that have answered it lately. Older versions do not answer.
+  // A leader knows these two of the followers that have answered it lately.
   std::optional<Clock::duration> round_trip{};
   bool is_ready_to_lead = false;  // it votes, has applied the log, and has no trouble
   ReplicaSettings replica{};      // of its newest start, as far as they are known here
@@ -141,7 +140,7 @@ struct MemberStatus {
   std::string endpoint{};         // like NodeStatus::leader_endpoint; empty if this node has no link to it
   bool has_leader = false;        // true if it has told this node last that it leads or hears a leader
   bool misses_large_packets = false;  // true if only small packets of this node reach it
-  std::optional<bool> has_archive{};  // unset if this node has not heard, or the member is older
+  std::optional<bool> has_archive{};  // unset if this node has not heard
   net::CopyProgress copy{};
   // True if it has told the leader lately that a commit could not rely on it, as with a full disk.
   bool has_trouble = false;

@@ -30,15 +30,6 @@ Result<LeaseSocket> connect_for_leases(const std::string& address,
   }
 }
 
-Status check_grants_leases(const raft::NodeStatus& status) {
-  for (const raft::MemberStatus& member : status.members) {
-    if (!member.is_leader || member.grants_leases.value_or(true)) continue;
-    return {Code::kNotLeader, "this node is not the leader; write on the leader, " + status.leader_address +
-                                  " (its version does not accept writes from other nodes)"};
-  }
-  return Status::ok();
-}
-
 }  // namespace
 
 bool is_lease_client(ByteView first_bytes) {
@@ -58,11 +49,6 @@ void tune_for_leases(int socket) {
 
 LeaderDialer::LeaderDialer(raft::Node& node, raft::tls::Security security)
     : node_(node), security_(std::move(security)) {}
-
-// A refusal is confirmed by the loop, because the leader may just have been upgraded.
-Status LeaderDialer::obstacle() {
-  return check_grants_leases(node_.recent_status()) ? Status::ok() : check_grants_leases(node_.status());
-}
 
 Result<std::unique_ptr<vfs::Link>> LeaderDialer::dial(Deadline deadline) {
   const uint64_t term = peer();

@@ -1,8 +1,8 @@
 // Connects a follower to the leader, from which it leases the write lock.
 //
 // The caller may be inside a lock call of SQLite, and a name server or a lost packet may take seconds. So a
-// thread, `dqlite-dial`, connects, and the next call finds what it got. The caller also holds the write lock, so only a
-// refusal waits for the Raft loop. Any thread.
+// thread, `dqlite-dial`, connects, and the next call finds what it got. The caller also holds the write lock, so it never
+// waits for the Raft loop. Any thread.
 #pragma once
 
 #include <future>
@@ -30,7 +30,6 @@ class LeaderDialer final : public vfs::Dialer {
   LeaderDialer(raft::Node& node, raft::tls::Security security);
 
   uint64_t peer() override { return node_.leader_term(); }
-  Status obstacle() override;
   Result<std::unique_ptr<vfs::Link>> dial(Deadline deadline) override;
   std::string silence() override;
 

@@ -3,7 +3,7 @@
 // The node keeps its instance, Raft log, term and vote, so it cannot vote twice in a term, and it catches up like any
 // member that was away. One write of the identity switches the id. After a crash before that write, the node asks again and
 // gets the same id. Only the leader knows why a member was removed (raft/membership/replicas.h). A refused request is
-// repeated, because the cause may pass, such as a leader of an older version.
+// repeated, because the cause may pass.
 //
 // Loop thread; the write goes to the reader.
 #pragma once

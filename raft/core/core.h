@@ -319,7 +319,7 @@ class Core {
   // Tells that a connection with `peer` was made, before any message that arrives over it. `is_new_process`:
   // the peer was restarted since the last one. A member that was just started neither votes nor campaigns until
   // all others have told it what it may have forgotten, but waits for one election time-out at most.
-  void hello_received(NodeId peer, const std::optional<PeerRecord>& peer_record, bool is_new_process);
+  void hello_received(NodeId peer, const PeerRecord& peer_record, bool is_new_process);
   // Tells that the driver found this member's directory to be older than what the member had confirmed.
   void found_restored(const std::string& reason);
   // Tells that the disk records this member's vote as suspended below this term.

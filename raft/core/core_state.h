@@ -87,7 +87,7 @@ struct Core::State {
   [[nodiscard]] HeardCommit newest_committed() const;
   void tell_promises();
   void handle_promises(const Message& message, const PromiseReport& report);
-  void hello_received(NodeId peer, const std::optional<PeerRecord>& peer_record, bool is_new_process);
+  void hello_received(NodeId peer, const PeerRecord& peer_record, bool is_new_process);
   [[nodiscard]] bool is_void(const HeardCommit& commit_heard) const;
   void hear_committed(const HeardCommit& told);
   [[nodiscard]] bool contradicts(const PeerRecord& told) const;
@@ -222,9 +222,8 @@ struct Core::State {
   uint64_t election_timeout = 0;
   std::map<NodeId, bool> votes;
   std::set<NodeId> consents;
-  bool is_resuming = false;             // this member may have led its term before it was restarted
-  uint64_t resumed_at = 0;              // the tick at which it last asked for pre-votes because of that
-  std::set<NodeId> takes_nothing_back;  // members of versions that do not know ReturnedEntries
+  bool is_resuming = false;  // this member may have led its term before it was restarted
+  uint64_t resumed_at = 0;   // the tick at which it last asked for pre-votes because of that
 
   // Peer records.
   std::map<NodeId, Promise> promises;       // promises of other members, as heard since this process started

@@ -99,14 +99,13 @@ struct PromiseReport {
   std::vector<std::pair<NodeId, Promise>> promises{};
 };
 
-// Entries that a restarted leader had sent and not stored, from a follower that has them (resume.cc). They go
-// only to members whose peer record asks for them.
+// Entries that a restarted leader had sent and not stored, from a follower that has them (resume.cc).
 struct ReturnedEntries {
   EntryId previous;
   std::vector<Entry> entries;  // contiguous, all of the message's term
 };
 
-// VoteConsent and PromiseReport go only to members that sent a peer record: older versions do not know them.
+// VoteConsent and PromiseReport go only to members whose peer record has arrived.
 using Body =
     std::variant<VoteRequest, VoteResponse, AppendRequest, AppendResponse, TimeoutNow, SnapshotChunk,
                  SnapshotAck, ReadRequest, ReadResponse, VoteConsent, PromiseReport, ReturnedEntries>;

@@ -64,7 +64,6 @@ PeerRecord Core::State::peer_record_for(NodeId peer) const {
           .last = {durable, log.term_at(durable).value_or(0)},
           .committed = newest_committed(),
           .promised = known == promises.end() ? Promise() : known->second,
-          .takes_entries_back = true,
           .knows_former_end = former_end.index != 0};
 }
 
@@ -93,28 +92,20 @@ void Core::State::handle_promises(const Message& message, const PromiseReport& r
   }
 }
 
-void Core::State::hello_received(NodeId peer, const std::optional<PeerRecord>& peer_record,
-                                 bool is_new_process) {
+void Core::State::hello_received(NodeId peer, const PeerRecord& peer_record, bool is_new_process) {
   if (fault) return;
   attended.insert(peer);
   // A restarted follower must acknowledge its entries once more: its disk may be another one.
   if (const auto found = peers.find(peer); is_new_process && found != peers.end()) found->second.start_over();
-  told_ends.erase(peer);  // it may run an older version than before
-  if (peer_record && peer_record->takes_entries_back) {
-    takes_nothing_back.erase(peer);
-  } else {
-    takes_nothing_back.insert(peer);
-  }
+
   knowing_former_end.erase(peer);
-  if (peer_record) {
-    if (peer_record->knows_former_end) knowing_former_end.insert(peer);
-    told_ends[peer] = peer_record->last;
-    hear_committed(peer_record->committed);
-    check_promise(peer_record->promised, peer);
-    // A restarted leader that lacks a committed entry does not even ask for votes.
-    if (is_new_process && peer == leader && peer_record->term == term)
-      return_entries(peer, peer_record->last);
-  }
+  if (peer_record.knows_former_end) knowing_former_end.insert(peer);
+  told_ends[peer] = peer_record.last;
+  hear_committed(peer_record.committed);
+  check_promise(peer_record.promised, peer);
+
+  // A restarted leader that lacks a committed entry does not even ask for votes.
+  if (is_new_process && peer == leader && peer_record.term == term) return_entries(peer, peer_record.last);
   answer_held_requests();
 }
 
@@ -220,7 +211,7 @@ bool Core::State::consents_to(EntryId candidate) const {
 PeerRecord Core::peer_record_for(NodeId peer) const {
   return state_->peer_record_for(peer);
 }
-void Core::hello_received(NodeId peer, const std::optional<PeerRecord>& peer_record, bool is_new_process) {
+void Core::hello_received(NodeId peer, const PeerRecord& peer_record, bool is_new_process) {
   state_->hello_received(peer, peer_record, is_new_process);
 }
 void Core::found_restored(const std::string& reason) {

@@ -9,7 +9,7 @@
 // promised, and nothing else can be the cause.
 //
 // Members exchange these records in the hello of each connection (raft/net/wire.h), before any other
-// message. A member that sends none runs an older version, and nothing is known then. Plain data.
+// message. Plain data.
 #pragma once
 
 #include <string>
@@ -45,10 +45,9 @@ struct HeardCommit {
 
 struct PeerRecord {
   Term term = 0;
-  EntryId last;                     // the end of its log on disk
-  HeardCommit committed;            // the newest that it knows of; its log may lack it
-  Promise promised;                 // what the receiver had promised; zeros: nothing was heard
-  bool takes_entries_back = false;  // its version knows ReturnedEntries
+  EntryId last;           // the end of its log on disk
+  HeardCommit committed;  // the newest that it knows of; its log may lack it
+  Promise promised;       // what the receiver had promised; zeros: nothing was heard
   // True if the sender's Raft log was corrupt, and the sender consents only to a candidate that has all its former entries.
   bool knows_former_end = false;
   bool operator==(const PeerRecord&) const = default;

@@ -20,7 +20,7 @@ void Core::State::maybe_resume() {
 }
 
 void Core::State::return_entries(NodeId to, EntryId its_last) {
-  if (!options.resumes_leadership || takes_nothing_back.contains(to) || !log.holds(its_last)) return;
+  if (!options.resumes_leadership || !log.holds(its_last)) return;
   std::vector<Entry> entries = log.slice(its_last.index + 1, log.last_index(), options.max_inflight_bytes);
   if (entries.empty() || entries.front().term != term) return;
   answer(to, term, 0, ReturnedEntries{its_last, std::move(entries)});

@@ -17,7 +17,7 @@ using Index = uint64_t;  // position in the log, from 1; 0: before the first ent
 // so that an id is never used twice in one cluster. 0: no member yet.
 using NodeId = uint64_t;
 
-// Feature levels (raft/core/configuration.h). A version that announces no level supports only the first.
+// Feature levels (raft/core/configuration.h).
 constexpr uint32_t kFirstFeatureLevel = 1;
 constexpr uint32_t kFeatureLevelEndedStreams = 2;    // an entry may end a stream: a database is dropped
 constexpr uint32_t kFeatureLevelSubdirectories = 3;  // the name of a database may have a slash
@@ -140,7 +140,7 @@ enum class MemberAction : uint8_t {
   kRemove = 2,
   kSetRole = 3,
   kRaiseFeatureLevel = 4,  // concerns no single member
-  kYieldVote = 5,  // the member is about to exit; only for a leader with PeerFeatures::takes_yielded_votes
+  kYieldVote = 5,          // the member is about to exit
 };
 
 struct MemberChange {

@@ -9,9 +9,6 @@ namespace dqlite::raft {
 
 namespace {
 
-// Every release that sends no version in its hello has this one.
-constexpr const char* kUnannouncedVersion = "0.1.0";
-
 std::string name_of(const net::Hello& hello) {
   return "member " + std::to_string(hello.node_id) + (hello.address.empty() ? "" : " at " + hello.address);
 }
@@ -43,15 +40,10 @@ std::optional<Placement> HandshakePolicy::placement_of(NodeId id) const {
   return found == placements_.end() ? std::nullopt : std::optional<Placement>(found->second);
 }
 
-std::optional<bool> HandshakePolicy::grants_leases(NodeId id) const {
-  if (id == identity_.node_id) return true;
+std::optional<bool> HandshakePolicy::has_archive(NodeId id) const {
   const auto found = libraries_.find(id);
-  return found == libraries_.end() ? std::nullopt : std::optional<bool>(found->second.grants_leases);
-}
-
-net::PeerFeatures HandshakePolicy::features_of(NodeId id) const {
-  const auto found = libraries_.find(id);
-  return found != libraries_.end() ? found->second.features : net::PeerFeatures();
+  if (found == libraries_.end()) return std::nullopt;
+  return found->second.has_archive;
 }
 
 std::string HandshakePolicy::version_of(const Member& member) const {
@@ -83,17 +75,7 @@ net::Hello HandshakePolicy::make_hello(NodeId to) const {
   if (identity_.node_id != 0 && peer_records_.speak) {
     hello.peer_record = peer_records_.speak(to);
     hello.ended_start = ended_start(to);
-    hello.grants_leases = true;
-    hello.features = {.takes_partial_snapshots = true,
-                      .knows_replicas = true,
-                      .fetches_snapshots = true,
-                      .takes_yielded_votes = true,
-                      .readmits = true,
-                      .takes_endpoints = true,
-                      .takes_copy_reports = true,
-                      .knows_leaving = true,
-                      .takes_run_reports = true,
-                      .has_archive = has_archive_};
+    hello.has_archive = has_archive_;
     hello.release = DQLITE_VERSION;
   }
   return hello;
@@ -233,9 +215,7 @@ Status HandshakePolicy::judge_boot(const net::Hello& hello) {
                 kJoinAnew};
   }
   placements_[hello.node_id] = {hello.failure_domain, hello.weight, hello.url};
-  libraries_[hello.node_id] = {hello.boot_counter,
-                               hello.release.empty() ? kUnannouncedVersion : hello.release,
-                               hello.grants_leases, hello.features};
+  libraries_[hello.node_id] = {hello.boot_counter, hello.release, hello.has_archive};
   remember(hello.instance, {hello.boot_counter, hello.boot_nonce, hello.address});
   return judge_level(hello);
 }

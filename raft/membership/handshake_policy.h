@@ -64,11 +64,8 @@ class HandshakePolicy {
   void set_weight_of(NodeId id, uint64_t weight) { placements_[id].weight = weight; }
   // Location that a member reported since this process started, or this node's own.
   [[nodiscard]] std::optional<Placement> placement_of(NodeId id) const;
-  // True if the version that a member runs grants leases on the write lock. Unset: not heard since this
-  // process started.
-  [[nodiscard]] std::optional<bool> grants_leases(NodeId id) const;
-  // All are false for a member that was not heard since this process started.
-  [[nodiscard]] net::PeerFeatures features_of(NodeId id) const;
+  // True if a member is configured with an archive. Unset if it was not heard since this process started.
+  [[nodiscard]] std::optional<bool> has_archive(NodeId id) const;
   // Version of the library that a member runs. Empty if its newest known start has sent no hello to this
   // process.
   [[nodiscard]] std::string version_of(const Member& member) const;
@@ -136,8 +133,7 @@ class HandshakePolicy {
   struct Library {
     uint64_t boot_counter = 0;
     std::string version;
-    bool grants_leases = false;
-    net::PeerFeatures features;
+    bool has_archive = false;
   };
 
   [[nodiscard]] Status judge_cluster(const net::Hello& hello) const;

@@ -88,12 +88,10 @@ void PeerLinks::spread_boots(const std::vector<ReplicaRecord>& replicas) {
   if (!has_news && !is_due) return;
   if (has_news) link_members();
   if (is_due && ++boot_report_age_ > 2) handshake_.forget_alive();
-  const net::BootReport report = handshake_.report();
-  const net::BootReport with_replicas{report.starts, replicas};
+  const net::BootReport report{handshake_.report().starts, replicas};
   const bool to_all = has_news || core_.role() == Role::kLeader;
   for (NodeId peer : network_.peers()) {
-    if (to_all || peer == core_.leader())
-      network_.send_boot_report(peer, handshake_.features_of(peer).knows_replicas ? with_replicas : report);
+    if (to_all || peer == core_.leader()) network_.send_boot_report(peer, report);
   }
 }
 

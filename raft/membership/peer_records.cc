@@ -19,17 +19,20 @@ PeerRecords::PeerRecords(Services services, const ClusterId& cluster, Index comm
 }
 
 void PeerRecords::listen(const net::Hello& hello) {
+  if (!hello.peer_record) return;  // only a malformed hello names a member and lacks its record
+
+  const PeerRecord& record = *hello.peer_record;
   const auto [process, is_new] = processes_.try_emplace(hello.node_id, hello.boot_nonce);
   const bool is_new_process = is_new || process->second != hello.boot_nonce;
   process->second = hello.boot_nonce;
-  log_ends_[hello.node_id] = hello.peer_record ? hello.peer_record->last.index : 0;
+  log_ends_[hello.node_id] = record.last.index;
   services_.levels.hello_received(hello);
   services_.replicas.learn(
       {hello.node_id, hello.instance, hello.boot_counter, hello.feature_level, hello.replica});
-  services_.core.hello_received(hello.node_id, hello.peer_record, is_new_process);
+  services_.core.hello_received(hello.node_id, record, is_new_process);
   if (hello.ended_start && services_.handshake.is_older_than(*hello.ended_start)) succeed(*hello.ended_start);
-  if (hello.peer_record && is_new_process) check_for_lost_majority(hello.node_id, *hello.peer_record);
-  if (hello.peer_record) check_for_other_history(hello, *hello.peer_record);
+  if (is_new_process) check_for_lost_majority(hello.node_id, record);
+  check_for_other_history(hello, record);
 }
 
 // Warns of a member whose history differs from this node's. That member fails as soon as this one's leader

@@ -12,21 +12,10 @@ constexpr uint64_t kConnectMs = 2000;  // enough for a lost first packet, which 
 
 constexpr uint16_t kFoundingVersion = 2;
 
-// Returns the outcome for a replica that must not ask the node at `address`.
-JoinReply reply_for_replica(const Hello& other, const std::string& address) {
+JoinReply reply_for_replica(const std::string& address) {
   JoinReply reply;
-  reply.code = other.node_id == 0 ? JoinCode::kNew : JoinCode::kRefused;
-  reply.message = other.node_id == 0
-                      ? "no cluster at " + address + " yet; a node with role=standby waits until one exists"
-                      : "cannot join with role=standby: the member at " + address +
-                            " runs an older version, which could make this node a voter; upgrade that member";
-  return reply;
-}
-
-JoinReply reply_for_former_member(const std::string& address) {
-  JoinReply reply;
-  reply.code = JoinCode::kRefused;
-  reply.message = "cannot rejoin: the member at " + address + " runs an older version; upgrade that member";
+  reply.code = JoinCode::kNew;
+  reply.message = "no cluster at " + address + " yet; a node with role=standby waits until one exists";
   return reply;
 }
 
@@ -57,16 +46,11 @@ void JoinExchange::on_frame(Connection& connection, const Frame& frame) {
       check_peer_version("the node at " + target(), ack->hello.release, ack->hello.feature_level);
   if (!version.is_ok()) return finish(reply_for_older_version(version));
 
-  if (request_.former_id != 0 && !ack->hello.features.readmits)
-    return finish(reply_for_former_member(target()));
-  if (own_hello().replica.is_standby && !ack->hello.features.knows_replicas &&
-      ack->hello.instance != request_.instance)
-    return finish(reply_for_replica(ack->hello, target()));
+  const bool is_other_new_node = ack->hello.node_id == 0 && ack->hello.instance != request_.instance;
+  if (own_hello().replica.is_standby && is_other_new_node) return finish(reply_for_replica(target()));
 
-  JoinRequest request = request_;
-  if (ack->hello.max_version < kExistingDataVersion) request.introduction.clear();
   connection.set_max_body(kMaxFrameBody);  // for the reservations
-  connection.send(encode(request));
+  connection.send(encode(request_));
 }
 
 class Probes::Probe final : public Exchange<ProbeAnswer> {
@@ -96,10 +80,8 @@ class Probes::Probe final : public Exchange<ProbeAnswer> {
     const bool can_be_asked = ack->hello.node_id == 0 && ack->hello.max_version >= kFoundingVersion;
     if (!question_ || !can_be_asked) return finish(answer_);
 
-    FoundingRequest question = *question_;
-    if (ack->hello.max_version < kExistingDataVersion) question.known_digest = 0;
     connection.set_max_body(kMaxFrameBody);  // for the summary
-    connection.send(encode(question));
+    connection.send(encode(*question_));
   }
 
   const std::optional<FoundingRequest> question_;

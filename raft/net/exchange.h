@@ -85,8 +85,7 @@ class Exchange : private ConnectionOwner {
 };
 
 // Asks to join. A host that does not even accept the connection is given up sooner than `timeout_ms`, since its
-// name may have another address. A replica asks only a member that honors role=standby, because an older leader
-// would promote it.
+// name may have another address. A replica does not ask another new node.
 class JoinExchange final : public Exchange<JoinReply> {
  public:
   JoinExchange(Context& context, const base::Address& address, unsigned choice, const Hello& hello,

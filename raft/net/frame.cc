@@ -21,8 +21,7 @@ bool is_known(uint16_t type) {
          is_between(type, FrameType::kFoundingRequest, FrameType::kFoundingReply);
 }
 
-// The version that introduced a type. An older node refuses a frame of a version that it does not know, even
-// if it knows the type.
+// The version that introduced a type. A node refuses a frame of a version that it does not know, even if it knows the type.
 uint16_t version_of(FrameType type) {
   return type >= FrameType::kFoundingRequest ? 2 : 1;
 }

@@ -30,10 +30,10 @@
 
 namespace dqlite::raft::net {
 
+// Raising this would exclude 0.30.0, which stamps most frames with version 1.
 constexpr uint16_t kMinProtocolVersion = 1;
-constexpr uint16_t kMaxProtocolVersion = 3;  // 2: founding by a list of machines
-// The version that added the fields about existing data to the messages of founding and joining.
-constexpr uint16_t kExistingDataVersion = 3;
+// 0.30.0 tells only a node that announces 3 about existing data.
+constexpr uint16_t kMaxProtocolVersion = 3;
 constexpr size_t kFrameHeaderSize = 24;
 constexpr uint32_t kMaxFrameBody = 320u << 20;  // from a member: one entry of a bulk load, with some reserve
 constexpr uint32_t kMaxUnauthenticatedBody = 64u << 10;  // from a connection that has not said yet who it is
@@ -53,15 +53,15 @@ enum class FrameType : uint16_t {
   kMemberRequest = 11,
   kMemberReply = 12,
   kBootReport = 13,
-  kEndpointReport = 14,  // only for a receiver with PeerFeatures::takes_endpoints
-  kCopyReport = 15,      // only for a receiver with PeerFeatures::takes_copy_reports
-  kRaft = 16,            // a raft::Message
+  kEndpointReport = 14,
+  kCopyReport = 15,
+  kRaft = 16,  // a raft::Message
   kInquiry = 17,
   kInquiryReply = 18,
   // These two are sent only in a cluster that has kFeatureLevelLocks.
   kLockCall = 19,
   kLockReply = 20,
-  // Types of version 2, sent only to nodes whose hello says that they know it.
+  // Types of version 2.
   kFoundingRequest = 32,
   kFoundingReply = 33,
 };

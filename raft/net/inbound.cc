@@ -173,7 +173,7 @@ void Inbound::handle_ping(const Frame& frame) {
   const std::optional<LagReport> report = decode_lag_report(frame.body);
   if (!report) return send(encode(Pong{delegate_.has_leader()}));
   const std::optional<LagReply> reply = delegate_.handle_lag_report(hello_.node_id, *report);
-  if (reply && report->sent_us != 0) send(encode(*reply));
+  if (reply) send(encode(*reply));
 }
 
 void Inbound::handle_request(const Frame& frame) {

@@ -188,7 +188,6 @@ void PeerLink::handle_hello_answer(const Frame& frame) {
   Status checked = ack ? connection_->check_user() : ack.status();
   if (checked) checked = delegate_.check_ack(peer_, ack->hello);
   if (!checked) return lose(checked.in(address_.text()));
-  features_ = ack->hello.features;
   become_ready();
 }
 

@@ -57,7 +57,6 @@ class PeerLink final : private ConnectionOwner {
   [[nodiscard]] const base::Address& address() const { return address_; }
   [[nodiscard]] bool has_name() const;
   // Returns what the connected member supports.
-  [[nodiscard]] const PeerFeatures& features() const { return features_; }
   // True if the newest pong of the member says that it has a leader.
   [[nodiscard]] bool has_leader() const { return has_leader_; }
   [[nodiscard]] bool drops_large_packets() const {
@@ -109,7 +108,6 @@ class PeerLink final : private ConnectionOwner {
   base::Address reported_at_;   // where another member reaches it
   std::deque<base::Address> fallbacks_;  // each gets one attempt before `address_` is dialled again
   bool dials_address_ = true;            // true if the newest attempt took `address_`
-  PeerFeatures features_;
   bool has_leader_ = false;
   Status lookup_failure_;
   State state_ = State::kIdle;

@@ -13,6 +13,7 @@ namespace dqlite::raft::net {
 // The previous release. Raising it prevents a rolling upgrade from the versions below the new value.
 constexpr const char* kOldestPeerRelease = "0.30.0";
 // The highest feature level that kOldestPeerRelease supports. Raising it beyond that level keeps new nodes of that release out.
+// New nodes of 0.27 to 0.29 send the same bytes as those of 0.30.0. So they can join, and are refused only as members.
 constexpr uint32_t kOldestPeerFeatureLevel = 6;
 
 // Returns kRefused, with the remedy, if the node `name` is too old. The arguments are those of its hello. A node without a

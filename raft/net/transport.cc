@@ -233,7 +233,7 @@ bool Transport::send_boot_report(NodeId peer, const BootReport& report) {
   if (closed_ || link == links_.end() || !link->second->is_ready() || !link->second->send(encode(report)))
     return false;
 
-  if (link->second->features().takes_endpoints) report_endpoints(*link->second);
+  report_endpoints(*link->second);
   return true;
 }
 
@@ -261,7 +261,7 @@ void Transport::send_lag_report(NodeId peer, const LagReport& report) {
 
 void Transport::broadcast(const CopyReport& report) {
   for (const auto& [peer, link] : links_) {
-    if (link->is_ready() && link->features().takes_copy_reports) link->send(encode(report));
+    if (link->is_ready()) link->send(encode(report));
   }
 }
 
@@ -305,8 +305,7 @@ void Transport::reply(ConnectionId to, const JoinReply& reply) {
   if (inbound == nullptr) return;
 
   JoinReply complete = reply;
-  if (reply.code == JoinCode::kMember && inbound->hello().max_version >= kExistingDataVersion)
-    complete.reservations = delegate_.reservations();
+  if (reply.code == JoinCode::kMember) complete.reservations = delegate_.reservations();
   inbound->send(encode(complete));
 }
 

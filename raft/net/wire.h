@@ -32,30 +32,11 @@ struct MemberStart {
   static void fields(auto& m, auto& each) { each(m.counter, m.nonce); }
 };
 
-// The optional parts of the protocol that a member's version supports.
-struct PeerFeatures {
-  bool takes_partial_snapshots = false;  // see SnapshotSource::is_partial
-  bool knows_replicas = false;           // it honors Hello::replica, and reads BootReport::replicas
-  bool fetches_snapshots = false;        // see SnapshotSink::begin_fetch
-  bool takes_yielded_votes = false;      // it knows MemberAction::kYieldVote
-  bool readmits = false;                 // it reads JoinRequest::former_id
-  bool takes_endpoints = false;          // it reads EndpointReport
-  bool takes_copy_reports = false;       // it reads CopyReport
-  bool knows_leaving = false;            // it takes kYieldVote from any member (raft/node/leaving.h)
-  bool takes_run_reports = false;        // it reads codec::LockRequest::report
-  std::optional<bool> has_archive{};     // see NodeOptions; unset if its version does not tell
-};
-
 // The first message of the side that connects. A node without a cluster has `node_id` 0 and no cluster id, and may
 // only ask to join. After `fields` a member adds its peer record (raft/core/peer_record.h); `ended_start`, zeros
-// if there is none; u64 features (1: `grants_leases`, 2: `takes_entries_back` of the peer record,
-// 4: `takes_partial_snapshots`, 8: `knows_replicas`, 16: `fetches_snapshots`, 32: `takes_yielded_votes`,
-// 64: `readmits`, 128: `knows_former_end` of the peer record, 256: `takes_endpoints`, 512: `has_archive` is true,
-// 1024: it is false, 2048: `takes_copy_reports`, 4096: `knows_leaving`, 8192: `takes_run_reports`);
-// and `url` and `release`, unless both are empty and nothing follows. Every node ends with u32 `feature_level`, unless it
-// is 1 and nothing follows, and a node with role=standby or remove_after= adds `replica`. Older versions end before the
-// peer record, the features, the release or the level, and ignore the rest.
-// Without a peer record, at most 15 bytes may follow `fields`.
+// if there is none; u64 feature bits (wire.cc); `url`; and `release`. Every node ends with u32 `feature_level`, and a node with
+// role=standby or remove_after= adds `replica`.
+// Without a peer record, at most 15 bytes may follow `fields`, because 0.30.0 would take more for `ended_start`.
 struct Hello {
   uint16_t min_version = kMinProtocolVersion;
   uint16_t max_version = kMaxProtocolVersion;
@@ -71,11 +52,10 @@ struct Hello {
   std::optional<PeerRecord> peer_record{};
   // The newest start of the receiver that the sender knows, if nobody hears that process any more.
   std::optional<MemberStart> ended_start{};
-  bool grants_leases = false;  // the sender grants leases on the write lock to other members while it leads
-  std::string url{};           // as the user gave it, see NodeOptions
-  std::string release{};       // version of the sender's library, such as "0.2.0"; empty before that version
+  bool has_archive = false;  // see NodeOptions for these two
+  std::string url{};
+  std::string release{};                        // version of the sender's library, such as "0.30.0"
   uint32_t feature_level = kFirstFeatureLevel;  // the highest that the sender supports
-  PeerFeatures features{};
   ReplicaSettings replica{};
   static void fields(auto& m, auto& each) {
     each(m.min_version, m.max_version, m.cluster_id, m.node_id, m.expected_id, m.instance, m.boot_counter,
@@ -89,15 +69,14 @@ struct HelloAck {
 };
 
 // How far a member is behind, and whether it can write, as its leader tells it. It travels as the body of a
-// ping, which older versions ignore. Version 0.1 sends and reads only `bytes`, and versions up to 0.3 end
-// before `sent_us`.
+// ping.
 struct LagReport {
   static constexpr FrameType kType = FrameType::kPing;
   uint64_t bytes = 0;  // of the committed log that the member lacks
   Index commit = 0;    // the leader's commit index
   bool is_leader_unfit = false;
-  uint64_t sent_us = 0;  // by the leader's clock; 0: the leader expects no LagReply
-  // The followers with LagReply::has_trouble; left out if it is empty, as before version 0.28.
+  uint64_t sent_us = 0;  // by the leader's clock
+  // The followers with LagReply::has_trouble; left out if it is empty.
   std::vector<NodeId> troubled{};
   static void fields(auto& m, auto& each) {
     each(m.bytes, m.commit, m.is_leader_unfit, m.sent_us);
@@ -119,7 +98,7 @@ struct LagReply {
   }
 };
 
-// The answer to a plain ping. Versions up to 0.18 send no body, and ignore this one because it is shorter than a LagReply.
+// The answer to a plain ping. Its length tells it from a LagReply.
 struct Pong {
   static constexpr FrameType kType = FrameType::kPong;
   static constexpr const char* kName = "pong";
@@ -150,9 +129,9 @@ struct JoinRequest {
   uint32_t feature_level = kFirstFeatureLevel;
   uint64_t boot_counter = 0;
   ReplicaSettings replica{};
-  // See LocalData::introduction. Only for a receiver with kExistingDataVersion.
+  // See LocalData::introduction.
   Bytes introduction{};
-  // The id of a removed member that asks to rejoin, without an introduction. Only for a receiver with PeerFeatures::readmits.
+  // The id of a removed member that asks to rejoin, without an introduction.
   NodeId former_id = 0;
   void complete_from(const Hello& hello) {
     feature_level = hello.feature_level;
@@ -191,7 +170,7 @@ struct JoinReply {
   NodeId leader = 0;
   Index commit = 0;  // the leader's commit index; the joiner has joined when it has applied this
   std::string message;
-  // See LocalData::reservations. Only for a receiver with kExistingDataVersion.
+  // See LocalData::reservations.
   SharedBytes reservations{};
   static void fields(auto& m, auto& each) {
     each(m.code, m.redirect, m.node_id, m.cluster_id, m.leader, m.commit, m.message);
@@ -278,7 +257,7 @@ struct BootReport {
     }
   };
   std::vector<Start> starts;
-  std::vector<ReplicaRecord> replicas{};  // only for a receiver with PeerFeatures::knows_replicas
+  std::vector<ReplicaRecord> replicas{};
   static void fields(auto& m, auto& each) {
     each(m.starts);
     each.appended(m.replicas, {});
@@ -384,8 +363,7 @@ struct FoundingRequest {
   uint64_t instance = 0;
   std::string address;  // the sender's
   std::string list;     // the sender's machines, as base::list_text writes them
-  // Digest of the receiver's summary as the sender knows it (raft/bootstrap/data_summary.h). 0 unless both have
-  // kExistingDataVersion.
+  // Digest of the receiver's summary as the sender knows it (raft/bootstrap/data_summary.h).
   uint64_t known_digest = 0;
   static void fields(auto& m, auto& each) {
     each(m.wish, m.instance, m.address, m.list);

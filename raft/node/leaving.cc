@@ -63,11 +63,6 @@ void Leaving::tell_leader() {
   if (leader == 0) return;
   if (leader == self) return take_verdict(parts_.roles.judge_leaving(self));
 
-  // An older leader takes the vote of every member that asks.
-  const net::PeerFeatures features = parts_.handshake.features_of(leader);
-  if (!features.knows_leaving && !(features.takes_yielded_votes && parts_.roles.may_yield_own_vote()))
-    return take_verdict(Status::ok());
-
   parts_.network.send_member_request(leader, {kRequestId, {MemberAction::kYieldVote, self, ""}});
 }
 
@@ -75,10 +70,7 @@ void Leaving::handle_reply(NodeId from, const Status& verdict) {
   const Code code = verdict.code();
   if (from != parts_.core.leader() || code == Code::kNotLeader || code == Code::kNoQuorum) return;
 
-  // An older leader sets no limit to its kBusy, and does not know whom the majority needs.
-  if (parts_.handshake.features_of(from).knows_leaving) return take_verdict(verdict);
-  if (code != Code::kBusy) return take_verdict(Status::ok());
-  verdict_ = verdict;
+  take_verdict(verdict);
 }
 
 void Leaving::take_verdict(const Status& verdict) {

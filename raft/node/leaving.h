@@ -30,7 +30,6 @@ class Leaving {
     Core& core;
     net::Network& network;
     const EventLoop& loop;
-    const HandshakePolicy& handshake;
     RoleManager& roles;
     LockClient& locks;
     Clock::duration election_timeout;

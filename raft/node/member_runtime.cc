@@ -246,9 +246,8 @@ void MemberRuntime::prepare_stop(LeaveStep step, Deadline until, StatusCompletio
   const std::chrono::milliseconds election_timeout(services_.options.election_ticks *
                                                    services_.options.tick_ms);
   if (!leaving_)
-    leaving_.emplace(Leaving::Parts{core_, services_.network, services_.loop, services_.handshake,
-                                    role_manager_, lock_client_, election_timeout,
-                                    !first_sync_.is_complete()});
+    leaving_.emplace(Leaving::Parts{core_, services_.network, services_.loop, role_manager_, lock_client_,
+                                    election_timeout, !first_sync_.is_complete()});
   leaving_->await(step, until, std::move(completion));
   if (!leaving_->may_lead()) core_.set_may_campaign(false);
 }

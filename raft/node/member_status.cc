@@ -364,7 +364,7 @@ net::CopyProgress MemberRuntime::copy_of(const PeerStatus& peer) const {
   const NodeId id = peer.member.id;
   if (!services_.network.answers(id)) return {};
 
-  // An older version sends no report, but its leader sees that it lacks the entry that added it.
+  // A report may not have arrived yet, but the leader sees that the member lacks the entry that added it.
   net::CopyProgress progress = copies_.report_of(id);
   if (core_.role() == Role::kLeader && peer.member.role == MemberRole::kStandby && peer.match < id)
     progress.is_copying = true;
@@ -458,9 +458,8 @@ void MemberRuntime::fill(NodeStatus& status) const {
       member.weight = placement->weight;
       member.url = placement->url;
     }
-    member.grants_leases = services_.handshake.grants_leases(peer.member.id);
     member.version = services_.handshake.version_of(peer.member);
-    member.has_archive = services_.handshake.features_of(peer.member.id).has_archive;
+    member.has_archive = services_.handshake.has_archive(peer.member.id);
     if (member.is_self) member.has_archive = services_.options.has_archive;
     member.problem = problem_of(peer.member);
     member.replica = replicas_.settings_of(peer.member);
@@ -484,7 +483,6 @@ void MemberRuntime::fill(NodeStatus& status) const {
   self.member.id = core_.self();
   self.member.address = own_address_;
   self.is_removed = self.is_self = true;
-  self.grants_leases = true;
   self.version = services_.handshake.version_of(self.member);
   self.problem = refusal_of_removed().message();
   status.members.push_back(std::move(self));

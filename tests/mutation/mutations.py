@@ -61,7 +61,6 @@ mutation("a calling script misses Ctrl-C", SUPERVISOR + "terminal.cc", "caller_g
 # --- a leader whose process is replaced ---
 RESUME = "raft/core/resume.cc"
 mutation("a restarted leader campaigns before the others were heard", RESUME, " || !has_waited_for_others()", "")
-mutation("entries are returned to a version that does not know the message", RESUME, " || takes_nothing_back.contains(to)", "")
 mutation("returned entries may have any term", RESUME, "entry.id() != EntryId{++index, term}", "entry.index != ++index")
 mutation("a node has left while a segment is being prepared", "raft/node/node.cc", "  if (!driver_.wait_log_closed(deadline)) return false;\n", "")
 
@@ -201,8 +200,8 @@ mutation("a promoted replica is removed for its silence", REPLICAS, "may_expire(
 mutation("the silences of a replica add up", REPLICAS, "std::exchange(next.silent_ms, 0) != 0", "next.silent_ms != 0", sim_group="SimReplica")
 mutation("the records of replicas are not stored", REPLICAS, "  if (!std::exchange(needs_store_, false)) return;", "  if (!records_.empty()) return;",
          sim_group="SimReplica")
-mutation("the records of replicas are not exchanged", "raft/membership/peer_links.cc", "? with_replicas : report", "? report : with_replicas",
-         sim_group="SimReplica")
+mutation("the records of replicas are not exchanged", "raft/membership/peer_links.cc", "report().starts, replicas};",
+         "report().starts, {replicas.end(), replicas.end()}};", sim_group="SimReplica")
 mutation("a promoted replica loses its vote by a restart", "raft/membership/role_manager.cc", "is_standby && member.pinned;", "false;",
          sim_group="SimReplica")
 mutation("a vote moves to an equal member", ROLE_POLICY, "then.cost(standby) < then.cost(*worst)", "then.cost(standby) <= then.cost(*worst)")

@@ -64,7 +64,6 @@ void HostWriter::cancel_lease() {
 Result<WriteGrant> HostWriter::request_lease(Deadline deadline, int timeout_ms, Need need) {
   if (lease_client_ == nullptr || replication_.replicator().node_state() != NodeState::kFollower)
     return Status::unexplained(Code::kTimeout);
-  DQLITE_TRY(lease_client_->links().dialer().obstacle());
   // The leader would commit, but whoever replaced the file here expects the rows to go into that one.
   if (FileWatcher& watcher = database_.file_watcher(); watcher.check().code() == Code::kRefused) {
     if (const Status placed = watcher.lasting_error(); !placed)

@@ -20,8 +20,6 @@ class Dialer {
   // Returns a number that rises whenever another process may have replaced it: the host generation, which rises by 1
   // before a new host replies to anybody, or the term of the leader (0 while none is known). Cheap.
   [[nodiscard]] virtual uint64_t peer() = 0;
-  // Returns why no lease can be granted there, however long one waits.
-  virtual Status obstacle() { return Status::ok(); }
   // Connects. A temporary failure (FailureClass) is retried soon, and a connection that is under way at
   // `deadline` continues for the next call. Other failures are the application's answer.
   virtual Result<std::unique_ptr<Link>> dial(Deadline deadline) = 0;

@@ -217,14 +217,13 @@ void advise_on_own_role(const raft::NodeStatus& status, AdviceList& all) {
 
   const std::string cause = "role=standby is not in effect yet: ";
   if (!is_voter(*self)) {
-    return all.push_back({cause + "a leader that runs an older version ignores it; if this persists, run",
+    return all.push_back({cause + "the leader has not applied it; if this persists, run",
                           role_command(self->member.address, "standby")});
   }
-  all.push_back(
-      {cause +
-           "this member keeps its vote until another member can replace it; add machines without "
-           "role=standby until enough others can vote, and upgrade older members or, to keep the vote, run",
-       role_command(self->member.address, "voter")});
+  all.push_back({cause +
+                     "this member keeps its vote until another member can replace it; add machines without "
+                     "role=standby until enough others can vote or, to keep the vote, run",
+                 role_command(self->member.address, "voter")});
 }
 
 // One member suffices to archive, so the others are only a notice while it runs. Replicas are not expected to archive.

@@ -106,12 +106,9 @@ std::string leader_obstacle(const HealthFacts& facts) {
   if (std::string obstacle = mtu_obstacle(status); !obstacle.empty()) return obstacle;
   if (status.node_state != NodeState::kFollower) return "";
   if (!facts.expired_certificate.empty()) return facts.expired_certificate;
-  const std::string leader = "the leader, " + status.leader_address + ", ";
-  if (status.is_leader_unfit)
-    return leader + "cannot commit writes from other members; see the warning on the leader for the cause";
-  const auto member = std::ranges::find_if(status.members, &raft::MemberStatus::is_leader);
-  if (member == status.members.end() || member->grants_leases.value_or(true)) return "";
-  return leader + "runs a version that does not accept writes from other nodes; upgrade it";
+  if (!status.is_leader_unfit) return "";
+  return "the leader, " + status.leader_address +
+         ", cannot commit writes from other members; see the warning on the leader for the cause";
 }
 
 // A follower may hear a leader that it cannot call, and then neither acknowledges entries nor sends writes.

@@ -46,7 +46,6 @@ TEST(LeaderDialer, a_writer_does_not_ask_the_raft_loop) {
   constexpr uint64_t kAgeMs = 20;
   while ((*node)->recent_status().age_ms < kAgeMs) std::this_thread::yield();
   LeaderDialer dialer(**node, {});
-  CHECK_SUCCEEDS(dialer.obstacle());
   CHECK(dialer.dial(Clock::now()).status().code() == Code::kNoQuorum);
   CHECK((*node)->recent_status().age_ms >= kAgeMs);
 }

@@ -110,22 +110,6 @@ TEST(PeerRecord, A13_who_passes_on_what_is_committed_leaves_the_term_in_which_it
   CHECK(cluster.core(3).peer_record_for(2).committed == committed);
 }
 
-TEST(PeerRecord, A13_a_member_that_went_back_to_an_older_version_is_told_no_promises) {
-  Cluster cluster(3);
-  std::vector<NodeId> told;
-  cluster.lose = [&told](const Message& message) {
-    if (std::holds_alternative<PromiseReport>(message.body)) told.push_back(message.to);
-    return false;
-  };
-  cluster.elect(1);
-  cluster.core(1).hello_received(2, PeerRecord(), true);
-  cluster.core(1).hello_received(3, PeerRecord(), true);
-  cluster.core(1).hello_received(2, std::nullopt, true);
-  cluster.tick_all(3 * static_cast<int>(cluster.member(1).options.election_ticks));
-  CHECK_FALSE(told.empty());
-  for (const NodeId id : told) CHECK_EQUAL(3, id);
-}
-
 // Members 1 and 2 were restored and continued with an entry of term 3. Member 3 knows what was committed
 // before, in term 2.
 TEST(PeerRecord, A13_a_member_from_another_history_is_told_from_one_that_lags_or_has_only_heard) {

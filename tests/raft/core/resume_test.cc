@@ -93,14 +93,6 @@ TEST(Resume, entries_are_returned_in_answer_to_its_request_for_votes) {
   CHECK_EQUAL(last.index + 1, cluster.core(1).applied_index());
 }
 
-TEST(Resume, nothing_is_returned_to_an_older_version) {
-  const EntryId last = ask_for_votes_with_shorter_log();
-  cluster.core(2).hello_received(1, PeerRecord(), true);
-  cluster.core(3).hello_received(1, std::nullopt, true);
-  cluster.settle();
-  CHECK_EQUAL(last.index - 1, cluster.core(1).last().index);
-}
-
 TEST(Resume, returned_entries_that_do_not_continue_the_log_are_ignored) {
   replace_process(1);
   const EntryId last = cluster.core(1).last();

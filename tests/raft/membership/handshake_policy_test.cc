@@ -303,7 +303,6 @@ TEST(HandshakePolicy, a_member_that_sends_no_release_is_refused) {
   net::Hello hello = of_member_2();
   hello.release.clear();
   FAILS_WITH(Code::kRefused, "runs a version before 0.30.0", handshake->judge_hello(hello));
-  STRCMP_EQUAL("0.1.0", handshake->version_of(member_2()).c_str());
 }
 
 TEST(HandshakePolicy, a_member_must_support_the_feature_level) {

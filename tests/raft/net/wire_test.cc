@@ -7,6 +7,7 @@
 #include <functional>
 
 #include "codec/checksum.h"
+#include "raft/net/peer_version.h"
 
 using namespace dqlite;
 using namespace dqlite::raft;
@@ -150,7 +151,7 @@ TEST(Wire, an_append_keeps_each_field) {
   CHECK(append.entries[0].payload == nullptr);
 }
 
-TEST(Wire, A13_a_hello_keeps_the_peer_record_and_one_of_an_older_version_has_none) {
+TEST(Wire, A13_a_hello_keeps_the_peer_record_and_one_of_a_new_node_has_none) {
   Hello hello;
   CHECK_FALSE(decode_hello(body_of(encode(hello)))->peer_record.has_value());
   hello.peer_record = PeerRecord{9, {8, 7}, {{6, 5}, 2}, {4, 3}};
@@ -160,32 +161,32 @@ TEST(Wire, A13_a_hello_keeps_the_peer_record_and_one_of_an_older_version_has_non
   CHECK(decode_hello(body_of(encode(hello)))->ended_start == hello.ended_start);
 }
 
-TEST(Wire, a_hello_that_ends_before_the_features_offers_none) {
-  Hello hello;
-  hello.peer_record = PeerRecord();
-  hello.peer_record->takes_entries_back = true;
-  hello.grants_leases = true;
-  Bytes body = body_of(encode(hello));
-  CHECK(decode_hello(body)->grants_leases);
-  CHECK(decode_hello(body)->peer_record == hello.peer_record);
-  body.resize(body.size() - sizeof(uint64_t));
-  CHECK_FALSE(decode_hello(body)->grants_leases);
-  CHECK(decode_hello(body)->peer_record == PeerRecord());
-}
-
-TEST(Wire, a_hello_has_the_release_after_the_url_and_one_of_an_older_release_has_none) {
-  for (const char* url : {"", "https://db1.example"}) {
+TEST(Wire, a_hello_of_a_member_keeps_what_follows_the_peer_record) {
+  for (const bool has_archive : {false, true}) {
     Hello hello;
     hello.peer_record = PeerRecord();
-    hello.url = url;
-    const Bytes older = body_of(encode(hello));
-    STRCMP_EQUAL(url, decode_hello(older)->url.c_str());
-    STRCMP_EQUAL("", decode_hello(older)->release.c_str());
+    hello.has_archive = has_archive;
+    hello.url = "https://db1.example";
     hello.release = "12.3.4";
-    const Bytes body = body_of(encode(hello));
-    CHECK(Bytes(body.begin(), body.begin() + std::ssize(older)) == older);
-    STRCMP_EQUAL(url, decode_hello(body)->url.c_str());
-    STRCMP_EQUAL("12.3.4", decode_hello(body)->release.c_str());
+    hello.feature_level = 6;
+
+    const Result<Hello> decoded = decode_hello(body_of(encode(hello)));
+    CHECK(decoded->has_archive == has_archive && decoded->feature_level == 6);
+    CHECK(decoded->url == hello.url && decoded->release == hello.release);
+  }
+}
+
+TEST(Wire, a_hello_that_ends_before_the_release_and_the_level_is_read_and_counts_as_too_old) {
+  Hello hello;
+  const size_t shortest = body_of(encode(hello)).size() - sizeof(uint32_t);
+  hello.peer_record = PeerRecord();
+  hello.feature_level = kSupportedFeatureLevel;
+  const Bytes body = body_of(encode(hello));
+
+  for (size_t size = shortest; size < body.size(); size++) {
+    const Result<Hello> older = decode_hello(ByteView(body).first(size));
+    CHECK(older.is_ok());
+    CHECK(!check_peer_version("n", older->release, older->feature_level).is_ok());
   }
 }
 
@@ -486,12 +487,10 @@ TEST(FoundingMessage, both_survive_the_way_and_nothing_shorter_or_unknown_is_rea
   }
 }
 
-TEST(Wire, a_lag_report_begins_as_that_of_version_0_1) {
+TEST(Wire, a_lag_report_is_told_from_a_plain_ping) {
   const Bytes body = body_of(encode(LagReport{4096, 77, true}));
   const LagReport whole = decode_lag_report(body).value_or(LagReport{});
   CHECK(whole.bytes == 4096 && whole.commit == 77 && whole.is_leader_unfit);
-  const LagReport older = decode_lag_report(ByteView(body).first(8)).value_or(LagReport{});
-  CHECK(older.bytes == 4096 && older.commit == 0 && !older.is_leader_unfit);
   CHECK(!decode_lag_report({}));
 }
 
@@ -500,13 +499,6 @@ TEST(Wire, the_trouble_of_followers_is_appended_to_lag_reports_and_replies) {
   CHECK(decode_lag_report(body).value_or(LagReport{}).troubled == std::vector<NodeId>({2, 3}));
   CHECK(decode_lag_report(ByteView(body).first(25)).value_or(LagReport{.troubled = {1}}).troubled.empty());
   CHECK(decode_lag_reply(body_of(encode(LagReply{5, 0, false, true}))).value_or(LagReply{}).has_trouble);
-}
-
-TEST(Wire, a_lag_report_of_version_0_3_expects_no_reply) {
-  const Bytes body = body_of(encode(LagReport{4096, 77, true, 5}));
-  CHECK(decode_lag_report(body).value_or(LagReport{}).sent_us == 5);
-  const LagReport older = decode_lag_report(ByteView(body).first(17)).value_or(LagReport{});
-  CHECK(older.commit == 77 && older.is_leader_unfit && older.sent_us == 0);
 }
 
 TEST(Wire, a_lag_reply_may_have_further_fields) {

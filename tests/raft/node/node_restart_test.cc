@@ -305,16 +305,13 @@ TEST(NodeRestart, a_preface_is_applied_before_its_entry_and_is_no_own_proposal) 
   CHECK((a.state_machine->commands() == Commands{"p", "e"}));
 }
 
-TEST(NodeRestart, a_member_knows_who_grants_leases_and_which_term_is_led_only_from_the_others) {
+TEST(NodeRestart, a_member_knows_which_term_is_led_only_from_the_others) {
   found_two();
-  for (const MemberStatus& member : b.node->status().members) CHECK(member.grants_leases == true);
   CHECK(eventually([this] { return b.node->leader_term() == a.node->status().term; }));
   a.kill();
   b.kill();
   b.start();
   LONGS_EQUAL(0, b.node->leader_term());
-  for (const MemberStatus& member : b.node->status().members)
-    CHECK_EQUAL(member.is_self, member.grants_leases.has_value());
 }
 
 TEST(NodeRestart, a_node_that_has_left_gives_its_directory_and_address_to_the_next) {

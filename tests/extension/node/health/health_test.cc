@@ -110,7 +110,6 @@ const HealthRow kHealthRows[] = {
   {kLeader, [](HealthFacts& f) { f.status.members.resize(1); f.status.corruption = "page 7"; }, kNothing, "no other member to repair from"},
   {kFollower, [](HealthFacts& f) { f.status.members[1].silent_ms = 2000; }, kNothing, "b:1, is not responding"},
   {kFollower, [](HealthFacts& f) { f.status.is_leader_unfit = true; }, kReads, "b:1, cannot commit"},
-  {kFollower, [](HealthFacts& f) { f.status.members[1].grants_leases = false; }, kReads, "does not accept writes"},
 
   {kLeader, [](HealthFacts& f) { f.expired_certificate = "expired"; }, kAll, "expired", Fitness::kUnfit},
   {kFollower, [](HealthFacts& f) { f.expired_certificate = "expired"; }, kReads, "expired", Fitness::kUnfit},
