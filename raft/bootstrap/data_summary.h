@@ -40,8 +40,8 @@ class DataSummary {
  public:
   // Room for about 50,000 files. A summary must arrive within the time-out of a probe.
   static constexpr size_t kMaxBytes = 2 << 20;
-  // Values in the place of a digest: from a version without summaries, and from a node that has no summary yet.
-  static constexpr uint64_t kUnsupported = 0;
+  // Values in the place of a digest: from a node that is silent or has no list, and from a node that has no summary yet.
+  static constexpr uint64_t kAbsent = 0;
   static constexpr uint64_t kUnknown = 1;
 
   // Leaves out the files that exceed kMaxBytes, the unselected ones first.

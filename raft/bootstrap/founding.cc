@@ -99,7 +99,6 @@ Founding::Step Founding::next() {
   if (std::optional<Step> found = join_if_found()) return *found;
 
   compare_summaries();
-  holds_back_older_ = false;
   if (is_standby_) return wait({standby_problem()});
   if (Problem in_the_way = obstacle(); !in_the_way.text.empty()) return wait(std::move(in_the_way));
   if (std::string unfinished = unfinished_summary(); !unfinished.empty())
@@ -119,7 +118,6 @@ Founding::Step Founding::next() {
   // The promise that this node gave is void here, see (F3). By force it is void, too, if nothing is heard of
   // the node that has it.
   promise_ = {};
-  holds_back_older_ = !with_data_.empty();
   stage_ = Stage::kAskingPromises;
   return {Step::Kind::kContinue};
 }
@@ -148,8 +146,8 @@ bool Founding::needs_choice() const {
 std::string Founding::unfinished_summary() const {
   std::string address = summary_ == nullptr ? address_ : comparison_.unfinished;
   for (size_t position = 0; position < addresses_.size(); position++) {
-    const bool has_summaries = sightings_[position].reply.digest != DataSummary::kUnsupported;
-    if (has_summaries && summaries_[position] == nullptr) address = addresses_[position];
+    const bool takes_part = sightings_[position].reply.digest != DataSummary::kAbsent;
+    if (takes_part && summaries_[position] == nullptr) address = addresses_[position];
   }
   if (address.empty()) return {};
   return "waiting for " + address + " to read its existing database files; if this persists, check its disk";
@@ -164,15 +162,8 @@ std::string Founding::conflict_problem() const {
 std::string Founding::standby_problem() const {
   if (needs_choice()) return conflict_problem();
 
-  std::string problem =
-      "waiting for a cluster: no member answers at " + list_ +
-      ", and a node with role=standby never creates a cluster; start the other nodes, or see their warnings";
-  const bool sees_older = std::ranges::any_of(sightings_, [this](const Sighting& each) {
-    return each.reply.list == list_ && each.reply.digest == DataSummary::kUnsupported;
-  });
-  if (sees_older && summary_ != nullptr && summary_->has_selected())
-    problem += "; upgrade at least one of them, because an older version would ignore this node's databases";
-  return problem;
+  return "waiting for a cluster: no member answers at " + list_ +
+         ", and a node with role=standby never creates a cluster; start the other nodes, or see their warnings";
 }
 
 std::optional<Founding::Step> Founding::join_if_found() {
@@ -226,19 +217,13 @@ bool Founding::is_refused() const {
 
 std::string Founding::missing_machines() const {
   std::string silent;
-  std::string older;
   for (size_t position = 0; position < addresses_.size(); position++) {
     if (sightings_[position].kind == Kind::kSilent) base::append_item(silent, name(position));
-    if (sightings_[position].kind == Kind::kOlder) base::append_item(older, addresses_[position]);
   }
-  if (!silent.empty())
-    return "waiting for " + silent + ": the cluster is created when all nodes in join= are reachable" +
-           (is_refused() ? "" : "; start the missing nodes");
-  if (!older.empty()) {
-    return "waiting for " + older +
-           ", whose older version does not support a list of addresses in join=; upgrade it";
-  }
-  return {};
+  if (silent.empty()) return {};
+
+  return "waiting for " + silent + ": the cluster is created when all nodes in join= are reachable" +
+         (is_refused() ? "" : "; start the missing nodes");
 }
 
 // Finds two nodes with the same instance: both would count the promises that were given to one of them.
@@ -306,10 +291,9 @@ Founding::Problem Founding::obstacle() const {
           true};
 }
 
-// `summary` is null for a version without summaries. If no machine has data, all versions order alike.
-Founding::Rank Founding::rank_of(const SharedSummary& summary, uint64_t instance) const {
-  enum : uint8_t { kSelectedData, kArchiveAndOtherData, kArchive, kOtherData, kNoData, kOlderVersion };
-  if (summary == nullptr) return {with_data_.empty() ? kNoData : kOlderVersion, instance};
+Founding::Rank Founding::rank_of(const SharedSummary& summary, uint64_t instance) {
+  enum : uint8_t { kSelectedData, kArchiveAndOtherData, kArchive, kOtherData, kNoData };
+  if (summary == nullptr) return {kNoData, instance};
   if (summary->has_selected()) return {kSelectedData, instance};
   if (summary->requests().restores)
     return {summary->files().empty() ? kArchive : kArchiveAndOtherData, instance};
@@ -348,12 +332,10 @@ Founding::Step Founding::wait(Problem problem) {
   return {};
 }
 
-// See (D1) and (D3). A node with role=standby cannot found instead, so files that may stay plain do not count there.
+// See (D1).
 bool Founding::accepts_as_founder(const net::FoundingRequest& request) const {
   if (summary_ == nullptr) return false;
-  if (request.known_digest != DataSummary::kUnsupported) return request.known_digest == summary_->digest();
-  if (is_standby_) return !summary_->has_selected();
-  return !summary_->has_data() && with_data_.empty();
+  return request.known_digest == summary_->digest();
 }
 
 Founding::Answer Founding::answer(const net::FoundingRequest& request) {
@@ -364,12 +346,11 @@ Founding::Answer Founding::answer(const net::FoundingRequest& request) {
     return answer;
   };
 
-  const bool is_older = request.known_digest == DataSummary::kUnsupported;
-  if (!is_older) answer.reply.digest = digest_of(summary_);
+  answer.reply.digest = digest_of(summary_);
   if (summary_ != nullptr && answer.reply.digest != request.known_digest)
     answer.reply.summary = summary_->bytes();
 
-  if (is_founding_ || is_joining_ || (is_older && holds_back_older_)) return say(FoundingCode::kFounding);
+  if (is_founding_ || is_joining_) return say(FoundingCode::kFounding);
   if (request.list != list_ && request.wish != FoundingWish::kForce) return say(FoundingCode::kOtherList);
   const bool is_bound = promise_.instance != 0 && promise_.instance != request.instance;
   const bool is_void = request.wish == FoundingWish::kForce && !may_hear_promised();

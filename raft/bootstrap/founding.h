@@ -28,17 +28,12 @@
 //        knows the files of all machines, and reserves their names (raft/bootstrap/local_data.h).
 //   (D2) If files of one name differ, no node asks for promises, unless it has such a file and is forced, or
 //        programs have opened only other names. A name that is not decided stays reserved for all its machines.
-//   (D3) A version without summaries gets no promise from a node with data. It orders by instance alone, so the
-//        first node answers it with kFounding, which keeps it from competing for the promises of the others.
 //
 // A user may declare the machines that do not answer lost (`force`). Then the promises of the others are
 // enough, and a promise given to a node is void once a whole round of identification has passed without a
 // word from that node.
 //
 // A node with role=standby gives promises, but never asks for them, and step 1 passes over it.
-//
-// A machine of an older version knows no list and may found a cluster with its next write. It is never asked
-// for a promise, and counts as missing.
 #pragma once
 
 #include <cstdint>
@@ -69,8 +64,7 @@ class Founding {
     enum class Kind : uint8_t {
       kSilent,  // no answer; `failure` says why
       kMember,
-      kNew,    // `reply` is set
-      kOlder,  // new, and of a version that cannot be asked
+      kNew,  // `reply` is set
     };
     Kind kind = Kind::kSilent;
     std::string failure{};
@@ -150,7 +144,7 @@ class Founding {
 
   using Rank = std::tuple<int, uint64_t>;  // the lowest one comes first
 
-  [[nodiscard]] Rank rank_of(const SharedSummary& summary, uint64_t instance) const;
+  [[nodiscard]] static Rank rank_of(const SharedSummary& summary, uint64_t instance);
   [[nodiscard]] bool needs_choice() const;
   [[nodiscard]] bool comes_first() const;
   [[nodiscard]] bool accepts_as_founder(const net::FoundingRequest& request) const;
@@ -196,7 +190,6 @@ class Founding {
   std::vector<SharedSummary> summaries_;              // by index in the list; null if unknown
   std::vector<MachineData> with_data_;
   DataComparison comparison_;
-  bool holds_back_older_ = false;  // see (D3)
 
   FoundingPromise promise_;
   uint64_t promised_in_round_ = 0;

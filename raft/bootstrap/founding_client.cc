@@ -43,16 +43,12 @@ Sighting sighting_of(const Result<net::ProbeAnswer>& answer, const std::string& 
     return seen;
   }
 
-  seen.kind = Sighting::Kind::kOlder;
+  seen.kind = hello.node_id == 0 ? Sighting::Kind::kNew : Sighting::Kind::kMember;
   seen.instance = hello.instance;
   seen.address = hello.address;
   seen.cluster = hello.cluster_id;
   seen.is_standby = hello.replica.is_standby;
-  if (answer->reply) {
-    seen.kind = Sighting::Kind::kNew;
-    seen.reply = *answer->reply;
-  }
-  if (hello.node_id != 0) seen.kind = Sighting::Kind::kMember;
+  if (answer->reply) seen.reply = *answer->reply;
   return seen;
 }
 

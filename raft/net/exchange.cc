@@ -10,8 +10,6 @@ namespace {
 
 constexpr uint64_t kConnectMs = 2000;  // enough for a lost first packet, which is sent again after one second
 
-constexpr uint16_t kFoundingVersion = 2;
-
 JoinReply reply_for_replica(const std::string& address) {
   JoinReply reply;
   reply.code = JoinCode::kNew;
@@ -77,8 +75,11 @@ class Probes::Probe final : public Exchange<ProbeAnswer> {
   void hello_received(Connection& connection, const Result<HelloAck>& ack) {
     if (!ack) return finish(ack.status());
     answer_.hello = ack->hello;
-    const bool can_be_asked = ack->hello.node_id == 0 && ack->hello.max_version >= kFoundingVersion;
-    if (!question_ || !can_be_asked) return finish(answer_);
+    if (!question_ || ack->hello.node_id != 0) return finish(answer_);
+
+    // An older node may not know the question, and its own refusal would not name the remedy.
+    if (!check_peer_version(target(), ack->hello.release, ack->hello.feature_level).is_ok())
+      return finish(answer_);
 
     connection.set_max_body(kMaxFrameBody);  // for the summary
     connection.send(encode(*question_));

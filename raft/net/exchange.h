@@ -110,7 +110,7 @@ class JoinExchange final : public Exchange<JoinReply> {
 // before.
 struct ProbeAnswer {
   Hello hello;
-  std::optional<FoundingReply> reply;  // from a node without a cluster that knows the question
+  std::optional<FoundingReply> reply;  // from a node without a cluster, unless it is too old
 };
 
 class Probes {

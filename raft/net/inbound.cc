@@ -184,13 +184,13 @@ void Inbound::handle_request(const Frame& frame) {
 }
 
 void Inbound::handle_founding(const Frame& frame) {
-  Result<FoundingRequest> request = decode<FoundingRequest>(frame.body);
-  if (!request) return refuse(request.status());
-
   // Without this node's promise, an older node does not create a cluster that this node could not join.
   const Status version =
       check_peer_version("the node at " + hello_.address, hello_.release, hello_.feature_level);
   if (!version.is_ok()) return refuse(version);
+
+  Result<FoundingRequest> request = decode<FoundingRequest>(frame.body);
+  if (!request) return refuse(request.status());
 
   delegate_.handle_founding(id_, *request);
 }

@@ -347,8 +347,7 @@ std::optional<LagReply> decode_lag_reply(ByteView body);
 Result<Message> decode_message(ByteView body);
 
 // Messages between new nodes that were given the same list of machines and found a cluster together
-// (raft/bootstrap/founding.h). Their frames exist since protocol version 2, and never go to an older node. Pure
-// functions; any thread may call them.
+// (raft/bootstrap/founding.h). Pure functions; any thread may call them.
 enum class FoundingWish : uint8_t {
   kIdentify = 1,  // asks who the node is; changes nothing
   kPromise = 2,   // asks it to promise that it founds no cluster and follows the sender
@@ -366,8 +365,7 @@ struct FoundingRequest {
   // Digest of the receiver's summary as the sender knows it (raft/bootstrap/data_summary.h).
   uint64_t known_digest = 0;
   static void fields(auto& m, auto& each) {
-    each(m.wish, m.instance, m.address, m.list);
-    each.appended(m.known_digest, 0);
+    each(m.wish, m.instance, m.address, m.list, m.known_digest);
     each.require(m.wish >= FoundingWish::kIdentify && m.wish <= FoundingWish::kForce && m.instance != 0);
   }
 };
@@ -390,7 +388,7 @@ struct FoundingReply {
   bool is_forced = false;  // was told to found a cluster
   std::string address;
   std::string list;
-  uint64_t digest = 0;    // of its summary; 0 if the request had none
+  uint64_t digest = 0;    // of its summary; 0 from a node without a list
   SharedBytes summary{};  // null if the request had this digest
   static void fields(auto& m, auto& each) {
     each(m.code);

@@ -703,8 +703,6 @@ mutation("a promise is given to a node with a stale summary", FOUNDING, "return 
          sim_group="FoundingSimulation")
 mutation("a founder overlooks its own new file", FOUNDING, "  if (digest_of(summary_) != compared_digest_) return {Step::Kind::kContinue};\n", "",
          sim_group="FoundingSimulation")
-mutation("an older version may found over existing data", FOUNDING, "return !summary_->has_data() && with_data_.empty();", "return true;")
-mutation("older versions compete with the node that has data", FOUNDING, "  holds_back_older_ = !with_data_.empty();\n", "")
 mutation("a machine without the file chooses between different files", FOUNDING, " && comparison_.parties.contains(instance_)", "",
          sim_group="FoundingSimulation")
 mutation("a cluster is founded before the checksums are known", FOUNDING, ": comparison_.unfinished;", ': "";', sim_group="FoundingSimulation")

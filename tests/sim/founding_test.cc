@@ -51,8 +51,6 @@ class FoundingWorld {
   void open(size_t at, const std::string& name) { machines_[at].requests.opened.push_back(name); }
   void import_all(size_t at) { machines_[at].requests.imports_all = true; }
   void make_standby(size_t at) { machines_[at].is_standby = true; }
-  // Gives the machine a version that neither sends nor reads summaries.
-  void make_older(size_t at) { machines_[at].is_older = true; }
 
   void start(size_t at) {
     Machine& machine = machines_[at];
@@ -60,7 +58,7 @@ class FoundingWorld {
     machine.generation = ++generations_;
     machine.founding = std::make_unique<Founding>(machine.disk.instance, machine.address,
                                                   machine.disk.promise, machine.is_standby);
-    if (!machine.is_older) machine.founding->set_summary(nullptr);
+    machine.founding->set_summary(nullptr);
     later(at, delay(), [this, at] { summarize(at); });
     machine.places = machine.list;
     std::vector<std::string> addresses;
@@ -126,7 +124,6 @@ class FoundingWorld {
     std::vector<size_t> places;          // for the present one
     std::unique_ptr<Founding> founding;  // null: down
     bool is_standby = false;
-    bool is_older = false;
     DataRequests requests;
     std::map<uint64_t, PlainFiles>
         promised_with;  // by the asker's instance: the files when its counted promise was given
@@ -219,9 +216,7 @@ class FoundingWorld {
       seen.kind = Sighting::Kind::kMember;
       seen.cluster = {0, machine.disk.cluster};
     } else {
-      net::FoundingRequest request = question.request;
-      if (machine.is_older || machines_[asker].is_older) request.known_digest = DataSummary::kUnsupported;
-      const Founding::Answer answer = machine.founding->answer(request);
+      const Founding::Answer answer = machine.founding->answer(question.request);
       seen.reply = answer.reply;
       seen.is_standby = machine.is_standby;
       promise = answer.promise;
@@ -443,7 +438,7 @@ TEST(FoundingSimulation, lists_that_change_and_overlap_make_one_cluster_once_the
   }
 }
 
-TEST(FoundingSimulation, no_file_is_overlooked_with_standbys_and_older_versions) {
+TEST(FoundingSimulation, no_file_is_overlooked_with_standbys) {
   const std::vector<PlainFiles> choices{
       {}, {}, {{"app.db", 1}}, {{"other.db", 2}}, {{"app.db", 1}, {"third.db", 3}}};
   for (uint64_t seed = 1; seed <= seeds() / 2; seed++) {
@@ -451,11 +446,7 @@ TEST(FoundingSimulation, no_file_is_overlooked_with_standbys_and_older_versions)
     FoundingWorld world(seed, count);
     for (size_t i = 0; i < count; i++) {
       if (i != 0 && world.below(5) == 0) world.make_standby(i);
-      if (i != 0 && world.below(3) == 0) {
-        world.make_older(i);
-      } else {
-        world.set_files(i, choices[world.below(choices.size())]);
-      }
+      world.set_files(i, choices[world.below(choices.size())]);
     }
 
     start_with_faults(world, count);
@@ -480,7 +471,6 @@ TEST(FoundingSimulation, different_files_of_one_name_wait_for_a_choice) {
     world.set_files(0, {{"app.db", 1}});
     world.set_files(1, {{"app.db", 2}});
     if (seed % 3 == 0) world.set_files(2, {{"other.db", 3}});
-    if (seed % 5 < 2) world.make_older(3);
     start_with_faults(world, 4);
 
     world.force(2);

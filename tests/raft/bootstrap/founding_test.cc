@@ -16,6 +16,10 @@ namespace {
 constexpr uint64_t kAsked = 20;
 constexpr const char* kList = "a:1,b:1,c:1";
 
+uint64_t digest_without_files() {
+  return DataSummary::of({})->digest();
+}
+
 Founding::Sighting new_node(uint64_t instance, const std::string& address,
                             FoundingCode code = FoundingCode::kNew) {
   Founding::Sighting seen;
@@ -56,7 +60,7 @@ TEST_GROUP(Founding) {
   }
   FoundingCode asked(uint64_t instance, const char* address, FoundingWish wish = FoundingWish::kPromise,
                      const char* list = kList) {
-    return founding.answer({wish, instance, address, list}).reply.code;
+    return founding.answer({wish, instance, address, list, digest_without_files()}).reply.code;
   }
 };
 
@@ -76,7 +80,8 @@ TEST(Founding, a_replica_with_the_lowest_instance_only_gives_promises) {
   replica.heard(replica.round(), 0, new_node(30, "a:1"));
   replica.heard(replica.round(), 1, new_node(kAsked, "b:1"));
   CHECK(replica.next().kind == Step::kWait);
-  CHECK(replica.answer({FoundingWish::kPromise, 30, "a:1", "a:1,b:1"}).reply.code == FoundingCode::kPromised);
+  CHECK(replica.answer({FoundingWish::kPromise, 30, "a:1", "a:1,b:1", digest_without_files()}).reply.code ==
+        FoundingCode::kPromised);
 }
 
 TEST(Founding, it_founds_when_all_others_have_promised_in_one_round) {
@@ -100,10 +105,6 @@ TEST(Founding, the_lowest_of_all_founds_and_the_others_wait_for_it) {
 TEST(Founding, whoever_is_missing_is_named) {
   CHECK(round(new_node(30, "a:1"), silent()) == Step::kWait);
   STRCMP_CONTAINS("waiting for c:1 (connection refused)", founding.problem().c_str());
-  Founding::Sighting older = new_node(40, "c:1");
-  older.kind = Founding::Sighting::Kind::kOlder;
-  CHECK(round(new_node(30, "a:1"), older) == Step::kWait);
-  STRCMP_CONTAINS("c:1, whose older version", founding.problem().c_str());
 }
 
 TEST(Founding, lists_that_differ_are_both_shown) {
@@ -223,13 +224,6 @@ TEST(Founding, force_voids_a_promise_to_a_node_that_nobody_hears_of) {
   CHECK(asked(40, "c:1", FoundingWish::kForce) == FoundingCode::kPromised);
 }
 
-TEST(Founding, the_first_node_with_data_holds_older_versions_back) {
-  founding.set_summary(DataSummary::of({{"app.db"}}));
-  CHECK(asked(10, "a:1") == FoundingCode::kRival);
-  CHECK(round(new_node(10, "a:1"), new_node(40, "c:1")) == Step::kContinue);
-  CHECK(asked(10, "a:1", FoundingWish::kIdentify) == FoundingCode::kFounding);
-}
-
 TEST(Founding, a_summary_is_sent_only_to_a_node_that_lacks_it) {
   const SharedSummary summary = DataSummary::of({{"app.db"}});
   founding.set_summary(summary);
@@ -241,5 +235,4 @@ TEST(Founding, a_summary_is_sent_only_to_a_node_that_lacks_it) {
 
   CHECK(*reply_to(DataSummary::kUnknown).summary == *summary->bytes());
   CHECK(reply_to(summary->digest()).summary == nullptr);
-  CHECK(reply_to(DataSummary::kUnsupported).digest == 0);
 }
