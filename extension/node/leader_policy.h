@@ -1,7 +1,7 @@
 // LeaderPolicy decides when a leader transfers leadership to a better member. It has no clock, no lock and no thread.
 //
-// A *candidate* is a voter that has said without a pause for `candidate_wait` that it is ready to lead. Older versions
-// never say so. The rules, in their order:
+// A *candidate* is a voter that has said without a pause for `candidate_wait` that it is ready to lead.
+// The rules, in their order:
 //   1. leadership was transferred to this node within `leader_cooldown`: it stays, because an operator may want it
 //      here, and the former leader may be about to stop [G51]
 //   2. a candidate has a lower weight than this node, or this node is to become a replica or has a slow disk: the one

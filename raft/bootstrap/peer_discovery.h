@@ -26,7 +26,7 @@
 namespace dqlite::raft {
 
 // Claims of other clusters on this node's address. Members that miss a member at this address keep
-// sending hellos there (PeerDiscovery); a link of an older version does so once a second. A node without a
+// sending hellos there (PeerDiscovery). A node without a
 // cluster that gets such hellos is a machine that lost its disk, or one that was given a used address. If
 // it founded a cluster without a warning, there would be two where there was one.
 //

@@ -31,7 +31,7 @@ void limit_problem(std::string& text) {
 }  // namespace
 
 void LockClient::begin(codec::LockRequest request, Deadline deadline, LocksCompletion completion) {
-  // A leader of an older version would close the connection.
+  // Below that level the configuration cannot store a holder.
   if (core_.committed_configuration().feature_level < kFeatureLevelLocks)
     return completion->complete(
         Status(Code::kBusy, "this node has not reached the feature level of locks yet"));

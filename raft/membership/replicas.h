@@ -1,7 +1,7 @@
 // Knows which members were started with role=standby, and removes members without a vote that have been silent for
 // their remove_after.
 //
-// In the configuration a replica is only a pinned standby, which older versions respect, too. The rest is in a
+// In the configuration a replica is only a pinned standby. The rest is in a
 // ReplicaRecord, which comes from the replica's hello. Members store the records and exchange them in their boot reports,
 // so that a leader also knows the replicas that it has never met. Of two records of one member the later one counts.
 //

@@ -37,7 +37,7 @@ class ReservedFiles {
   Status check_arriving(const std::string& name, const raft::NodeStatus& status);
   // True if the last request for this name has failed, and is not yet due for a retry.
   [[nodiscard]] bool has_just_failed(const std::string& name);
-  // Called on the leader before it creates a database, because a member of an older version calls no `check`. Fails for a
+  // Called on the leader before it creates a database, because a name may have been reserved after the writer's `check`. Fails for a
   // reserved name, unless the transaction is a holder's adoption, and for a name that is stored page by page.
   Status check_creation(raft::Node& node, const std::string& name, Deadline deadline);
   // True if the cluster has pages under this name, or this node has lost them.
