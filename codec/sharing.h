@@ -32,7 +32,7 @@ constexpr size_t kMostBodyBytes = 64 << 20;
 constexpr size_t kMostPagesBytes = 256 << 10;  // of the pages in one Pages, when they are decoded
 
 // A name can mean another database after a drop, so requests also carry the ID of the database that they mean. This is
-// the ID of one that the sender knows only by name. 0 is sent by versions before 0.6.0.
+// the ID of one that the sender knows only by name.
 constexpr uint64_t kAnyDatabase = UINT64_MAX;
 
 enum class Kind : uint8_t {
@@ -94,7 +94,7 @@ struct Acquire {
   std::string database{};
   uint32_t timeout_ms = 0;  // of the wait for a leader
   uint32_t is_again = 0;    // 1: for a finished transaction whose lease has ended
-  uint32_t is_early = 0;    // set by older versions, and ignored
+  uint32_t unused = 0;      // keeps the positions of the next fields
   uint32_t takes_tip = 0;   // 1: a follower that can put the leader's proposals on its own tip
   uint64_t database_id = 0;
   // A follower's newest applied entry and newest drop, as log indexes. A name alone is accepted only if both nodes
@@ -102,8 +102,7 @@ struct Acquire {
   uint64_t applied = 0;
   uint64_t last_drop = 0;
   static void fields(auto& m, auto& each) {
-    each(m.database, m.timeout_ms, m.is_again, m.is_early, m.takes_tip, m.database_id, m.applied,
-         m.last_drop);
+    each(m.database, m.timeout_ms, m.is_again, m.unused, m.takes_tip, m.database_id, m.applied, m.last_drop);
   }
 };
 
@@ -247,7 +246,7 @@ struct Read {
   static constexpr Kind kKind = Kind::kRead;
   enum What : uint32_t {
     kPageNumbers,  // of the frames in (from, to], as u32
-    kFrame,  // `to`, and at most `page` further frames, each after its number as u32; older hosts omit those
+    kFrame,        // `to`, and at most `page` further frames, each after its number as u32
     kNewestFrame,  // of `page` in (from, to]
     kFilePage,     // `page` in version `to` of the file
   };
@@ -262,7 +261,6 @@ struct Read {
 // Answer: Done, when it is so.
 struct Wait {
   static constexpr Kind kKind = Kind::kWait;
-  // Hosts before 0.6.0 take the last two for kAvailable.
   enum What : uint32_t {
     kCaughtUp,
     kHasState,

@@ -10,7 +10,7 @@
 
 namespace dqlite::extension {
 
-// Sets the result of `context`. It is NULL for a column that a host of an older version has not sent.
+// Sets the result of `context`. It is NULL for a column that a host of the previous release has not sent.
 void return_column(sqlite3_context* context, const SqlRow& row, size_t column);
 
 // Returns an SQLite result code.

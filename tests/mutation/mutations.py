@@ -500,8 +500,6 @@ mutation("a fetched page does not count as read", "vfs/sqlite/wal_view.cc",
          "  cached_pages_.add(page_number);\n  return fetched_", "  return fetched_")
 mutation("an old snapshot fetches pages of a later checkpoint", "vfs/file/file_versions.cc",
          "return version.is_replaced_.load(std::memory_order_relaxed) ? nullptr : page;", "return (void)version, page;")
-mutation("an early Acquire counts as silent during the COMMIT before it", "vfs/sharing/lease_session.cc",
-         "return std::max(link_.last_heard(), asked_at_);", "return link_.last_heard();")
 mutation("an elected follower keeps what it has asked of itself", "vfs/sharing/lease_session.cc", "  leased.writer.cancel_lease();\n", "")
 mutation("what was only read of another database may vanish", COMMIT,
          "if (write->view().wait_until_committed(timeout_ms_)) continue;", "if (true) continue;")

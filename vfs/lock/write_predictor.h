@@ -69,7 +69,7 @@ class WritePredictor {
 
   struct Stats {
     std::atomic<uint8_t> reads_left{0};
-    std::atomic<uint8_t> recent_readers{0};  // older versions update neither of these two
+    std::atomic<uint8_t> recent_readers{0};
     std::atomic<uint8_t> recent_writers{0};
     std::atomic<bool> was_seen{false};
     std::atomic<uint32_t> think_time_us{0};     // decaying maximum; 0: it has never written

@@ -50,7 +50,6 @@ class GuestDatabase final : public WriteAccess {
   // Asks the host about this database: see GuestNode::wait.
   Status wait(sharing::Wait::What what, Deadline deadline);
   // True if the host frees its side of a mapping that has ended.
-  [[nodiscard]] bool can_release() { return newest()->published().takes_release; }
   [[nodiscard]] bool is_cheap() { return newest()->published().is_cheap; }
   void teach(WritePredictor& other);
   void stop_guarding();

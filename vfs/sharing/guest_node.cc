@@ -29,15 +29,13 @@ void RecentDatabases::add(const std::shared_ptr<GuestDatabase>& database, Deadli
   if (is_new && entries_.size() > kAlwaysKept) trim(now);
 }
 
-// A host of an older version keeps each mapping as long as the guest lives, so another one of the same database would
-// only add to its memory.
 void RecentDatabases::trim(Deadline now) {
   size_t left = entries_.size();
   const bool has_room = !base::address_space_limit();
   for (auto entry = entries_.begin(); entry != entries_.end(); left--) {
     const bool may_stay = left <= kAlwaysKept || (has_room && entry->database->is_cheap());
     const bool is_due = !may_stay || now >= entry->opened_at + kExpiry;
-    const bool goes = entry->database->is_dropped() || (is_due && entry->database->can_release());
+    const bool goes = entry->database->is_dropped() || is_due;
     entry = goes ? entries_.erase(entry) : entry + 1;
   }
 }

@@ -112,7 +112,8 @@ void LinkHandler::run() {
   }
   for (;;) {
     const Deadline tidy_at = mappings_.empty() ? Deadline::max() : Clock::now() + kTidyInterval;
-    const Deadline heard = session_.silent_since();
+    // A client that is silent for `lease_timeout` loses its lease [G24, G63].
+    const Deadline heard = link_.last_heard();
     const Result<sharing::Frame> frame =
         link_.receive(session_.has_lease() ? heard + timeout.load() : tidy_at);
     if (frame) {
@@ -351,11 +352,6 @@ bool LeaseServer::close(Deadline deadline) {
 // A database that nobody has written to yet may be unknown to a leader, or to the next host.
 Result<SharedDatabase> LeaseServer::open_database(const std::string& name, uint64_t id, Origin origin) {
   if (!codec::is_database_name(name)) return Status(Code::kInvalid, "invalid database name '" + name + "'");
-  if (id == 0 && node_.databases().catalog().last_drop().index != 0) {
-    return Status(Code::kRefused,
-                  "dqlite version too old: this cluster has dropped a database, which versions before 0.6.0 "
-                  "cannot tell from a new one of the same name; restart this program with the newer library");
-  }
   if (id != 0 && id != sharing::kAnyDatabase) return find_database(node_.databases(), name, id);
   if (origin == Origin::kMember) {
     // The name is claimed only at COMMIT (DatabaseSet::prepare_creation). Until then, a program here may be adopting a file

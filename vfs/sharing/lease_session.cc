@@ -33,11 +33,6 @@ Result<Bytes> decode_sent_page(Database* database, const sharing::Pages::Encoded
 
 }  // namespace
 
-// An older version may send Acquire right behind a Commit, and is silent until that COMMIT has ended.
-Deadline LeaseSession::silent_since() const {
-  return std::max(link_.last_heard(), asked_at_);
-}
-
 Result<SharedDatabase> LeaseSession::requested_database(const sharing::Acquire& request) {
   if (is_member() && request.database_id == sharing::kAnyDatabase &&
       (request.last_drop > applier_.applied_point().index ||
@@ -56,7 +51,6 @@ Result<SharedDatabase> LeaseSession::requested_database(const sharing::Acquire& 
 
 bool LeaseSession::serve(const sharing::Acquire& request) {
   if (has_lease()) return false;
-  asked_at_ = Clock::now();
   const Result<SharedDatabase> database = requested_database(request);
   if (!database) return server_.refuse(link_, database.status());
   const std::shared_ptr<HostWriter> writer = server_.node().writer(**database);
@@ -175,7 +169,7 @@ bool LeaseSession::report_waiting(const std::string& reason) {
   const Deadline now = Clock::now();
   while (link_.receive(now)) {
   }
-  if (now >= silent_since() + databases_.timings().lease_timeout.load()) link_.shut_down();
+  if (now >= link_.last_heard() + databases_.timings().lease_timeout.load()) link_.shut_down();
   return link_.send(sharing::Waiting{reason}, now).is_ok();
 }
 

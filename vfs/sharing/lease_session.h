@@ -31,8 +31,6 @@ class LeaseSession {
   bool serve(const sharing::Proposal& request);
 
   [[nodiscard]] bool has_lease() const { return lease_ != 0; }
-  // Returns since when the client has been silent. After `lease_timeout` its link is closed [G24, G63].
-  [[nodiscard]] Deadline silent_since() const;
   // Called when the link has broken. Blocks while the lease is kept for a transaction that may return.
   void keep_lease_for_guest();
 
@@ -61,7 +59,6 @@ class LeaseSession {
   const LinkPeer& peer_;
   uint64_t lease_ = 0;                    // 0: there is none
   bool is_for_guest_ = false;             // true if the follower has passed the lease on to a guest
-  Deadline asked_at_;                     // when the last Acquire was read
   std::weak_ptr<Lease> upstream_lease_;   // on a follower: the leader's lease behind this one
   std::map<uint64_t, FrameList> frames_;  // for the next COMMIT, by lease
   Status frames_stored_;

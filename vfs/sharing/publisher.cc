@@ -94,8 +94,8 @@ Result<Region> make_region(size_t size, const std::string& directory) {
   return Region{std::move(descriptor), std::move(memory)};
 }
 
-// Guests must find no PublishedFilePage that the host cannot write. Those of older versions need the whole
-// of Published, which a limit of the file size may forbid.
+// Guests must find no PublishedFilePage that the host cannot write. A limit of the file size may also
+// forbid the rest of Published, and pages then travel by message.
 Result<Region> make_largest_region(size_t file_pages, const std::string& directory) {
   const size_t whole = sizeof(Published) + file_pages * sizeof(PublishedFilePage);
   if (Result<Region> all = make_region(whole, directory); all && all->memory.size() == whole) return all;

@@ -1,7 +1,7 @@
 // Makes an existing SQLite file a replicated database when it is opened, if the cluster has no page under its name.
 //
 // An adoption is the first transaction of the database, and has all pages of the file. So it is atomic, needs bounded
-// memory, and works on a follower and with members of older versions:
+// memory, and works on a follower too:
 //
 //   1. a read barrier and the write lock show that the database has no page
 //   2. SQLite completes an interrupted write; the file is locked, checked and read

@@ -155,7 +155,7 @@ Status HostWatcher::ask_host(const vfs::OpenRequest& request, bool create, Deadl
 
 void HostWatcher::take_settings(const HostSettings& host, const vfs::OpenParameters& parameters) {
   timeout_ms_ = static_cast<int>(host.timeout_ms);
-  listen_ = host.listen.empty() && parameters.listen ? listen_address(parameters, "") : host.listen;
+  listen_ = host.listen;
   if (accepted_.empty()) {
     // A shell that takes over must not begin to serve clients where the application said clients=0.
     own_parameters_.clients = parameters.clients.value_or(static_cast<int>(host.clients));

@@ -75,11 +75,10 @@ constexpr std::chrono::seconds kLastTakeOver{5};
 constexpr std::chrono::seconds kResignationDrain{1};
 
 Status holder_does_not_listen(const std::string& node_directory, pid_t holder) {
-  return {Code::kBusy,
-          raft::DirectoryLock::held_by(node_directory, holder).message() +
-              "; that process is not responding on the guest socket: it is starting or exiting, has an "
-              "older version of dqlite, or runs on another machine (a node directory must be on a local "
-              "file system)"};
+  return {Code::kBusy, raft::DirectoryLock::held_by(node_directory, holder).message() +
+                           "; that process is not responding on the guest socket: it is starting or exiting, "
+                           "or runs on another machine (a node directory must be on a local "
+                           "file system)"};
 }
 
 // A running node follows a change of its databases' permissions within a second.

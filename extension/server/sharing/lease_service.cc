@@ -95,15 +95,8 @@ Result<HostSettings> open_at_host(vfs::GuestNode& guest, const vfs::OpenRequest&
   call.is_standby = parameters.is_standby ? 1 : 0;
   if (parameters.remove_after_ms) call.remove_after_ms.push_back(*parameters.remove_after_ms);
   const Bytes bytes = write_fields(kOpenCall, call);
-  const Result<Bytes> answer = guest.call(bytes, deadline, is_cancelled);
-  if (answer.status().code() == Code::kInvalid && codec::is_in_subdirectory(call.name)) {
-    return Status(
-        Code::kInvalid,
-        answer.status().message() +
-            "; if a version before 0.11.0 runs the node, restart that process with the newer library");
-  }
-  DQLITE_TRY(answer);
-  return codec::sharing::decode_fields<HostSettings>(*answer);
+  DQLITE_TRY_VALUE(const Bytes answer, guest.call(bytes, deadline, is_cancelled));
+  return codec::sharing::decode_fields<HostSettings>(answer);
 }
 
 Result<Bytes> answer_open(LocalNode& node, ByteView rest) {

@@ -38,9 +38,9 @@ struct HostSettings {
   uint32_t clients = 0;
   uint32_t idle_ms = 0;
   uint32_t plaintext = 0;
-  std::string listen{};  // empty from older versions
+  std::string listen{};
   // These two concern the opened database.
-  uint32_t was_never_recreated = 0;  // 0 from older versions
+  uint32_t was_never_recreated = 0;
   std::string warning{};
   static void fields(auto& m, auto& each) {
     each(m.timeout_ms, m.clients, m.idle_ms, m.plaintext, m.listen, m.was_never_recreated, m.warning);

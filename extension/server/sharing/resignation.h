@@ -4,7 +4,7 @@
 // 2. A guest that might do better volunteers there, and gets the best rank.
 // 3. The host sees the volunteer, stops its node as at an orderly exit, and becomes a guest.
 //
-// Without a volunteer the host stays. Guests of older versions never volunteer.
+// Without a volunteer the host stays.
 #pragma once
 
 #include <array>

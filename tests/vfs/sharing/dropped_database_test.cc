@@ -167,16 +167,6 @@ TEST(DroppedDatabase, a_proposal_that_never_arrived_is_reported_as_not_committed
   LONGS_EQUAL(codec::kNotCommitted, commit_across_drop(follower, follower.route, Kind::kProposal));
 }
 
-TEST(DroppedDatabase, a_guest_that_sends_no_id_is_refused_after_a_drop) {
-  guest.route.alter<sharing::Map>([](sharing::Map& request) { request.database_id = 0; });
-  LONGS_EQUAL(1, Session(guest).number(kCounter));
-  drop();
-  create();
-  Sql refused(guest.uri());
-  LONGS_EQUAL(SQLITE_CANTOPEN, refused.open_result());
-  STRCMP_CONTAINS("version too old", refused.message().c_str());
-}
-
 TEST(DroppedDatabase, it_is_destroyed_with_its_last_connection) {
   const std::weak_ptr<Database> on_leader = host.node().database().weak_from_this();
   const std::weak_ptr<Database> on_follower = follower.node().database().weak_from_this();

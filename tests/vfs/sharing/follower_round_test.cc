@@ -271,16 +271,6 @@ TEST(FollowerRound, a_leadership_transfer_waits_for_the_whole_round_W17) {
   check_codes({SQLITE_OK, SQLITE_OK, SQLITE_OK});
 }
 
-// Such a leader ignores the field, and so answers as this one does without it.
-TEST(FollowerRound, a_leader_that_takes_no_proposals_is_sent_pages) {
-  follower.route.alter<sharing::Acquire>([](sharing::Acquire& request) { request.takes_tip = 0; });
-  begin_round_of_three();
-  check_codes({SQLITE_OK, SQLITE_OK, SQLITE_OK});
-  LONGS_EQUAL(1123, counter_on(follower));
-  LONGS_EQUAL(0, follower.route.count(Kind::kProposal));
-  LONGS_EQUAL(3, follower.route.count(Kind::kCommit));
-}
-
 // These connections do not wait in the queue, so the times are those of the product.
 TEST_GROUP_BASE(FollowerHost, HostAndGuest) {
   Machine follower{cluster};

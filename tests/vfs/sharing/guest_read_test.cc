@@ -214,17 +214,6 @@ TEST(GuestRead, a_scan_fetches_many_spilled_frames_with_one_message) {
   sql.check_integrity();
 }
 
-TEST(GuestRead, a_scan_works_with_an_older_host_that_sends_single_frames) {
-  keep_frames_out_of_the_file();
-  host.node().databases().limits().memory_bytes = 0;
-  Session(guest).run(kCreateLarge);
-  guest.route.alter<sharing::Read>([](sharing::Read& request) {
-    if (request.what == sharing::Read::kFrame) request.page = 0;
-  });
-  LONGS_EQUAL(1000 * 1001 / 2, sql.number("SELECT sum(id) FROM large"));
-  CHECK(questions() >= 1000);
-}
-
 TEST(GuestRead, a_run_of_frames_serves_only_the_epoch_in_which_it_was_fetched) {
   FrameRun run;
   run.assign(1, 10, {PageImage(5, nullptr), PageImage(6, nullptr)});

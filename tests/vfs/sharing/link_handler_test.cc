@@ -111,28 +111,6 @@ TEST(LinkHandler, G15_a_lease_that_has_ended_commits_nothing) {
   check_unharmed();
 }
 
-TEST(LinkHandler, G24_the_wait_for_a_commit_is_not_counted_as_silence_of_the_take_behind_it) {
-  constexpr std::chrono::milliseconds kSilence{300};  // longer than a busy machine takes for the COMMIT
-  const sharing::Commit commit = acquire();
-  Bytes page = **host.node().database().tip_page(2);
-  page[2000] ^= 1;  // between the cell pointers and the cells
-  host.replicator().pause();
-  const size_t proposals = host.replicator().proposals();
-  link->queue(sharing::Pages{commit.parts[0].lease, {2}, page});
-  link->queue(commit);
-  CHECK_TRUE(
-      link->send(sharing::Acquire{.database = "app.db", .timeout_ms = kLongMs, .is_early = 1}, far_deadline())
-          .is_ok());
-  host.replicator().wait_proposed(proposals + 1);
-  cluster.timings->lease_timeout = kSilence;
-  CHECK_FALSE(link->wait_ended(Clock::now() + kSilence));
-  const Deadline resumed = Clock::now();
-  host.replicator().resume();
-  CHECK_TRUE(link->wait_ended(far_deadline()));
-  CHECK_TRUE(Clock::now() - resumed >= kSilence);  // no pause of the machine makes that shorter
-  check_unharmed();
-}
-
 TEST(LinkHandler, G24_a_silent_client_loses_its_place_in_the_queue) {
   {
     Session own(host);
@@ -203,7 +181,7 @@ TEST(LinkHandler, a_member_that_takes_no_tip_is_granted_the_lease_when_the_tip_i
   Session own(host);
   std::future<int> code = own.propose(host, kRaise);
   dial(host.route);
-  CHECK_TRUE(link->send(sharing::Acquire{.database = "app.db", .is_early = 1}, far_deadline()).is_ok());
+  CHECK_TRUE(link->send(sharing::Acquire{.database = "app.db", .is_again = 1}, far_deadline()).is_ok());
   const Kind first = link->receive(far_deadline())->kind;
   host.replicator().resume();
   CHECK_TRUE(first == Kind::kWaiting);
