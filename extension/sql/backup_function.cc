@@ -181,10 +181,8 @@ Result<uint64_t> fetch_backup(const std::string& location, const raft::tls::Secu
   }
   DQLITE_TRY(answer.skip_name());
   DQLITE_TRY_VALUE(const uint64_t size, answer.number());
-  // A node of an older version sends such a database.
-  if (size == 0)
-    return Status(Code::kNotFound, "no such database: " + location +
-                                       " does not exist on that node or has never been written to");
+  if (size == 0) return Status(Code::kNotFound, "backup failed: " + location + " sent an empty file");
+
   for (uint64_t offset = 0; offset < size;) {
     DQLITE_TRY_VALUE(const ByteView part, answer.content(size - offset));
     DQLITE_TRY(file.write(offset, part));

@@ -107,7 +107,7 @@ constexpr Hint kHints[] = {
      ": a client key cannot change the members, and some functions must be called on the node itself"},
     {"not authorized", ": a statement that is sent to the leader may use only the databases of its node"},
     {"table sqlite_master may not be modified",
-     ": that needs PRAGMA writable_schema, which has no effect with a client key or on a leader before version 0.19.0; "
+     ": that needs PRAGMA writable_schema, which has no effect with a client key; "
      "use the cluster key, or run it on a machine of the cluster"},
     {"rows yielded when none expected", ": dqlite_exec() does not return rows; use dqlite_query(NULL, sql)"},
     {kStatementTail,
@@ -326,7 +326,7 @@ std::optional<RemoteFailure> LeaderDatabase::next(ResponseType expected, ByteVie
 
 // Returns true only if the request certainly had no effect. The first of several statements may have
 // had an effect, unless the message is exactly "not leader", which a node sends before any of them runs. The text has
-// to be compared, because the protocol has one code for both cases, and older nodes will not send another.
+// to be compared, because the protocol has one code for both cases.
 bool LeaderDatabase::may_be_retried(const Status& status) const {
   const uint64_t code = node_ ? node_->failure_code() : 0;
   if (code == kNotLeaderFailure) {

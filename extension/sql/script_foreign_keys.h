@@ -62,12 +62,6 @@ class ScriptForeignKeys {
   }
 
  private:
-  enum class Switched { kWithoutViolations, kWithViolations, kNotOnOldLeader };
-
-  static constexpr const char* kSelectCascades =
-      "SELECT 1 FROM main.sqlite_master AS child, pragma_foreign_key_list(child.name, 'main') AS reference "
-      "WHERE on_delete IN ('CASCADE', 'SET NULL', 'SET DEFAULT')";
-
   static bool accept_setting(base::SqlWords& words) {
     return words.next_name() == "foreign_keys" && (words.accept("=") || words.accept("("));
   }
@@ -78,13 +72,6 @@ class ScriptForeignKeys {
     return value == "on" || value == "yes" || value == "true" || std::strtol(value.c_str(), nullptr, 0) > 0;
   }
 
-  static Status refuse_on_old_leader(const std::string& action) {
-    return {Code::kRefused,
-            "cannot " + action +
-                " in a transaction: the leader runs an older version, which could change rows of "
-                "child tables; begin the script with PRAGMA foreign_keys = OFF, or use --database"};
-  }
-
   Status apply_pragma(bool is_on) {
     // turn_off_by_pragma() detects a transaction only with enforcement.
     if (std::exchange(is_turned_off_, false)) DQLITE_TRY(query_("SELECT dqlite_ctl_foreign_keys(1)"));
@@ -93,12 +80,9 @@ class ScriptForeignKeys {
     if (is_set_by_script_ && is_on) return query_("PRAGMA foreign_keys = ON").status();
     if (is_set_by_script_ || is_on) return Status::ok();
 
-    DQLITE_TRY_VALUE(const Switched switched, turn_off_by_function());
-    is_turned_off_ = switched != Switched::kNotOnOldLeader;
-    if (is_turned_off_) return Status::ok();
-
-    DQLITE_TRY_VALUE(const bool has_actions, query_(std::string(kSelectCascades) + " LIMIT 1"));
-    return has_actions ? refuse_on_old_leader("turn off foreign keys") : Status::ok();
+    DQLITE_TRY(turn_off_by_function());
+    is_turned_off_ = true;
+    return Status::ok();
   }
 
   Status suspend(bool is_drop, const std::string& table) {
@@ -108,15 +92,12 @@ class ScriptForeignKeys {
       return Status::ok();
     }
 
-    DQLITE_TRY_VALUE(const Switched switched, turn_off_by_function());
-    if (switched != Switched::kNotOnOldLeader) resume_sql_ = "SELECT dqlite_ctl_foreign_keys(1)";
-    if (!is_drop || switched == Switched::kWithoutViolations) return Status::ok();
-
-    DQLITE_TRY_VALUE(const bool cascades, may_cascade(table));
-    if (switched == Switched::kNotOnOldLeader)
-      return cascades ? refuse_on_old_leader("drop the table " + table) : Status::ok();
+    DQLITE_TRY_VALUE(const bool has_violations, turn_off_by_function());
+    resume_sql_ = "SELECT dqlite_ctl_foreign_keys(1)";
+    if (!is_drop || !has_violations) return Status::ok();
 
     // Dropping a child table resolves its deferred violations, but SQLite counts that only with enforcement.
+    DQLITE_TRY_VALUE(const bool cascades, may_cascade(table));
     DQLITE_TRY_VALUE(const bool is_child, query_("SELECT 1 FROM pragma_foreign_key_list(" +
                                                  base::sql_literal(table) + ") LIMIT 1"));
     return is_child && !cascades ? resume() : Status::ok();
@@ -136,20 +117,17 @@ class ScriptForeignKeys {
     return !is_on;
   }
 
-  Result<Switched> turn_off_by_function() {
-    const Result<bool> has_violations = query_("SELECT dqlite_ctl_foreign_keys(0)");
-    if (has_violations.status().message().find("no such function") != std::string::npos)
-      return Switched::kNotOnOldLeader;
-    DQLITE_TRY(has_violations);
-    return *has_violations ? Switched::kWithViolations : Switched::kWithoutViolations;
-  }
+  // Returns true if the transaction has deferred violations.
+  Result<bool> turn_off_by_function() { return query_("SELECT dqlite_ctl_foreign_keys(0)"); }
 
   // True if a DELETE from `table` may change another table, or if `table` may be in another database than the main one.
   Result<bool> may_cascade(const std::string& table) {
     const std::string name = base::sql_literal(table) + " COLLATE NOCASE";
-    return query_(std::string(kSelectCascades) + " AND reference.\"table\" = " + name +
-                  " AND child.name <> " + name + " UNION SELECT 1 FROM sqlite_temp_master WHERE name = " +
-                  name + " UNION SELECT 1 FROM pragma_database_list WHERE seq > 1");
+    return query_(
+        "SELECT 1 FROM main.sqlite_master AS child, pragma_foreign_key_list(child.name, 'main') AS reference "
+        "WHERE on_delete IN ('CASCADE', 'SET NULL', 'SET DEFAULT') AND reference.\"table\" = " +
+        name + " AND child.name <> " + name + " UNION SELECT 1 FROM sqlite_temp_master WHERE name = " + name +
+        " UNION SELECT 1 FROM pragma_database_list WHERE seq > 1");
   }
 
   Query query_;

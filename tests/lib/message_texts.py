@@ -36,7 +36,6 @@ ALLOWED = {
     "extension/programs/ctl/terminal/table.cc": (1, "writes an infinite number as JSON"),
     # Clients that receive only text
     "extension/sql/leader_database.cc": (3, "Canonical's protocol has one code for several failures"),
-    "extension/sql/script_foreign_keys.h": (1, "SQLite has no code for a function that an older leader lacks"),
     "vfs/options/open_request.cc": (1, "names a variable in the error of a host, which does not know where a value comes from"),
 }
 

@@ -255,8 +255,7 @@ constexpr Subcommand kSubcommands[] = {
      .most_arguments = 1,
      .summary = "delete a database on all members",
      .details =
-         "Asks for confirmation, and deletes the database NAME with its files. The name can be used again at once.\n"
-         "After the first drop, the cluster cannot be downgraded below version 0.6.0.",
+         "Asks for confirmation, and deletes the database NAME with its files. The name can be used again at once.",
      .example = "tenant.db --database /var/lib/app",
      .run = drop_database},
     {.name = "verify",

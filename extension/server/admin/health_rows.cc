@@ -159,7 +159,7 @@ SqlRows own_view(LocalNode& node, const HealthFacts& facts) {
   return rows;
 }
 
-// Returns no rows if the member runs but does not serve the request: it is older, or it serves no clients.
+// Returns no rows if the member runs but does not serve the request, because it serves no clients.
 Result<SqlRows> view_of_member(LocalNode& node, const SqlRow& member, const Cancel& is_cancelled) {
   const bool is_known_silent = member[kSilentMs] != SqlValue();
   const std::string endpoint =
@@ -185,7 +185,7 @@ void take_view(SqlRows& rows, SqlRows view) {
     SqlRow* known = find_member(rows, listed[kMemberId]);
     if (known == nullptr) known = &rows.emplace_back(listed);
     for (const HealthColumn column : {kMemberRole, kLag}) (*known)[column] = listed[column];
-    // Only the leader knows that a member with an older version is copying.
+    // A member that is copying may be too busy to answer, but the leader knows its progress.
     if ((*known)[kCopyProgress] == SqlValue() && (*known)[kIsReady] != flag(true))
       (*known)[kCopyProgress] = listed[kCopyProgress];
   }
@@ -196,12 +196,7 @@ void take_view(SqlRows& rows, SqlRows view) {
 
 // True if the node that has sent `own` is not `member`: it is a replacement, or a member of another cluster with the same id.
 bool is_other_node(const SqlRow& member, const SqlRow& own) {
-  if (text_at(member, kMemberState) == "refused") return true;
-  if (own[kMemberId] != SqlValue()) return own[kMemberId] != member[kMemberId];
-
-  // A member before version 0.20.0 reports no id during its first copy.
-  const std::string state = text_at(own, kMemberState);
-  return state != "follower" && state != "leaderless";
+  return text_at(member, kMemberState) == "refused" || own[kMemberId] != member[kMemberId];
 }
 
 // True if `view` is the leader's, or has the roles that `rows` lacks because this node is behind.

@@ -15,7 +15,7 @@ namespace dqlite::extension {
 enum class HealthScope : uint8_t {
   kOwnView = 0,     // the node asks nobody, so only its own row is complete
   kAllMembers = 1,  // the node asks the other members
-  kLocks = 2,       // the rows of dqlite_single instead, padded with NULLs; a node before 0.15.0 refuses it
+  kLocks = 2,       // the rows of dqlite_single instead, padded with NULLs
 };
 
 // Returns the rows with kAllMembers.

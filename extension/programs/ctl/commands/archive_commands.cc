@@ -131,7 +131,7 @@ Status order_archive(const Invocation& invocation, const std::string& function, 
   DQLITE_TRY(invocation.target.query_any_database("SELECT 1"));
   const Progress progress(activity, [&invocation] { invocation.target.interrupt(); });
 
-  // The upload may take any time, so only the first answer has the timeout. An older node does not know this request.
+  // The upload may take any time, so only the first answer has the timeout. The order itself reports any other failure.
   const Result<Table> silent = invocation.target.call("archive_probe", "store");
   DQLITE_TRY(check_not_stopped());
   if (silent.is_ok() && silent->at(0, "store").type != Cell::Type::kNull)

@@ -20,7 +20,7 @@ std::string stale_argument(Staleness staleness) {
   return staleness == Staleness::kAllowed ? ", 'stale'" : "";
 }
 
-// A remote node may have an earlier version, which sends its copy without asking the leader.
+// A remote node may run version 0.30.0, which sends its copy without asking the leader.
 void warn_if_stale(Target& target, Staleness staleness) {
   if (staleness == Staleness::kRefused && target.location().is_local()) return;
 

@@ -262,7 +262,6 @@ Status with_advice_on_lock_name(Status failure, const Invocation& invocation) {
   return {failure.code(), failure.message() + "; to name a lock, write --single " + typed};
 }
 
-// Older versions refuse a third argument, so it is passed only for --force.
 static Result<Table> order_switchover(const Invocation& invocation, const std::string& lock) {
   constexpr const char* kHint =
       "dqlite-ctl: still waiting; if 'dqlite-ctl status' shows that the program is stopping, you can kill it by repeating this command with --force";

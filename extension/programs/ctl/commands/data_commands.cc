@@ -46,10 +46,7 @@ Status drop_database(const Invocation& invocation) {
   Target& target = invocation.target;
   const std::string& name = invocation.arguments[0];
   Status ready = target.reach_node();
-  if (ready)
-    ready = invocation.confirm(
-        "Delete " + name +
-        " with all its data, on every member? After the first drop, the cluster cannot be downgraded below version 0.6.0.");
+  if (ready) ready = invocation.confirm("Delete " + name + " with all its data, on every member?");
   if (!ready) return ready;
   const Result<Table> result = with_progress("dropping " + one_line(name), {}, [&] {
     return target.call("dqlite_drop", "index", {base::sql_literal(name)});

@@ -181,7 +181,7 @@ Status check_files_arguments(const std::string& action, size_t count) {
   return Status::ok();
 }
 
-// After a crash of its writer, and beside older members, the database is stored as ordinary files.
+// After a crash of its writer, or before the feature level has risen, the database is stored as ordinary files.
 Status check_is_whole(files::Store& store, const std::string& key, const std::string& name) {
   for (const char* ending : {"-wal", "-journal"}) {
     DQLITE_TRY_VALUE(const std::optional<files::Entry> side, store.find(key + ending));

@@ -89,7 +89,7 @@ Status import_files(const Invocation& invocation) {
                                : Status::unexplained(Code::kRefused);  // the warnings have said why
 }
 
-// The caller reports a node that cannot be reached. An older one does not know the request.
+// The caller reports a node that cannot be reached.
 void warn_of_unreplicated(Target& target) {
   if (!target.location().is_local() || !target.reach_node().is_ok()) return;
 

@@ -147,7 +147,7 @@ void print_feature_level(const HealthReport& health) {
             << base::one_line(highest->feature_level_reason) << "\n";
 }
 
-// Returns no rows if the node cannot tell, because it is older. The members are shown in any case.
+// Returns no rows if the node does not answer. The members are shown in any case.
 Table known_locks(Target& target) {
   const Result<Table> locks = with_progress(
       "asking the leader", [&target] { target.interrupt(); }, [&target] { return target.locks(); });

@@ -337,7 +337,7 @@ Status Mirror::record(bool is_complete) {
       if (std::exchange(item.applied, version) != version) DQLITE_TRY(applied_.set(key, version));
     }
 
-    // After a downgrade, the launcher would otherwise delete them as known versions.
+    // The store lacks the secrets. A file that stops being one would otherwise be deleted as a known version.
     for (const std::string& key : tree_.secrets()) DQLITE_TRY(applied_.set(key, std::nullopt));
     return is_complete ? applied_.set_position(plan_.head.position) : Status::ok();
   });
