@@ -59,11 +59,9 @@ TEST(DropIn, a_changed_setting_is_named) {
     STRCMP_EQUAL(name.c_str(), changed_setting(drop_in, service_with((unit + name).append("=x"))).c_str());
 }
 
-TEST(DropIn, the_commands_of_a_drop_in_without_a_record_are_compared) {
-  const std::string drop_in =
-      "[Service]\nExecStart=\nExecStart=-/bin/dqlite-run --single -- /a \"b c\"\nKillMode=mixed\n";
-  STRCMP_EQUAL("", changed_setting(drop_in, service_with("ExecStart=-/a \"b c\"")).c_str());
-  STRCMP_EQUAL("ExecStart", changed_setting(drop_in, service_with("ExecStart=-/a b c")).c_str());
+TEST(DropIn, an_old_drop_in_has_no_record) {
+  CHECK(has_record(single_drop_in(service_with("ExecStart=/a"))));
+  CHECK_FALSE(has_record("[Service]\nExecStart=\nExecStart=/bin/dqlite-run --single -- /a\n"));
 }
 
 TEST(DropIn, mount_units_have_escaped_names) {

@@ -212,21 +212,6 @@ UnitSettings DropIn::record() const {
   return record;
 }
 
-// Before version 0.29, a drop-in had no record, and each of its commands was one of the unit's behind dqlite-run.
-std::string changed_command_of_old_drop_in(const std::string& drop_in, const Service& service) {
-  Service earlier{.name = service.name, .settings = settings_of_section(drop_in, "Service")};
-  read_commands(earlier);
-  const bool has_only_start = earlier.launcher_options.value_or("").find("--paged") != std::string::npos;
-
-  for (const auto& [name, commands] : earlier.commands) {
-    const bool is_comparable =
-        (!has_only_start || name == "ExecStart") && std::ranges::none_of(commands, &UnitCommand::is_launcher);
-    if (is_comparable && written_commands(commands) != written_commands(service.commands.at(name)))
-      return name;
-  }
-  return "";
-}
-
 }  // namespace
 
 // Not Requires=, with which a restart of the node would also restart the service.
@@ -239,10 +224,12 @@ std::string drop_in_text(const Setup& setup, const Service& service, const Machi
          settings_text(drop_in.record());
 }
 
+bool has_record(const std::string& drop_in) {
+  return !settings_of_section(drop_in, kRecordSection).empty();
+}
+
 std::string changed_setting(const std::string& drop_in, const Service& service) {
   const UnitSettings record = settings_of_section(drop_in, kRecordSection);
-  if (record.empty()) return changed_command_of_old_drop_in(drop_in, service);
-
   for (const auto& [name, commands] : service.commands) {
     std::vector<std::string> recorded;
     for (const UnitSetting& setting : record) {

@@ -9,7 +9,9 @@ namespace dqlite::ctl {
 
 // `service` is the setup's service, or one of its further units.
 std::string drop_in_text(const Setup& setup, const Service& service, const Machine& machine);
-// Returns the name of a setting that has changed since `drop_in` was written by this or an earlier version, or an empty text.
+// True if the drop-in has the unit's settings at the time of the setup, as it does from version 0.29 on.
+bool has_record(const std::string& drop_in);
+// Returns the name of a setting that differs from that record, or an empty text.
 std::string changed_setting(const std::string& drop_in, const Service& service);
 
 }  // namespace dqlite::ctl

@@ -138,7 +138,7 @@ std::optional<std::chrono::seconds> UnitsCheck::program_age(const std::string& u
   return oldest;
 }
 
-// Returns true if the launcher runs the program. The drop-in of a version before 0.29 announces no run.
+// Returns true if the launcher runs the program.
 bool UnitsCheck::check_run(const Service& service) {
   const std::string lock = setup_.options.lock_name();
   if (launcher::ActiveRun::find(data_.node_directory(), lock)) return true;
@@ -150,7 +150,12 @@ bool UnitsCheck::check_run(const Service& service) {
                                 " runs on one machine at a time, and not here now");
     return false;
   }
-  if (service.property("ExecStart").find(" --unit ") == std::string::npos) return true;
+
+  // Such a drop-in announces no run, so its program would seem to hang in its start.
+  if (!has_record(base::read_text_file(drop_in_path(service.name)).value_or(""))) {
+    report_.unchecked.push_back("the drop-in of " + service.name + " is too old for a check of its program");
+    return false;
+  }
 
   struct stat announced {};
   const bool is_stopping =
@@ -283,6 +288,7 @@ std::string changed_units_warning(const Setup& setup) {
     const std::string remedy = "; run on this machine: sudo dqlite-ctl setup " + shell_word(setup.service);
     if (!service->overriding_file.empty())
       return service->overriding_file + " overrides the commands of the setup" + remedy;
+    if (!has_record(*drop_in)) return drop_in_path(unit) + " was written by a version before 0.29" + remedy;
     if (const std::string setting = changed_setting(*drop_in, *service); !setting.empty())
       return (setting + "= of ")
           .append(unit)

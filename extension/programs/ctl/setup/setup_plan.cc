@@ -276,12 +276,8 @@ Status Planner::choose_account(const ServiceData& data) {
 Status Planner::check_services() {
   for (const Service& each : plan_.services) {
     DQLITE_TRY(check_service(each, setup_.options, each.name == setup_.service));
-    std::string setting = ineffective_setting(each, setup_.options);
-    if (setting.empty()) continue;
-
-    // Earlier versions accepted such a setting, and their setups must stay repeatable.
-    if (!installed_ || !installed_->options.has("single")) return refusal(setting);
-    plan_.warnings.push_back(std::move(setting));
+    const std::string setting = ineffective_setting(each, setup_.options);
+    if (!setting.empty()) return refusal(setting);
   }
   return Status::ok();
 }

@@ -16,7 +16,7 @@ struct Token {
   std::string first_machine;          // its address in --join; empty if that is unknown
   std::vector<std::string> options;   // such as "--join=a,b,c"; none is empty or has a line feed
   std::string key;                    // the content of the key file; empty if the operator provides the key
-  std::vector<std::string> layout{};  // see data_layout.h; versions before 0.29 neither write nor read it
+  std::vector<std::string> layout{};  // see data_layout.h; empty in a token from before version 0.29
 
   bool operator==(const Token&) const = default;
 };
