@@ -110,12 +110,6 @@ Result<sharing::Grant> HostWriter::await_as_follower(Lease& lease, Deadline dead
   for (;;) {
     Result<sharing::Grant> granted =
         lease.await(std::min(deadline, Clock::now() + databases_.timings().leader_check));
-    // Only a version that does not know subdirectories finds such a name invalid.
-    if (granted.status().code() == Code::kInvalid && id() == 0 && codec::is_in_subdirectory(name())) {
-      return Status(Code::kNotLeader, "cannot create " + name() + ": the leader (" +
-                                          replication_.replicator().leader_address() +
-                                          ") runs an older version; upgrade all members first");
-    }
     if (granted.status().code() != Code::kTimeout || Clock::now() >= deadline ||
         replication_.leadership().write_term() != 0)
       return granted;
