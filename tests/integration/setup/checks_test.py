@@ -85,6 +85,14 @@ class ChecksTest(AppTest):
         self.assertEqual("www-data adm 2750", second.run("stat -c '%U %G %a' /var/lib/app"))
         self.wait_for_runs(second, 3)
 
+    def test_a_further_machine_finds_its_address_although_it_may_bind_to_any(self):
+        first, second = self.boot(2)
+        for machine in self.machines:
+            machine.run("echo 1 >/proc/sys/net/ipv4/ip_nonlocal_bind")
+            self.install(machine)
+        second.run("dqlite-ctl setup --token --yes", first.run(f"dqlite-ctl setup {PAIR} --yes"))
+        self.wait_for_runs(second, 3)
+
     def test_a_user_who_may_not_write_is_reported(self):
         machine, = self.boot(1)
         machine.run(f"mkdir /var/lib/app; sqlite3 {DATABASE} 'CREATE TABLE t(x)'")
