@@ -91,7 +91,7 @@ function(dqlite_module name type)
 endfunction()
 
 dqlite_module(base STATIC HOT codec/base codec/base/text codec/base/threads codec/base/io codec/base/system codec/base/net codec/base/log)
-dqlite_module(codec STATIC HOT codec codec/node LINK base lz4)
+dqlite_module(codec STATIC HOT codec codec/options codec/node LINK base lz4)
 target_include_directories(codec PRIVATE ${XXHASH_INCLUDE_DIRS})
 set_source_files_properties(codec/checksum_avx2.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON SKIP_PRECOMPILE_HEADERS ON)
 if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")

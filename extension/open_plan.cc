@@ -189,7 +189,7 @@ class OpenPlan {
     DQLITE_TRY_VALUE(RememberedParameters remembered, RememberedParameters::read(node_directory_));
     if (const std::optional<pid_t> host = raft::DirectoryLock::holder(node_directory_))
       return plan_guest(*host, remembered);
-    if (given().may_host == false) return extension::may_not_host(path_.directory);
+    if (given().values.boolean(parameter::kMayHost) == false) return extension::may_not_host(path_.directory);
 
     NodeSecurity security;
     DQLITE_TRY(security.take_from_uri(given()));

@@ -1,180 +1,40 @@
 // The values of DQLITE_DATABASE, `tls=`, `archive=` and `log=`, as the extension and dqlite-run read them. Any thread.
 #pragma once
 
-#include <algorithm>
 #include <filesystem>
 #include <string>
 #include <string_view>
-#include <system_error>
 
 #include "codec/base/status.h"
-#include "codec/base/text/quoting.h"
-#include "codec/base/text/url_secrets.h"
-#include "codec/options/parameters.h"
 #include "codec/options/settings.h"
 
 namespace dqlite::codec {
 
 // True if the file's name contains the query of a URI for this VFS: `app.db?vfs=dqlite`, `app.db&listen=db1`.
-inline bool has_uri_query(std::string_view path) {
-  const std::string name = lower_case(std::string(path.substr(path.rfind('/') + 1)));
-  const auto follows = [&name](const char* separators, const char* part) {
-    return name.find(part, name.find_first_of(separators)) != std::string::npos;
-  };
-  return follows("?&;,:#% ", "vfs=dqlite") || follows("?&;", "listen=") || follows("?&;", "join=");
-}
-
-// Says what `text` is instead of a path; null if it looks like one.
-inline const char* mistake_in_path(const std::string& text) {
-  const auto has = [&text](std::string_view part) { return text.find(part) != std::string::npos; };
-  const std::string word = lower_case(text);
-  if (has("://") || word.starts_with("file:") || word.starts_with("jdbc:") || word.starts_with("sqlite:") ||
-      word.starts_with("sqlite3:") || word.starts_with("data source=") || word.starts_with("datasource=") ||
-      text.find('=', text.find('?')) != std::string::npos) {
-    return "it is a URL or a connection string";
-  }
-  if (has(" #") || has("\t#")) return "it contains a comment";
-  if (has("${") || has("$(") || has("{{") || text.starts_with('$') || text.starts_with('%'))
-    return "it contains an unexpanded variable";
-  if (text.starts_with('~')) return "only ~/ is expanded to the home directory, and only if HOME is set";
-  if (has("\\")) return "it contains backslashes";
-  if (has("*")) return "it is a wildcard pattern (DIRECTORY/ selects every database in a directory)";
-  if (has(":/") || has(",/") || has(".db,") || text.ends_with(',') || text.ends_with(';'))
-    return "it is a list";
-  if (has("\"") || text.starts_with('\'') || text.ends_with('\'')) return "it contains an unmatched quote";
-  if (std::ranges::any_of(text, [](unsigned char c) { return c < ' '; }))
-    return "it contains a control character";
-  return nullptr;
-}
-
+bool has_uri_query(std::string_view path);
 // Returns the absolute path, since a program may change its directory. `typed` is a clean_value(). What exists
 // under that very name is taken as it is. Otherwise, kInvalid if it does not look like a path: the program would
 // open another file, which would not be replicated.
-inline Result<std::string> absolute_database_path(const std::string& typed) {
-  std::error_code failure;
-  const auto exists = [&failure](const std::filesystem::path& path) {
-    return std::filesystem::exists(path, failure);
-  };
-  const std::filesystem::path meant =
-      exists(std::filesystem::path(typed).parent_path()) ? typed : with_home(typed);
-  const char* mistake =
-      exists(meant) ? nullptr : mistake_in_path(exists(meant.parent_path()) ? meant.filename() : meant);
-  if (typed.starts_with("file:") || has_uri_query(typed)) mistake = "it is a URI";
-  if (typed == ":memory:") mistake = "an in-memory database cannot be replicated";
-  if (mistake != nullptr) {
-    return Status(Code::kInvalid, "invalid database path '" + base::without_secrets(typed) + "': " + mistake +
-                                      "; use a plain file path, such as /var/lib/app/app.db");
-  }
-  const std::filesystem::path path = std::filesystem::absolute(meant, failure);
-  if (failure) return Status(Code::kIo, "cannot determine the working directory: " + failure.message());
-  return path.string();
-}
+Result<std::string> absolute_database_path(const std::string& typed);
 
 // Returns an absolute path without `.` and `..`, in which links stay.
-inline std::string normal_path(const std::string& path) {
-  std::error_code ignored;
-  return std::filesystem::absolute(path, ignored).lexically_normal();
-}
-
+std::string normal_path(const std::string& path);
 // Follows links as SQLite does, also to a file that is yet to be made. A directory ends with a slash.
-inline std::filesystem::path without_links(std::filesystem::path path) {
-  constexpr int kMostLinks = 40;  // as in Linux
-  std::error_code failure;
-  for (int i = 0; i < kMostLinks && std::filesystem::is_symlink(path, failure); i++) {
-    path = path.parent_path() / std::filesystem::read_symlink(path, failure);
-  }
-  const std::filesystem::path found = std::filesystem::weakly_canonical(path, failure);
-  if (failure) return path;
-  return std::filesystem::is_directory(found, failure) || !path.has_filename() ? found / "" : found;
-}
-
+std::filesystem::path without_links(std::filesystem::path path);
 // As without_links(), for a path that may be relative. A `..` after a link means the parent of the link's target.
-inline std::filesystem::path resolved_path(const std::string& path) {
-  std::error_code ignored;
-  return without_links(std::filesystem::absolute(path, ignored));
-}
-
+std::filesystem::path resolved_path(const std::string& path);
 // Checks the directory of a result of without_links(). kNotFound if it does not exist.
-inline Status check_directory_of(const std::filesystem::path& database) {
-  const std::string directory = database.parent_path().string();
-  std::error_code failure;
-  if (std::filesystem::is_directory(directory, failure)) return Status::ok();
-  if (failure == std::errc::no_such_file_or_directory) {
-    return {Code::kNotFound, "the directory " + directory + " does not exist; create it first (mkdir -p " +
-                                 base::shell_word(directory) + ")"};
-  }
-  return {Code::kInvalid,
-          "cannot use the directory " + directory + ": " + (failure ? failure.message() : "it is a file")};
-}
-
-// --- `tls=` and `archive=` ---
+Status check_directory_of(const std::filesystem::path& database);
 
 // Returns the absolute path, or an empty text for `off`. Symbolic links stay, since a key may be replaced by
 // swapping one.
-inline Result<std::string> key_path_of(const std::string& typed) {
-  const std::string word = lower_case(typed);
-  if (means_off(word)) return std::string();
-  if (typed == base::kKeyInVariable) return typed;
-  if (base::is_key_text(typed))
-    return Status(
-        Code::kInvalid,
-        "expected a path; the text of a key belongs in the variable DQLITE_TLS, which other users cannot see");
-  if (typed.empty() || means_on(word) || typed.find('\n') != std::string::npos)
-    return Status(Code::kInvalid, "expected the path of a key file, such as /etc/app/cluster.key, or off");
-  std::error_code failure;
-  std::filesystem::path path;
-  for (const std::filesystem::path& part : std::filesystem::absolute(with_home(typed), failure)) {
-    if (!part.empty() && part != ".") path /= part;
-  }
-  if (failure) return Status(Code::kIo, "cannot determine the working directory: " + failure.message());
-  return path.string();
-}
-
+Result<std::string> key_path_of(const std::string& typed);
 // Returns the absolute path or the s3:// URL, or an empty text for `off`.
-inline Result<std::string> archive_location_of(const std::string& typed) {
-  const bool is_url = typed.find("://") != std::string::npos;
-  Result<std::string> location = is_url ? typed : key_path_of(typed);
-  // A URL may contain a secret, so the message does not repeat it.
-  if (is_url ? typed.starts_with("s3://") && typed.find_first_of("@?#\n") == std::string::npos
-             : location.status().code() != Code::kInvalid)
-    return location;
-  return Status(Code::kInvalid, "expected a directory, a file of settings, s3://bucket/prefix, or off");
-}
-
-// --- `log=` ---
-
-// True if other programs use the word, which is in lower case, to configure their logs. It is not meant as the name of a file.
-inline bool is_log_setting(std::string_view word) {
-  constexpr std::string_view kWords[] = {
-      "none",    "null",    "disable", "disabled", "quiet",    "silent", "all",   "trace",    "debug",
-      "verbose", "info",    "notice",  "warn",     "warning",  "err",    "error", "critical", "fatal",
-      "enable",  "enabled", "console", "journal",  "journald", "json",   "text",  "file",     "-"};
-  return std::ranges::count(kWords, word) != 0 || word.find_first_not_of("0123456789") == word.npos;
-}
+Result<std::string> archive_location_of(const std::string& typed);
 
 // Returns the cause and the remedy if `typed` is no destination, and otherwise an empty text.
-inline std::string mistake_in_log(const std::string& typed) {
-  const std::string word = lower_case(typed);
-  if (word.empty() || means_on(word) || means_off(word)) return "";
-
-  const std::string forms = "; use stderr, stdout, syslog, off, or the path of a file, such as ./";
-  if (is_log_setting(word))
-    return "the event log takes a destination, not a level or a format" + forms + typed;
-
-  const bool has_directory = typed.find('/') != std::string::npos && typed.find("://") == std::string::npos;
-  const char* mistake = has_directory ? nullptr : mistake_in_path(with_home(typed));
-  return mistake == nullptr ? "" : mistake + forms + "events.log";
-}
-
+std::string mistake_in_log(const std::string& typed);
 // Returns what base::set_event_destination takes. `typed` must be valid.
-inline std::string log_destination_of(const std::string& typed) {
-  const std::string word = lower_case(typed);
-  if (word.empty() || means_off(word)) return "";
-  if (word == "stderr" || means_on(word)) return "stderr";
-  if (word == "syslog") return "syslog";
-  if (word == "stdout") return "/dev/stdout";
-  std::error_code ignored;
-  return std::filesystem::absolute(with_home(typed), ignored).string();
-}
+std::string log_destination_of(const std::string& typed);
 
 }  // namespace dqlite::codec

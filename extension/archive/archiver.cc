@@ -7,6 +7,7 @@
 #include "codec/base/log/log_queue.h"
 #include "codec/base/threads/memory_retry.h"
 #include "codec/base/threads/thread.h"
+#include "codec/options/settings.h"
 #include "extension/archive/archive_writer.h"
 #include "extension/archive/settings/variable_names.h"
 #include "vfs/options/environment.h"

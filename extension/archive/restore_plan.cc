@@ -4,7 +4,7 @@
 #include <cstdlib>
 
 #include "codec/command.h"
-#include "codec/options/parameters.h"
+#include "codec/options/settings.h"
 #include "extension/archive/entry_reader.h"
 
 namespace dqlite::extension::archive {

@@ -5,7 +5,7 @@
 
 #include "codec/base/log/check_evidence.h"
 #include "codec/base/log/log_queue.h"
-#include "codec/options/parameters.h"
+#include "codec/options/settings.h"
 #include "codec/page.h"
 #include "extension/archive/base_writer.h"
 #include "extension/archive/expiry.h"

@@ -113,7 +113,7 @@ Status LocalNode::assemble(PreparedStart start, const vfs::OpenParameters& param
   if (!opened.notice.empty()) health_.add_notice(opened.notice);
   storage_ = std::move(opened.storage);
   storage_->attach(replicator_);  // before anything can fail, because the destructor stops the checkpointer
-  if (parameters.subdirectories == false && !databases().has_subdirectories())
+  if (parameters.values.boolean(parameter::kSubdirectories) == false && !databases().has_subdirectories())
     DQLITE_TRY(vfs::mark_subdirectories(databases().files(), directory(), false));
   DQLITE_TRY(start_formation(start, parameters, remembered));
   // With its address, the node would join at any later start. So its key and its role are stored first.
@@ -200,7 +200,8 @@ Status LocalNode::start_formation(const PreparedStart& start, const vfs::OpenPar
                              settings_.addresses.listen, settings_.security.is_confined()},
       formation::Start{
           .plan = start.plan,
-          .voters = parameters.voters ? static_cast<size_t>(*parameters.voters) : identity.voters,
+          .voters =
+              static_cast<size_t>(parameters.values.amount(parameter::kVoters).value_or(identity.voters)),
           .awaited_machines = std::strtoul(remembered.value(kAwaitedMachines).c_str(), nullptr, 10),
           .join = addresses_in(parameters.join.value_or("")),
           .target = addresses_in(identity.join_target),
@@ -262,7 +263,8 @@ Status LocalNode::check_parameters(const vfs::OpenParameters& parameters, vfs::O
 
   // The node would become a member that may vote.
   const raft::ReplicaSettings& replica = settings_.replica;
-  if (parameters.is_standby && !replica.is_standby && consensus_->node_state() <= raft::NodeState::kJoining)
+  if (parameters.values.text(parameter::kRole) == "standby" && !replica.is_standby &&
+      consensus_->node_state() <= raft::NodeState::kJoining)
     return {Code::kRefused, replica_mismatch(parameters, replica)};
   health_.note_parameter_error(replica_mismatch(parameters, replica));
 

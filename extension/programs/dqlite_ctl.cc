@@ -8,6 +8,8 @@
 #include "codec/base/text/key_text.h"
 #include "codec/base/text/utf8.h"
 #include "codec/options/amounts.h"
+#include "codec/options/parameters.h"
+#include "codec/options/settings.h"
 #include "extension/programs/ctl/setup/setup_command.h"
 #include "extension/programs/ctl/subcommand.h"
 #include "extension/programs/ctl/terminal/terminal.h"
@@ -19,14 +21,16 @@ namespace {
 
 constexpr int kFailure = 1;
 constexpr int kUsage = 2;
-constexpr int kLongestTimeoutMs = 3600000;  // as for the URI parameter
 
 // A unit is required: `--timeout 30` would mean milliseconds, as in a URI, and nobody expects that of a command.
 Result<std::optional<int>> read_timeout(const launcher::CommandLine& line) {
   const auto typed = line.values.find("timeout");
   if (typed == line.values.end()) return std::optional<int>();
-  const std::optional<int> ms = codec::amount_of(typed->second, 1, kLongestTimeoutMs, codec::kTimeUnits);
-  const bool lacks_unit = typed->second.find_first_not_of("0123456789") == std::string::npos;
+
+  const parameter::Declaration& declared = parameter::kTimeout;
+  const std::optional<int> ms =
+      codec::amount_of(typed->second, declared.lowest, declared.highest, declared.measure);
+  const bool lacks_unit = codec::unit_of(typed->second).empty();
   if (ms && !lacks_unit) return ms;
   return Status(Code::kInvalid,
                 "invalid --timeout '" + typed->second +

@@ -20,11 +20,13 @@
 #include "codec/base/io/scratch_directory.h"
 #include "codec/base/io/standard_streams.h"
 #include "codec/base/status.h"
+#include "codec/base/text/key_text.h"
 #include "codec/base/text/utf8.h"
 #include "codec/options/parameters.h"
 #include "codec/options/path_values.h"
 #include "codec/options/settings.h"
 #include "extension/programs/common/installed_files.h"
+#include "extension/programs/common/parameter_options.h"
 #include "extension/programs/files/local/unprotected.h"
 #include "extension/programs/run/archive_variables.h"
 #include "extension/programs/run/check.h"
@@ -113,7 +115,7 @@ constexpr const char* kHelp =
     "Without a program, only the node runs, until SIGTERM. A new node without --join then creates a cluster.\n"
     "\n"
     "Each URI parameter is also an option, such as --timeout, --voters or --read (see docs/reference.md), and an\n"
-    "environment variable, such as DQLITE_DATABASE, DQLITE_LISTEN or DQLITE_JOIN.\n";
+    "environment variable, such as DQLITE_DATABASE, DQLITE_LISTEN or DQLITE_JOIN. The node remembers those with a *:\n";
 
 int fail(int code, const std::string& message) {
   launcher::print_problem(LOG_ERR, message);
@@ -319,9 +321,8 @@ int run_single(const Options& options, const std::string& extension, const std::
 // Variables with untidy names get their exact ones, since shells do not pass the others on.
 void export_settings(const Options& options, const std::string& extension) {
   const codec::Settings inherited = codec::settings_in(environ);
-  for (const std::string_view name : codec::kParameterNames) {
-    if (const auto found = inherited.find(std::string(name)); found != inherited.end())
-      ::setenv(codec::variable_of(name).c_str(), found->second.c_str(), 0);
+  for (const auto& [name, value] : inherited) {
+    if (parameter::find(name) != nullptr) ::setenv(codec::variable_of(name).c_str(), value.c_str(), 0);
   }
   for (const auto& [name, value] : options.variables) {
     if (value != base::kKeyInVariable) ::setenv(name.c_str(), value.c_str(), 1);
@@ -392,7 +393,7 @@ int check(const Options& options) {
 int run(const std::vector<std::string>& words) {
   const Result<Options> options = launcher::read_options(words, codec::settings_in(environ));
   if (!options) return fail(kUsage, options.status().message());
-  if (options->wants_help) return std::cout << kHelp, 0;
+  if (options->wants_help) return std::cout << kHelp << launcher::parameters_help(), 0;
   if (options->wants_version) return std::cout << "dqlite-run " DQLITE_VERSION "\n", 0;
   for (const std::string& warning : options->warnings) warn(warning);
   if (options->checks) return check(*options);

@@ -8,7 +8,6 @@
 #include <thread>
 #include <utility>
 
-#include "codec/options/parameters.h"
 #include "extension/server/admin/leader_commands.h"
 #include "extension/server/admin/lock_commands.h"
 #include "extension/server/gateway/client_socket.h"

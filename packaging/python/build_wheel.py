@@ -33,6 +33,21 @@ def version() -> str:
     return found[1]
 
 
+def parameter_names() -> List[str]:
+    """Returns the names of the URI parameters. They come from the source, because the portable wheel is built without a compiler."""
+    names = re.findall(r'\.name = "(\w+)"', (ROOT / "codec" / "options" / "parameters.h").read_text(encoding="utf-8"))
+    if not names:
+        raise SystemExit("codec/options/parameters.h declares no parameter")
+    return names
+
+
+def module_files() -> Dict[str, bytes]:
+    """Returns the content of each file of the Python module, including the generated one."""
+    files = {file.name: file.read_bytes() for file in sorted(MODULE.iterdir()) if file.is_file()}
+    files["_parameters.py"] = f"NAMES = {parameter_names()!r}\n".encode()
+    return files
+
+
 def platform_of(binaries: pathlib.Path, processor: str) -> str:
     """Returns the platform tag that names the C library which the binaries need."""
     if b"/ld-musl-" in subprocess.check_output(["readelf", "--segments", str(binaries / "dqlite-run")]):
@@ -85,9 +100,8 @@ def pack(binaries: Optional[pathlib.Path], platforms: str, folder: str) -> str:
     tags = "".join(f"Tag: py3-none-{each}\n" for each in platforms.split("."))
     name = f"{NAME}-{version()}-py3-none-{platforms}.whl"
     wheel = Wheel(pathlib.Path(folder) / name)
-    for file in sorted(MODULE.iterdir()):
-        if file.is_file():
-            wheel.add(f"{NAME}/{file.name}", file.read_bytes())
+    for file_name, content in module_files().items():
+        wheel.add(f"{NAME}/{file_name}", content)
     if binaries is not None:
         add_binaries(wheel, binaries)
     wheel.add(f"{info}/WHEEL", f"Wheel-Version: 1.0\nGenerator: {NAME}\nRoot-Is-Purelib: false\n{tags}".encode())

@@ -17,6 +17,7 @@
 
 #include "codec/base/status.h"
 #include "codec/base/threads/mutex.h"
+#include "codec/options/parameters.h"
 #include "raft/core/types.h"
 #include "raft/log/directory_lock.h"
 #include "raft/log/disk.h"
@@ -33,13 +34,13 @@ struct Identity {
   uint64_t boot_nonce = 0;    // drawn at each start, not stored
   std::string listen;         // the user's address, or empty
   std::string join_target;    // address of a join that has begun and not ended; forbids bootstrap
-  int timeout_ms = 5000;
+  int timeout_ms = parameter::kTimeout.default_amount;
   // Options of the user; see raft::NodeOptions.
-  uint32_t voters = 3;
+  uint32_t voters = parameter::kVoters.default_amount;
   uint32_t standbys = kNoLimit;
-  uint32_t grace_ms = 10000;
+  uint32_t grace_ms = parameter::kGrace.default_amount;
   std::string failure_domain;
-  uint32_t weight = 0;
+  uint32_t weight = parameter::kWeight.default_amount;
   bool removed = false;  // the cluster agreed to remove this node
   // Clusters to which this node belonged before it became a cluster of one, newest last. Their segments are
   // still in the log.

@@ -2,12 +2,12 @@
 
 import pathlib
 import re
-import shutil
 import textwrap
 import types
 import typing
 
 from cluster import EXTENSION, REPOSITORY
+from wheel_sources import module_files
 
 
 def section(page: str, heading: str) -> str:
@@ -32,7 +32,10 @@ def blocks(page: str, heading: str = "", language: str = "sh") -> list[str]:
 
 def add_python_module(directory: pathlib.Path) -> None:
     """Puts sqlite_quorum into the directory, with the library inside as in the wheel."""
-    module = shutil.copytree(REPOSITORY / "packaging" / "python" / "sqlite_quorum", directory / "sqlite_quorum")
+    module = directory / "sqlite_quorum"
+    module.mkdir(parents=True)
+    for name, content in module_files().items():
+        (module / name).write_bytes(content)
     (module / "dqlite.so").symlink_to(EXTENSION)
 
 

@@ -1,12 +1,12 @@
 """The wheel, installed into an empty folder."""
 
-import re
 import zipfile
 
 from cluster import REPOSITORY
 from installed import HERE, TIMEOUT_S, InstalledTest, Machine, long_run, python_package, with_module
 from manual import code_blocks
 from processes import PYTHON, free_port, wait_until
+from wheel_sources import parameter_names
 
 
 class WheelTest(InstalledTest):
@@ -92,8 +92,7 @@ except ValueError as error: print(error)
         self.assertIn("null byte", said)
 
     def test_connect_hands_on_each_parameter_and_says_why_it_is_refused(self):
-        table = (REPOSITORY / "codec/options/parameters.h").read_text().partition("kParameterNames")[2].partition(";")[0]
-        names = re.findall(r'"(\w+)"', table)
+        names = parameter_names()
         names.remove("timeout")  # is that of sqlite3.connect()
         names = [name for name in names if name not in ("failure_domain", "url", "log")]  # have no wrong value
         # Without the equals sign, the value would pass for that of an application under the newer names.

@@ -19,6 +19,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 LIST = HERE / "interface.txt"
 sys.path.insert(0, str(HERE.parent / "lib"))
 from cluster import EXTENSION, REPOSITORY  # noqa: E402
+from wheel_sources import parameter_names  # noqa: E402
 
 SOURCES = ("codec", "raft", "vfs", "extension")
 # The types in the sources whose numbers leave the process, and what they are called in the list.
@@ -85,13 +86,7 @@ def from_the_sources():
         for name, primary, extension in re.findall(r"int (k\w+)\s*=\s*(SQLITE_\w+) \| \((\d+) << 8\);", text):
             yield f"error {PRIMARY[primary] | int(extension) << 8} {name}"
     assert found == set(NUMBERS), f"not in the sources: {set(NUMBERS) - found}"
-    yield from (f"parameter {name}" for name in parameters())
-
-
-def parameters():
-    """The names that an open takes from its URI."""
-    text = (REPOSITORY / "codec/options/parameters.h").read_text()
-    return set(re.findall(r'"(\w+)"', re.search(r"kParameterNames = \{(.*?)\};", text, re.S)[1]))
+    yield from (f"parameter {name}" for name in parameter_names())
 
 
 def present():

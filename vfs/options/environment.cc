@@ -13,7 +13,7 @@
 
 #include "codec/base/log/event_log.h"
 #include "codec/base/net/file_barrier.h"
-#include "codec/options/parameters.h"
+#include "codec/base/text/key_text.h"
 #include "codec/options/path_values.h"
 #include "codec/options/similar_names.h"
 #include "vfs/options/open_request.h"

@@ -9,6 +9,7 @@
 #include "codec/command.h"
 #include "codec/options/parameters.h"
 #include "codec/options/path_values.h"
+#include "codec/options/settings.h"
 #include "vfs/options/environment.h"
 #include "vfs/options/uri_parameters.h"
 #include "vfs/os/sqlite_api.h"
@@ -16,68 +17,55 @@
 namespace dqlite::vfs {
 namespace {
 
-// `path_of` is key_path_of or archive_location_of.
-Status read_path(const UriParameters& uri, const std::string& name, decltype(codec::key_path_of)* path_of,
+Status read_path(const OpenRequest& request, const parameter::Declaration& declared,
                  std::optional<std::string>& out) {
-  const std::optional<std::string> typed = uri.find(name);
+  const std::optional<std::string> typed = request.parameters.values.text(declared);
   if (!typed) return Status::ok();
 
-  Result<std::string> path = path_of(*typed);
-  if (!path) return path.status().in(name + "=" + source_of(name, uri.variables().contains(name)));
+  const std::string name(declared.name);
+  Result<std::string> path = codec::with_absolute_path(declared, *typed);
+  if (!path) return path.status().in(name + "=" + source_of(name, request.variables.contains(name)));
   out = std::move(*path);
   return Status::ok();
 }
 
-void read_addresses(const UriParameters& uri, OpenParameters& out) {
-  out.listen = uri.find("listen");
-  out.join = uri.find("join");
-  out.advertise = uri.find("advertise");
-  out.url = uri.find("url");
-  out.http = uri.find("http");
+void read_addresses(const codec::ParameterValues& values, OpenParameters& out) {
+  out.listen = values.text(parameter::kListen);
+  out.join = values.text(parameter::kJoin);
+  out.advertise = values.text(parameter::kAdvertise);
+  out.url = values.text(parameter::kUrl);
+  out.http = values.text(parameter::kHttp);
 
-  const std::string http = uri.keyword("http").value_or("");
+  const std::string http = codec::lower_case(out.http.value_or(""));
   if (codec::means_on(http) || codec::means_off(http)) out.http = codec::means_on(http) ? "on" : "off";
 }
 
-Status read_archive(const UriParameters& uri, OpenParameters& out) {
-  const std::optional<std::string> word = uri.keyword("restore");
-  const bool is_keyword = word == "latest" || word == "required" || word == "none";
-  out.restore = is_keyword ? word : uri.find("restore");
+Status read_node(OpenRequest& request) {
+  OpenParameters& out = request.parameters;
+  read_addresses(out.values, out);
 
-  DQLITE_TRY(read_path(uri, "restore_from", codec::archive_location_of, out.restore_from));
-  return read_path(uri, "archive", codec::archive_location_of, out.archive);
-}
-
-Status read_node(const UriParameters& uri, OpenParameters& out) {
-  read_addresses(uri, out);
-  out.failure_domain = uri.find("failure_domain");  // an empty value removes the one that the node remembers
   // `commit_timeout` comes first: many drivers read a `timeout` of their own from the URI.
-  out.timeout_ms = uri.amount(uri.find("commit_timeout") ? "commit_timeout" : "timeout");
-  out.voters = uri.amount("voters");
-  out.standbys = uri.amount("standbys");
-  out.grace_ms = uri.amount("grace");
-  out.weight = uri.amount("weight");
-  out.clients = uri.amount("clients");
-  out.idle_ms = uri.amount("idle");
-  out.remove_after_ms = uri.amount("remove_after");
-  out.file_delay_ms = uri.amount("file_delay");
-  out.is_standby = uri.keyword("role") == "standby";
-  out.on_delete = uri.keyword("on_delete");
-  out.subdirectories = uri.boolean("subdirectories");
-  out.may_host = uri.boolean("may_host");
-  out.plaintext = uri.boolean("plaintext");
+  out.timeout_ms = out.values.amount(parameter::kCommitTimeout);
+  if (!out.timeout_ms) out.timeout_ms = out.values.amount(parameter::kTimeout);
 
-  DQLITE_TRY(read_archive(uri, out));
-  return read_path(uri, "tls", codec::key_path_of, out.tls);
+  out.restore = out.values.text(parameter::kRestore);
+  const std::string word = codec::lower_case(out.restore.value_or(""));
+  if (word == "latest" || word == "required" || word == "none") out.restore = word;
+
+  DQLITE_TRY(read_path(request, parameter::kRestoreFrom, out.restore_from));
+  DQLITE_TRY(read_path(request, parameter::kArchive, out.archive));
+  return read_path(request, parameter::kTls, out.tls);
 }
 
 Status read_parameters(const UriParameters& uri, OpenRequest& out) {
-  DQLITE_TRY(uri.check_values());
-  out.page_size = static_cast<uint32_t>(uri.amount("page_size").value_or(0));
-  out.max_transaction_mb = uri.amount("max_transaction");
-  out.linearizable = uri.keyword("read") == "linearizable";
-  out.only_reports_unchecked_commit = uri.keyword("unchecked_commit") == "report";
-  return read_node(uri, out.parameters);
+  codec::ParameterValues& values = out.parameters.values;
+  DQLITE_TRY_VALUE(values, uri.values());
+
+  out.page_size = static_cast<uint32_t>(values.amount(parameter::kPageSize).value_or(0));
+  out.max_transaction_mb = values.amount(parameter::kMaxTransaction);
+  out.linearizable = values.text(parameter::kRead) == "linearizable";
+  out.only_reports_unchecked_commit = values.text(parameter::kUncheckedCommit) == "report";
+  return read_node(out);
 }
 
 // Refuses the URI parameters with which SQLite would read the file past the node.
@@ -163,7 +151,8 @@ Result<OpenRequest> read_open_request(const char* file_name, const base::Path& p
   request.fence = fence_of(path.directory);
   UriParameters uri(file_name);
   // The log comes first, so that it gets the refusal of this very open.
-  if (const auto log = uri.find("log"); log && codec::mistake_in_log(*log).empty())
+  const std::optional<std::string> log = uri.find(parameter::kLog.name);
+  if (log && codec::mistake_in_log(*log).empty())
     base::set_event_destination(codec::log_destination_of(*log));
   add_environment(path, node_runs, uri);
   request.variables = uri.variables();

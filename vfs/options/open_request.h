@@ -12,38 +12,25 @@
 #include "codec/base/io/node_names.h"
 #include "codec/base/status.h"
 #include "codec/fence.h"
+#include "codec/options/parameter_values.h"
 
 namespace dqlite::vfs {
 
 // What the URI says about the node. Unset: as the node's directory remembers it, or the default.
 struct OpenParameters {
+  // All that was given. The other fields have the addresses, and those values that need more than their declaration.
+  codec::ParameterValues values;
   std::optional<std::string> listen;
   std::optional<std::string> advertise;  // these two are empty where the URI removes what the node remembers
   std::optional<std::string> url;
   std::optional<std::string> http;  // `on`, `off`, or an address
   std::optional<std::string> join;
-  std::optional<int> timeout_ms;
-  std::optional<int> voters;
-  std::optional<int> standbys;
-  std::optional<int> grace_ms;
-  std::optional<std::string> failure_domain;
-  std::optional<int> weight;
-  bool is_standby = false;             // `role=standby`
-  std::optional<int> remove_after_ms;  // 0 for `remove_after=off`
-  std::optional<bool> subdirectories;
-  std::optional<int> file_delay_ms;
-  // Clients that are no nodes: how many may be connected, and for how long an open transaction may wait for
-  // its client. `idle_ms` also applies to this connection's write transactions on a follower.
-  std::optional<int> clients;
-  std::optional<int> idle_ms;
+  std::optional<int> timeout_ms;  // `commit_timeout` or `timeout`
   // The key file or folder, as an absolute path in which symbolic links stay; empty for `tls=off`.
   std::optional<std::string> tls;
-  std::optional<bool> plaintext;
-  std::optional<bool> may_host;          // false: this process never runs the node. Not remembered
-  std::optional<std::string> on_delete;  // `restore` or `drop`
-  std::optional<std::string> archive;    // an absolute path or an s3:// URL; empty for `archive=off`
-  std::optional<std::string> restore;    // `latest`, `required`, `none`, a position or a time. Not remembered
-  std::optional<std::string> restore_from;  // as `archive`. Not remembered
+  std::optional<std::string> archive;       // an absolute path or an s3:// URL; empty for `archive=off`
+  std::optional<std::string> restore;       // `latest`, `required`, `none`, a position or a time
+  std::optional<std::string> restore_from;  // as `archive`
   // What looks like a mistake (UriParameters::find_mistake), or empty. The node opens with a warning, unless it is new
   // and the mistake is severe: that may change which cluster it belongs to, or who can reach it.
   std::string parameter_error;

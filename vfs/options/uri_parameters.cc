@@ -4,8 +4,8 @@
 #include <array>
 #include <cstring>
 
-#include "codec/options/parameter_values.h"
 #include "codec/options/parameters.h"
+#include "codec/options/settings.h"
 #include "codec/options/similar_names.h"
 #include "vfs/options/environment.h"
 #include "vfs/os/sqlite_api.h"
@@ -20,10 +20,6 @@ constexpr std::string_view kWordsNearEssential[] = {"coin",   "loin",   "john", 
 
 bool is_essential_parameter(std::string_view name) {
   return std::ranges::count(kEssentialNames, name) != 0;
-}
-
-bool is_known(std::string_view name) {
-  return std::ranges::count(codec::kParameterNames, name) != 0;
 }
 
 // The next two functions take a value in lower case.
@@ -100,47 +96,43 @@ std::optional<std::string> UriParameters::find(std::string_view name) const {
   return found->value;
 }
 
-Status UriParameters::check_values() const {
-  for (const Parameter& parameter : parameters_) DQLITE_TRY(check_value(parameter));
-  return Status::ok();
+Result<codec::ParameterValues> UriParameters::values() const {
+  codec::ParameterValues values;
+  for (const Parameter& each : parameters_) {
+    const parameter::Declaration* declared = parameter::find(each.name);
+    if (declared == nullptr) {
+      DQLITE_TRY(check_unknown(each));
+      continue;
+    }
+
+    // With `commit_timeout`, a `timeout` is the driver's, which may have another form.
+    if (declared == &parameter::kTimeout && find(parameter::kCommitTimeout.name)) continue;
+
+    DQLITE_TRY(check_value(*declared, each.value));
+    if (!values.text(*declared)) values.set(*declared, each.value);  // the first of several values counts
+  }
+  return values;
 }
 
-Status UriParameters::check_value(const Parameter& parameter) const {
-  const auto& [name, value] = parameter;
-  if (!is_known(name)) {
-    // With only a warning, nothing would be archived. A word without a slash may be the application's, as in `archived=1`.
-    const bool is_archive =
-        value.find('/') != std::string::npos && codec::nearest_parameter(name) == "archive";
-    if (is_archive && !find("archive")) return {Code::kInvalid, unknown_name(name, "archive")};
-    return Status::ok();
-  }
-
-  // With `commit_timeout`, a `timeout` is the driver's, which may have another form.
-  if (name == "timeout" && find("commit_timeout")) return Status::ok();
-  if (value.empty() && codec::may_be_empty(name)) return Status::ok();
+Status UriParameters::check_value(const parameter::Declaration& declared, const std::string& value) const {
+  const std::string name(declared.name);
+  if (value.empty() && declared.may_be_empty) return Status::ok();
   if (value.empty()) return invalid(name, "", " is empty; set a value or omit the parameter");
 
-  const std::string mistake = codec::mistake_in_value(name, value);
+  const std::string mistake = codec::mistake_in_value(declared, value);
   if (mistake.empty()) return Status::ok();
-  return invalid(name, name == "url" ? "" : value, ": " + mistake + codec::kRenameAdvice);
+
+  const bool is_too_long_to_show = declared.type == parameter::Type::kLine;
+  return invalid(name, is_too_long_to_show ? "" : value, ": " + mistake + codec::kRenameAdvice);
 }
 
-std::optional<int> UriParameters::amount(std::string_view name) const {
-  const std::optional<std::string> typed = find(name);
-  if (!typed) return std::nullopt;
-  return codec::numeric_parameter(name)->amount(*typed);
-}
-
-std::optional<bool> UriParameters::boolean(std::string_view name) const {
-  const std::optional<std::string> word = keyword(name);
-  if (!word) return std::nullopt;
-  return codec::means_on(*word);
-}
-
-std::optional<std::string> UriParameters::keyword(std::string_view name) const {
-  const std::optional<std::string> typed = find(name);
-  if (!typed) return std::nullopt;
-  return codec::lower_case(*typed);
+// With only a warning, nothing would be archived. A word without a slash may be the application's, as in `archived=1`.
+Status UriParameters::check_unknown(const Parameter& unknown) const {
+  const std::string_view archive = parameter::kArchive.name;
+  const bool has_location = unknown.value.find('/') != std::string::npos;
+  if (!has_location || codec::nearest_parameter(unknown.name) != archive || find(archive))
+    return Status::ok();
+  return {Code::kInvalid, unknown_name(unknown.name, archive)};
 }
 
 std::string UriParameters::unknown_name(const std::string& name, std::string_view meant) const {
@@ -173,8 +165,8 @@ ParameterMistake UriParameters::parameter_error_of(const Parameter& parameter) c
     return {"'" + typed + "' is parsed as one parameter; put & before " + std::string(swallowed) + "=",
             name != "url"};
   }
-  if (!is_known(name)) {
-    const std::string_view meant = codec::nearest_parameter(name);
+  if (parameter::find(name) == nullptr) {
+    const std::string meant = codec::nearest_parameter(name);
     if (meant.empty()) return {};
     return {unknown_name(name, meant), is_severe_typo(name, meant, parameter.value)};
   }

@@ -3,8 +3,8 @@
 //
 // Names may be in any letter case, and spaces and quotes around values are dropped. SQLite and the drivers of
 // many languages read the same URI and ignore what they do not know. So nobody else reports a typo such as
-// `jion=`; `find_mistake` does. Values may have units. A wrong value is kInvalid, with a message that names the
-// parameter and what was expected. Any thread.
+// `jion=`; `find_mistake` does. A wrong value is kInvalid, with a message that names the parameter and what was
+// expected. Any thread.
 #pragma once
 
 #include <optional>
@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "codec/base/status.h"
+#include "codec/options/parameter_values.h"
 #include "codec/options/settings.h"
 
 namespace dqlite::vfs {
@@ -34,18 +35,9 @@ class UriParameters {
   void add(const codec::Settings& variables);
   // The names of the parameters that `add` has added.
   [[nodiscard]] const std::set<std::string>& variables() const { return variables_; }
-  // Returns kInvalid, with the message "<name>=<value> in the URI<problem>" or its form for a variable.
-  [[nodiscard]] Status invalid(const std::string& name, const std::string& value,
-                               const std::string& problem) const;
 
-  // Fails for the first invalid value (parameter_values.h), and for a misspelled `archive` that has a location. The next
-  // three functions may be called only if it has succeeded.
-  [[nodiscard]] Status check_values() const;
-  // Returns a count, milliseconds, bytes for `page_size`, or megabytes for `max_transaction`.
-  [[nodiscard]] std::optional<int> amount(std::string_view name) const;
-  [[nodiscard]] std::optional<bool> boolean(std::string_view name) const;
-  // Returns the value in lower case.
-  [[nodiscard]] std::optional<std::string> keyword(std::string_view name) const;
+  // Returns the values of the declared parameters. Fails for the first invalid one, and for a misspelled `archive` that has a location.
+  [[nodiscard]] Result<codec::ParameterValues> values() const;
   // Returns the value as it was typed, even if it is empty.
   [[nodiscard]] std::optional<std::string> find(std::string_view name) const;
 
@@ -62,7 +54,11 @@ class UriParameters {
     std::string value;
   };
 
-  [[nodiscard]] Status check_value(const Parameter& parameter) const;
+  // Returns kInvalid, with the message "<name>=<value> in the URI<problem>" or its form for a variable.
+  [[nodiscard]] Status invalid(const std::string& name, const std::string& value,
+                               const std::string& problem) const;
+  [[nodiscard]] Status check_value(const parameter::Declaration& declared, const std::string& value) const;
+  [[nodiscard]] Status check_unknown(const Parameter& unknown) const;
   [[nodiscard]] std::string unknown_name(const std::string& name, std::string_view meant) const;
   [[nodiscard]] ParameterMistake parameter_error_of(const Parameter& parameter) const;
 

@@ -29,7 +29,7 @@ constexpr int kWriteLock = 0;
 constexpr int kCheckpointLock = 1;
 constexpr int kFirstReadLock = 3;
 
-constexpr uint32_t kDefaultPageSize = 4096;
+constexpr uint32_t kDefaultPageSize = parameter::kPageSize.default_amount;
 
 // Size of a database whose data the node has not got yet (JoiningSchema): more than one page,
 // whatever their size.

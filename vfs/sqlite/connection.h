@@ -37,8 +37,8 @@ struct ConnectionOptions {
   int timeout_ms = 5000;      // timeout of COMMIT, of founding a cluster, and of catching up
   uint32_t page_size = 0;     // wanted for a database without pages; 0: SQLite chooses
   bool linearizable = false;  // a transaction sees all that was committed anywhere before it began
-  uint64_t max_transaction_mb =
-      codec::kDefaultTransactionMb;  // limit for the pages that a transaction changes in this database
+  // The limit for the pages that a transaction changes in this database.
+  uint64_t max_transaction_mb = parameter::kMaxTransaction.default_amount;
   uint64_t renumber_after = kRenumberAfter;
   uint32_t idle_ms = 0;  // idle timeout of a write transaction on a follower; 0: that of the host
   int write_timeout_ms =

@@ -14,6 +14,7 @@
 #include "codec/command.h"
 #include "codec/options/parameters.h"
 #include "codec/options/path_values.h"
+#include "codec/options/settings.h"
 #include "vfs/options/environment.h"
 #include "vfs/options/open_request.h"
 #include "vfs/options/uri_parameters.h"
@@ -365,7 +366,7 @@ Status open_main(const char* name, sqlite3_file* file, int flags, int attempts =
   if (request.fence.is_set() && !request.parameters.timeout_ms)
     options.write_timeout_ms = codec::kMaxTakeoverMs;
   options.renumber_after = node->renumber_after;
-  options.idle_ms = static_cast<uint32_t>(request.parameters.idle_ms.value_or(0));
+  options.idle_ms = static_cast<uint32_t>(request.parameters.values.amount(parameter::kIdle).value_or(0));
   if (request.max_transaction_mb) {
     options.max_transaction_mb = static_cast<uint64_t>(*request.max_transaction_mb);
   }

@@ -16,7 +16,7 @@
 #include "codec/checksum.h"
 #include "codec/command.h"
 #include "codec/node/paged_databases.h"
-#include "codec/options/parameters.h"
+#include "codec/options/settings.h"
 #include "codec/page.h"
 #include "vfs/file/file_header.h"
 #include "vfs/file/move_aside.h"

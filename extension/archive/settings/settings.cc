@@ -16,9 +16,6 @@ namespace {
 constexpr size_t kArchiveKeyBytes = 32;
 constexpr int kLeastEveryMs = 10;
 constexpr int kMostEveryMs = 86400000;
-// In seconds. There is no "m": six months that are read as six minutes would delete the archive.
-constexpr codec::Unit kKeepUnits[] = {{"s", 1},     {"sec", 1},     {"min", 60},     {"h", 3600},
-                                      {"d", 86400}, {"day", 86400}, {"days", 86400}, {"w", 604800}};
 
 struct TextSetting {
   std::string_view name;
@@ -68,7 +65,7 @@ Status add_archive_key(const std::string& value, Settings& settings) {
 
 Status set_every(const std::string& value, Settings& settings) {
   const std::optional<int> ms =
-      codec::amount_of(value, kLeastEveryMs, kMostEveryMs, std::span(codec::kTimeUnits).subspan(1));
+      codec::amount_with_unit(value, kLeastEveryMs, kMostEveryMs, codec::Measure::kMilliseconds);
   if (!ms) return bad_setting("every= must be from 10ms to 1d, with its unit, such as 10s");
   settings.every = std::chrono::milliseconds(*ms);
   return Status::ok();
@@ -76,7 +73,7 @@ Status set_every(const std::string& value, Settings& settings) {
 
 Status set_exit_wait(const std::string& value, Settings& settings) {
   const std::optional<int> ms =
-      codec::amount_of(value, 0, kMostEveryMs, std::span(codec::kTimeUnits).subspan(1));
+      codec::amount_with_unit(value, 0, kMostEveryMs, codec::Measure::kMilliseconds);
   if (!ms) return bad_setting("exit_wait= must be from 0s to 1d, with its unit, such as 10s");
   settings.exit_wait = std::chrono::milliseconds(*ms);
   return Status::ok();
@@ -103,8 +100,9 @@ Status set_instance_role(const std::string& value, Settings& settings) {
 
 Status set_keep(const std::string& value, Settings& settings) {
   settings.keep.reset();
-  if (const std::optional<int> seconds = codec::amount_of(value, 1, INT_MAX, kKeepUnits))
-    settings.keep = std::chrono::seconds(*seconds);
+  const std::optional<int> seconds = codec::amount_with_unit(value, 1, INT_MAX, codec::Measure::kSeconds);
+  // The unit "m" is refused, because six months that are read as six minutes would delete the archive.
+  if (seconds && codec::unit_of(value) != "m") settings.keep = std::chrono::seconds(*seconds);
   if (settings.keep || codec::lower_case(value) == "forever") return Status::ok();
   return bad_setting("keep= must be forever, or a whole number with the unit s, min, h, d or w, such as 7d");
 }

@@ -9,12 +9,6 @@
 namespace dqlite::extension::archive {
 namespace {
 
-constexpr codec::Unit kAgeUnits[] = {{"s", 1},        {"sec", 1},       {"secs", 1},      {"second", 1},
-                                     {"seconds", 1},  {"m", 60},        {"min", 60},      {"mins", 60},
-                                     {"minute", 60},  {"minutes", 60},  {"h", 3600},      {"hour", 3600},
-                                     {"hours", 3600}, {"d", 86400},     {"day", 86400},   {"days", 86400},
-                                     {"w", 604800},   {"week", 604800}, {"weeks", 604800}};
-
 // Consumes a text from the front. After a mismatch `failed` stays set.
 struct TimeScanner {
   std::string_view rest;
@@ -102,7 +96,7 @@ std::optional<std::chrono::seconds> parse_age(std::string_view text) {
     const std::string_view amount =
         text.substr(0, text.find_first_of(kDecimalDigits, text.find_first_not_of(kDecimalDigits)));
     const std::optional<int> seconds =
-        codec::amount_of(std::string(amount), 0, kOldestSeconds - age, kAgeUnits);
+        codec::amount_with_unit(amount, 0, kOldestSeconds - age, codec::Measure::kSeconds);
     if (!seconds) return std::nullopt;
     age += *seconds;
     text.remove_prefix(amount.size());

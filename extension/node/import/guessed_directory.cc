@@ -21,7 +21,8 @@ Bytes describe_guess(const vfs::OpenRequest& first_open) {
     return write_fields(directory, given.filename().string(), false);
 
   if (name == vfs::kNodeOnly || vfs::environment_names(directory + "/" + name)) return {};
-  return write_fields(directory, name, first_open.parameters.subdirectories.value_or(false));
+  return write_fields(directory, name,
+                      first_open.parameters.values.boolean(parameter::kSubdirectories).value_or(false));
 }
 
 Status check_guess(ByteView guess, const std::vector<std::string>& names) {

@@ -12,20 +12,19 @@ namespace dqlite::extension {
 NodeSettings choose_settings(const vfs::OpenParameters& parameters, const StartPlan& plan,
                              const raft::Identity& stored, NodeAddresses addresses, NodeSecurity security,
                              RememberedParameters& remembered) {
-  if (parameters.on_delete) remembered.set("on_delete", parameters.on_delete == "drop" ? "drop" : "");
-  if (parameters.file_delay_ms) remembered.set("file_delay", std::to_string(*parameters.file_delay_ms));
+  remembered.remember(parameters.values);
   if (security.is_confined() && !addresses.listen.empty())
     remembered.set(codec::kWithoutKey, codec::kWithoutKeyOnLoopback);
 
-  const ClientLimits defaults;
+  const codec::ParameterValues kept = remembered.values();
   return {.addresses = std::move(addresses),
           .security = std::move(security),
-          .replica = choose_replica_settings(parameters, remembered),
-          .client_limits = {.clients = parameters.clients.value_or(defaults.clients),
-                            .idle_ms = parameters.idle_ms.value_or(defaults.idle_ms)},
+          .replica = replica_settings_of(kept),
+          .client_limits = {.clients = parameters.values.amount_or_default(parameter::kClients),
+                            .idle_ms = parameters.values.amount_or_default(parameter::kIdle)},
           .timeout_ms = parameters.timeout_ms.value_or(stored.timeout_ms),
-          .file_delay_ms = remembered_file_delay_ms(remembered),
-          .drops_deleted = remembered.value("on_delete") == "drop",
+          .file_delay_ms = kept.amount_or_default(parameter::kFileDelay),
+          .drops_deleted = kept.text(parameter::kOnDelete) == "drop",
           .is_meant_to_join = parameters.join.has_value(),
           .has_archive = !plan.archive.empty()};
 }
@@ -35,14 +34,15 @@ raft::Identity with_parameters(raft::Identity stored, const NodeSettings& settin
   stored.listen = settings.addresses.listen;
   stored.timeout_ms = settings.timeout_ms;
 
-  const auto take = [](uint32_t& kept, const std::optional<int>& given) {
-    if (given) kept = static_cast<uint32_t>(*given);
+  const auto take = [&parameters](uint32_t& kept, const parameter::Declaration& declared) {
+    if (const std::optional<int> given = parameters.values.amount(declared))
+      kept = static_cast<uint32_t>(*given);
   };
-  take(stored.voters, parameters.voters);
-  take(stored.standbys, parameters.standbys);
-  take(stored.grace_ms, parameters.grace_ms);
-  take(stored.weight, parameters.weight);
-  if (parameters.failure_domain) stored.failure_domain = *parameters.failure_domain;
+  take(stored.voters, parameter::kVoters);
+  take(stored.standbys, parameter::kStandbys);
+  take(stored.grace_ms, parameter::kGrace);
+  take(stored.weight, parameter::kWeight);
+  stored.failure_domain = parameters.values.text(parameter::kFailureDomain).value_or(stored.failure_domain);
   return stored;
 }
 

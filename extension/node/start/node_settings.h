@@ -15,8 +15,10 @@ namespace dqlite::extension {
 
 // The limits for clients of the gateway.
 struct ClientLimits {
-  int clients = 500;    // at the same time; 0: no client is served
-  int idle_ms = 10000;  // how long a transaction, a request or an answer may wait for its client
+  // At the same time; 0: no client is served.
+  int clients = parameter::kClients.default_amount;
+  // How long a transaction, a request or an answer may wait for its client.
+  int idle_ms = parameter::kIdle.default_amount;
 };
 
 struct NodeSettings {

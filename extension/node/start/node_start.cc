@@ -167,7 +167,7 @@ Result<PreparedStart> prepare_start(const vfs::NodePaths& paths, const StartCall
   DQLITE_TRY(carry_out(*inspection, parameters, start));
   if (start.identity == nullptr) return start;
 
-  if (parameters.subdirectories == true)
+  if (parameters.values.boolean(parameter::kSubdirectories) == true)
     DQLITE_TRY(vfs::mark_subdirectories(vfs::posix_files(), paths.directory, true));
   const bool has_address = !listen_address(parameters, start.listened).empty();
   note_nested_node(paths.directory, start.plan.creates_node, has_address);

@@ -11,7 +11,6 @@
 #include "codec/base/log/log_queue.h"
 #include "codec/base/net/address.h"
 #include "codec/key_choice.h"
-#include "codec/options/amounts.h"
 #include "codec/options/parameters.h"
 #include "raft/log/node_files.h"
 #include "raft/net/own_address.h"
@@ -138,6 +137,25 @@ void RememberedParameters::set(const std::string& name, const std::string& value
   if (!value.empty()) values_.emplace(name, value);
 }
 
+void RememberedParameters::remember(const codec::ParameterValues& given) {
+  for (const parameter::Declaration* declared : parameter::kAll) {
+    const std::optional<std::string> text = given.text(*declared);
+    if (!text || declared->storage != parameter::Storage::kAutomatic) continue;
+
+    const bool is_default_word = *text == declared->default_word;
+    set(std::string(declared->name), is_default_word ? "" : *text);
+  }
+}
+
+codec::ParameterValues RememberedParameters::values() const {
+  codec::ParameterValues kept;
+  for (const auto& [name, text] : values_) {
+    const parameter::Declaration* declared = parameter::find(name);
+    if (declared != nullptr && declared->storage == parameter::Storage::kAutomatic) kept.set(*declared, text);
+  }
+  return kept;
+}
+
 Status RememberedParameters::save() const {
   return is_changed_ ? store() : Status::ok();
 }
@@ -153,15 +171,8 @@ Status RememberedParameters::store() const {
   return base::replace_file(raft::posix_disk(), node_directory_, base::kParametersFile, body);
 }
 
-int remembered_file_delay_ms(const RememberedParameters& remembered) {
-  const std::optional<int> delay_ms =
-      codec::amount_of(remembered.value("file_delay"), codec::kDefaultFileDelayMs, codec::kHighestFileDelayMs,
-                       codec::kTimeUnits);
-  return delay_ms.value_or(codec::kDefaultFileDelayMs);
-}
-
 std::string file_delay_mismatch(const vfs::OpenParameters& parameters, int running_ms) {
-  if (!parameters.file_delay_ms || parameters.file_delay_ms == running_ms) return "";
+  if (parameters.values.amount(parameter::kFileDelay).value_or(running_ms) == running_ms) return "";
   return "file_delay= is ignored: the node is already running with " + std::to_string(running_ms) +
          " ms; stop all programs that use the node, and give the parameter to the first that starts";
 }
@@ -227,7 +238,7 @@ Status NodeSecurity::open_keyring(const std::string& path) {
 }
 
 Status NodeSecurity::take_from_uri(const vfs::OpenParameters& parameters) {
-  security_.allows_plaintext = parameters.plaintext.value_or(false);
+  security_.allows_plaintext = parameters.values.boolean(parameter::kPlaintext).value_or(false);
   is_in_uri_ = parameters.tls.has_value();
   return is_in_uri_ && !parameters.tls->empty() ? open_keyring(*parameters.tls) : Status::ok();
 }

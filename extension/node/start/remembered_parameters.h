@@ -50,6 +50,9 @@ class RememberedParameters {
   [[nodiscard]] bool has_chosen_no_key() const;
   // An empty value is forgotten. No value may have a line break.
   void set(const std::string& name, const std::string& value);
+  // These two set and return the parameters that are declared with Storage::kAutomatic.
+  void remember(const codec::ParameterValues& given);
+  [[nodiscard]] codec::ParameterValues values() const;
   // Replaces the files durably, if anything was changed.
   [[nodiscard]] Status save() const;
 
@@ -63,8 +66,6 @@ class RememberedParameters {
   bool is_text_damaged_ = false;
 };
 
-// Returns the `file_delay` that a node remembers, or the default.
-int remembered_file_delay_ms(const RememberedParameters& remembered);
 // Returns why `file_delay` has no effect on a node that runs with `running_ms`, or an empty text.
 std::string file_delay_mismatch(const vfs::OpenParameters& parameters, int running_ms);
 

@@ -3,14 +3,12 @@
 
 #include <string>
 
-#include "extension/node/start/remembered_parameters.h"
 #include "raft/core/types.h"
+#include "vfs/options/open_request.h"
 
 namespace dqlite::extension {
 
-// Returns the settings of a node that starts, and brings `remembered` up to date.
-raft::ReplicaSettings choose_replica_settings(const vfs::OpenParameters& parameters,
-                                              RememberedParameters& remembered);
+raft::ReplicaSettings replica_settings_of(const codec::ParameterValues& values);
 // Returns why the parameters have no effect on a node that runs with `settings`, or an empty text.
 std::string replica_mismatch(const vfs::OpenParameters& parameters, const raft::ReplicaSettings& settings);
 

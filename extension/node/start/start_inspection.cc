@@ -48,7 +48,7 @@ Status inspect_node_files(StartInspection& inspection) {
   DQLITE_TRY_VALUE(const RememberedParameters remembered, RememberedParameters::read(node_directory));
   facts.archive = remembered.value(kArchiveParameter);
   facts.must_join = !remembered.value(kMustJoinParameter).empty();
-  facts.drops_deleted = remembered.value("on_delete") == "drop";
+  facts.drops_deleted = remembered.values().text(parameter::kOnDelete) == "drop";
 
   DescentFile descent(node_directory);
   DQLITE_TRY(descent.load());
@@ -192,7 +192,7 @@ StartCaller caller_of(const vfs::OpenRequest& request, StartCaller::Kind kind) {
     caller.is_main_database = is_in_uri;
     caller.may_be_new = request.parameters.restore != "required";
   }
-  if (request.parameters.subdirectories == true) caller.is_main_database = false;
+  if (request.parameters.values.boolean(parameter::kSubdirectories) == true) caller.is_main_database = false;
 
   // dqlite-run knows only the variables (extension/programs/run/first_restore.h).
   caller.was_compared = !is_in_uri && request.variables.contains("archive") &&

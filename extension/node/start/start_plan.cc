@@ -231,7 +231,8 @@ class StartPlanner {
   }
 
   Status check_own_file() {
-    const bool drops_deleted = parameters_.on_delete ? parameters_.on_delete == "drop" : facts_.drops_deleted;
+    const std::optional<std::string> on_delete = parameters_.values.text(parameter::kOnDelete);
+    const bool drops_deleted = on_delete ? on_delete == "drop" : facts_.drops_deleted;
     if (!facts_.caller.is_main_database || facts_.file != StartFacts::File::kEmpty) return Status::ok();
     if (drops_deleted || plan_.continues_restore) return Status::ok();
 
@@ -298,7 +299,7 @@ class StartPlanner {
     if (plan_.must_join) return decide(Action::kAwaitJoin, ", and wait until its failed join is repeated");
     if (!facts_.join_target.empty()) plan_.join_target = "";
 
-    if (parameters_.is_standby)
+    if (parameters_.values.text(parameter::kRole) == "standby")
       return decide(Action::kAwaitJoin,
                     ", and wait for a join, because a read replica never founds a cluster");
     return plan_founding();

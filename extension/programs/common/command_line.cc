@@ -23,7 +23,9 @@ bool contains(const std::vector<std::string_view>& names, std::string_view name)
 }
 
 Status unknown_option(const std::string& option, const CommandSyntax& syntax) {
-  if (syntax.advise) return {Code::kInvalid, "unknown option " + option + "; " + syntax.advise(option)};
+  const std::string advice = syntax.advise ? syntax.advise(option) : "";
+  if (!advice.empty()) return {Code::kInvalid, "unknown option " + option + "; " + advice};
+
   std::string list;
   for (const auto& names : {syntax.options, syntax.flags}) {
     for (const std::string_view name : names) {

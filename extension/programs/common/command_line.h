@@ -21,8 +21,8 @@ struct CommandSyntax {
   std::vector<std::string_view> options;  // options with a value
   // True if the first word ends the options, because the remaining ones belong to another program.
   bool stops_at_first_word = false;
-  // Returns the advice for an unknown option, which it gets as it was typed. If unset, the advice is a list of all options,
-  // which packaging/completion.bash reads.
+  // Returns the advice for an unknown option, which it gets as it was typed. If it is unset or returns an empty text,
+  // the advice is a list of all options, which packaging/completion.bash reads.
   std::function<std::string(const std::string&)> advise{};
   std::vector<std::string_view> repeatable{};  // those of `options` that may have several values
 };

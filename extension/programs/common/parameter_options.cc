@@ -10,32 +10,61 @@ namespace dqlite::launcher {
 namespace {
 
 // A number alone counts milliseconds, as in a URI. On a command line, a small one is more likely meant as seconds.
-bool is_ambiguous_duration(const std::string& name, const std::string& typed) {
+bool is_ambiguous_duration(const parameter::Declaration& declared, const std::string& typed) {
   constexpr int kLowestWithoutUnitMs = 1000;
-  const codec::NumericParameter* parameter = codec::numeric_parameter(name);
-  if (parameter == nullptr || parameter->measure != &codec::kAsDuration) return false;
-  return codec::amount_of(typed, 1, kLowestWithoutUnitMs - 1, codec::kCountUnits).has_value();
+  if (declared.measure != codec::Measure::kMilliseconds) return false;
+  return codec::amount_of(typed, 1, kLowestWithoutUnitMs - 1, codec::Measure::kCount).has_value();
+}
+
+std::string valid_values_of(const parameter::Declaration& declared) {
+  if (declared.type == parameter::Type::kBoolean) return "0|1";
+  if (declared.type == parameter::Type::kLine) return "up to " + std::to_string(declared.highest) + " bytes";
+  if (!declared.is_number()) return std::string(declared.forms);
+
+  const std::string range = codec::amount_text(declared.lowest, declared.measure) + " to " +
+                            codec::amount_text(declared.highest, declared.measure);
+  return declared.may_be_off ? range + "|off" : range;
 }
 
 }  // namespace
 
+void add_parameter_names(std::vector<std::string_view>& options) {
+  for (const parameter::Declaration* declared : parameter::kAll) options.push_back(declared->name);
+}
+
 Status check_parameter_option(const std::string& name, const std::string& typed) {
-  if (std::ranges::count(codec::kParameterNames, name) == 0) return Status::ok();
+  const parameter::Declaration* declared = parameter::find(name);
+  if (declared == nullptr) return Status::ok();
 
   const std::string option = option_text(name);
-  if (typed.empty() && codec::may_be_empty(name)) return Status::ok();
+  if (typed.empty() && declared->may_be_empty) return Status::ok();
   if (typed.empty())
     return {Code::kInvalid, "invalid " + option + ": the value is empty; give a value, or omit the option"};
 
   const std::string invalid = "invalid " + option + " '" + typed + "': ";
-  if (is_ambiguous_duration(name, typed)) {
-    const bool allows_milliseconds = codec::mistake_in_value(name, typed).empty();
+  if (is_ambiguous_duration(*declared, typed)) {
+    const bool allows_milliseconds = codec::mistake_in_value(*declared, typed).empty();
     return {Code::kInvalid, invalid + "the unit is missing; write " + typed + "s for seconds" +
                                 (allows_milliseconds ? ", or " + typed + "ms for milliseconds" : "")};
   }
 
-  const std::string mistake = codec::mistake_in_value(name, typed);
+  const std::string mistake = codec::mistake_in_value(*declared, typed);
   return mistake.empty() ? Status::ok() : Status(Code::kInvalid, invalid + mistake);
+}
+
+std::string parameters_help() {
+  constexpr size_t kValuesColumn = 28;  // as for the other options
+  std::string help;
+  for (const parameter::Declaration* declared : parameter::kAll) {
+    std::string line = "  " + std::string(declared->name) + (declared->is_remembered() ? " *" : "");
+    line.resize(std::max(kValuesColumn, line.size() + 2), ' ');
+    line += valid_values_of(*declared);
+
+    const std::string default_value = codec::default_text(*declared);
+    if (!default_value.empty()) line += "; " + default_value + " by default";
+    help += line + "\n";
+  }
+  return help;
 }
 
 }  // namespace dqlite::launcher

@@ -6,6 +6,7 @@
 #include "codec/base/text/quoting.h"
 #include "codec/base/text/utf8.h"
 #include "codec/options/settings.h"
+#include "extension/programs/ctl/setup/setup_options.h"
 #include "extension/programs/ctl/terminal/standard_streams.h"
 #include "extension/programs/ctl/terminal/terminal.h"
 
@@ -27,11 +28,10 @@ constexpr Subcommand kSubcommands[] = {
          "command checks that the service works. Each UNIT is a worker or a timer's job that uses the same database.\n\n"
          "--single requires --files DIR or --files off, and --files DIR requires --forward PORT:PROGRAM_PORT or\n"
          "--forward off. If a choice is missing, the command asks, or fails with --yes or without a terminal.\n\n"
-         "Most options of dqlite-run apply. These are not in the token, and may be added to --token: --weight,\n"
-         "--failure-domain, --role, --remove-after, --advertise, --url, --node-directory, and a --listen or --http\nwith a host. "
-         "With --tls PATH, no key is created, and you provide that path on each machine.\n\n"
+         "Most options of dqlite-run apply. With --tls PATH, no key is created, and you provide that path on each machine.\n\n"
          "Repeat the command on each machine to add or change options; the others stay. With only SERVICE, it adapts to\n"
          "a changed unit. If the service's ExecStart= has dqlite-run, its node is taken over.",
+     .more_details = machine_options_help,
      .example =
          "wiki.service --database /var/lib/wiki/wiki.db --join 10.0.0.1,10.0.0.2,10.0.0.3 \\\n    --single --files /var/lib/wiki --forward 8080:8000",
      .own_options =

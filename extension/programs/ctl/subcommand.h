@@ -45,6 +45,7 @@ struct Subcommand {
   std::array<std::string_view, 6> options{};  // those that not all subcommands have
   std::string_view summary;
   std::string_view details;
+  std::string (*more_details)() = nullptr;  // returns a paragraph that is not constant
   std::string_view example;
   std::string_view
       own_options{};  // the help for a subcommand that reads its command line itself, and has no `run`

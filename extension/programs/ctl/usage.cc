@@ -5,6 +5,8 @@
 #include "codec/base/io/database_path.h"
 #include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
+#include "codec/options/settings.h"
+#include "codec/options/similar_names.h"
 #include "extension/programs/ctl/terminal/wording.h"
 
 namespace dqlite::ctl {
@@ -131,7 +133,7 @@ std::string advice_for_option(const std::string& typed, const Subcommand* subcom
     names.push_back(forms.back().substr(2));
     if (is_among(word, option->other_names)) meant = names.back();
   }
-  if (meant.empty()) meant = nearest_name(word, names);
+  if (meant.empty()) meant = codec::nearest_name(word, names);
   return meant.empty() ? "the options are " + listed(forms, "and") : "did you mean --" + meant + "?";
 }
 
@@ -202,7 +204,7 @@ Result<const Subcommand*> find_subcommand(const std::string& typed) {
     names.emplace_back(each.name);
   }
   std::string advice = "run 'dqlite-ctl --help' for a list";
-  if (!nearest_name(word, names).empty()) advice = suggestion(word, names);
+  if (!codec::nearest_name(word, names).empty()) advice = suggestion(word, names);
   if (word.find('/') != std::string::npos || word.ends_with(".db") || looks_like_address(word))
     advice = std::string("the subcommand comes first, as in: dqlite-ctl status ") +
              (looks_like_address(word) ? "--node " : "--database ") + base::shell_word(typed);
@@ -244,9 +246,12 @@ std::string general_help() {
 
 std::string help_of(const Subcommand& subcommand) {
   const std::string name(subcommand.name);
+  std::string details(subcommand.details);
+  if (subcommand.more_details != nullptr) details += "\n\n" + subcommand.more_details();
+
   return "dqlite-ctl " + name + ": " + std::string(subcommand.summary) + "\n\n" + usage_of(subcommand) +
-         "\n\n" + std::string(subcommand.details) + "\n\n" + options_help(&subcommand) +
-         "\nExample:\n  dqlite-ctl " + name + " " + std::string(subcommand.example) + "\n";
+         "\n\n" + details + "\n\n" + options_help(&subcommand) + "\nExample:\n  dqlite-ctl " + name + " " +
+         std::string(subcommand.example) + "\n";
 }
 
 }  // namespace dqlite::ctl

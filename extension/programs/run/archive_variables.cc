@@ -9,7 +9,6 @@
 
 #include "codec/base/io/small_file.h"
 #include "codec/base/text/lists.h"
-#include "codec/options/parameters.h"
 #include "codec/options/path_values.h"
 #include "codec/options/settings.h"
 #include "extension/archive/settings/settings.h"

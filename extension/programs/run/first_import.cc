@@ -7,7 +7,6 @@
 #include <csignal>
 #include <cstdlib>
 
-#include "codec/options/parameters.h"
 #include "codec/options/path_values.h"
 #include "codec/options/settings.h"
 #include "extension/programs/common/installed_files.h"

@@ -6,6 +6,7 @@
 #include <cstdlib>
 
 #include "codec/base/io/node_names.h"
+#include "codec/base/text/key_text.h"
 #include "codec/base/text/quoting.h"
 #include "codec/options/parameters.h"
 #include "codec/options/path_values.h"
@@ -44,8 +45,9 @@ Status start_briefly(const std::string& directory, const std::string& extension,
 
 Status load_with_only(const std::string& extension, std::initializer_list<std::string_view> kept) {
   base::save_key_in_variable();
-  for (const std::string_view name : codec::kParameterNames) {
-    if (std::ranges::count(kept, name) == 0) ::setenv(codec::variable_of(name).c_str(), "", 1);
+  for (const parameter::Declaration* declared : parameter::kAll) {
+    if (std::ranges::count(kept, declared->name) == 0)
+      ::setenv(codec::variable_of(declared->name).c_str(), "", 1);
   }
   ::setenv("DQLITE_CLIENTS", "0", 1);
   silence_node_warnings();  // the program prints them

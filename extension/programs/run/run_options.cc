@@ -12,6 +12,7 @@
 #include "codec/options/parameter_values.h"
 #include "codec/options/parameters.h"
 #include "codec/options/path_values.h"
+#include "codec/options/settings.h"
 #include "codec/options/similar_names.h"
 #include "extension/archive/settings/settings.h"
 #include "extension/programs/common/command_line.h"
@@ -35,20 +36,16 @@ std::string option_name_in(const std::string& word, const CommandSyntax& syntax)
   return std::ranges::count(syntax.options, name) + std::ranges::count(syntax.flags, name) != 0 ? name : "";
 }
 
+// Returns an empty text if no option is similar.
 std::string advice_on_option(const std::string& typed, const CommandSyntax& syntax) {
-  std::vector<std::string_view> names = syntax.options;
+  Words names(syntax.options.begin(), syntax.options.end());
   names.insert(names.end(), syntax.flags.begin(), syntax.flags.end());
   std::string name = codec::lower_case(typed.substr(std::min(typed.find_first_not_of('-'), typed.size())));
   std::ranges::replace(name, '-', '_');
   if (name == "db" || name == "d") name = "database";
-  const auto distance = [&name](std::string_view known) { return codec::edit_distance(name, known); };
-  std::string_view meant = std::ranges::min(names, {}, distance);
-  if (distance(meant) > std::min<size_t>(2, name.size() / 3)) meant = codec::nearest_parameter(name);
-  std::string list;
-  for (const std::string_view each : names) {
-    if (list.find(option_text(each) + ",") == std::string::npos) base::append_item(list, option_text(each));
-  }
-  return meant.empty() ? "the options are " + list : "did you mean " + option_text(meant) + "?";
+
+  const std::string meant = codec::nearest_name(name, names);
+  return meant.empty() ? "" : "did you mean " + option_text(meant) + "?";
 }
 
 // `before` are the words in front of the program.
@@ -112,19 +109,15 @@ Status set_database(const std::string& typed, const char* origin, Options& optio
   return Status::ok();
 }
 
+// The program may change its directory before it opens the database.
 Status make_paths_absolute(Options& options) {
-  // The program may change its directory before it opens the database.
-  if (const auto tls = options.variables.find("DQLITE_TLS"); tls != options.variables.end()) {
-    const Result<std::string> path = codec::key_path_of(tls->second);
-    if (!path) return path.status().in("--tls");
-    if (!path->empty()) tls->second = *path;
-  }
-  for (const std::string_view name : {"archive", "restore_from"}) {
-    const auto archive = options.variables.find(codec::variable_of(name));
-    if (archive == options.variables.end()) continue;
-    const Result<std::string> location = codec::archive_location_of(archive->second);
-    if (!location) return location.status().in(option_text(name));
-    if (!location->empty()) archive->second = *location;
+  for (const parameter::Declaration* declared : parameter::kAll) {
+    const auto given = options.variables.find(codec::variable_of(declared->name));
+    if (given == options.variables.end()) continue;
+
+    const Result<std::string> value = codec::with_absolute_path(*declared, given->second);
+    if (!value) return value.status().in(option_text(declared->name));
+    if (!value->empty()) given->second = *value;
   }
   return Status::ok();
 }
@@ -159,7 +152,8 @@ std::string tidy_addresses(std::string typed) {
 
 // The library would refuse these forms too, but only at an open, and without a suggestion.
 Status check_address_option(const std::string& name, const std::string& value) {
-  if (name != "listen" && name != "join" && name != "advertise" && name != "http") return Status::ok();
+  const parameter::Declaration* declared = parameter::find(name);
+  if (declared == nullptr || declared->type != parameter::Type::kAddress) return Status::ok();
 
   const std::string tidy = tidy_addresses(value);
   const bool lacks_commas = name == "join" && std::ranges::count(tidy, ',') > std::ranges::count(value, ',');
@@ -169,7 +163,13 @@ Status check_address_option(const std::string& name, const std::string& value) {
 }
 
 Status check_variable(const std::string& name, const std::string& value) {
-  const std::string mistake = codec::mistake_in_value(name, value);
+  // DQLITE_IMPORT is no parameter, because a URI cannot have it.
+  static constexpr parameter::Declaration kImport{
+      .name = "import", .type = parameter::Type::kBoolean, .scope = parameter::Scope::kProcess};
+  const parameter::Declaration* declared = name == kImport.name ? &kImport : parameter::find(name);
+  if (declared == nullptr) return Status::ok();
+
+  const std::string mistake = codec::mistake_in_value(*declared, value);
   if (mistake.empty()) return Status::ok();
   return {Code::kInvalid,
           "invalid " + codec::variable_of(name) + " '" + value + "': " + mistake + codec::kRenameAdvice};
@@ -226,7 +226,7 @@ Status set_variables(const CommandLine& line, const codec::Settings& inherited, 
 
   std::string given;  // see vfs::source_of
   for (const auto& [name, value] : line.values) {
-    if (std::ranges::count(codec::kParameterNames, name) == 0) continue;
+    if (parameter::find(name) == nullptr) continue;
     options.variables.emplace(codec::variable_of(name), value);
     base::append_item(given, option_text(name), " ");
   }
@@ -335,7 +335,7 @@ Result<Options> read_options(const Words& arguments, codec::Settings inherited) 
       .options = {"database", "node_directory"},
       .stops_at_first_word = true,
       .repeatable = {std::begin(kRepeatableOptionNames), std::end(kRepeatableOptionNames)}};
-  syntax.options.insert(syntax.options.end(), codec::kParameterNames.begin(), codec::kParameterNames.end());
+  add_parameter_names(syntax.options);
   syntax.flags.insert(syntax.flags.end(), std::begin(kSingleFlagNames), std::end(kSingleFlagNames));
   syntax.options.insert(syntax.options.end(), std::begin(kSingleOptionNames), std::end(kSingleOptionNames));
   syntax.options.insert(syntax.options.end(), {"if_active", "while_active"});

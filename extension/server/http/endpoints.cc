@@ -7,7 +7,7 @@
 
 #include "codec/base/text/lists.h"
 #include "codec/base/text/utf8.h"
-#include "codec/options/parameters.h"
+#include "codec/options/settings.h"
 #include "extension/node/health/node_condition.h"
 #include "extension/node/json_text.h"
 #include "extension/server/admin/lock_commands.h"

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "codec/options/parameters.h"
+#include "codec/options/settings.h"
 
 namespace dqlite::extension::http {
 namespace {

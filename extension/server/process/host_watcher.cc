@@ -62,7 +62,7 @@ HostWatcher::HostWatcher(const std::string& directory, std::optional<vfs::HeldDe
 // A process that is refused does not become a guest: it must never run the node.
 Status HostWatcher::attach(const vfs::OpenRequest& request, bool create) {
   bool has_host = true;
-  may_host_ = request.parameters.may_host.value_or(true);
+  may_host_ = request.parameters.values.boolean(parameter::kMayHost).value_or(true);
   Status opened = ask_host(request, create, open_deadline(request.parameters), [&] {
     has_host = raft::DirectoryLock::holder(paths_.node_directory).has_value();
     return !has_host;
@@ -91,7 +91,8 @@ void HostWatcher::attach_former_host(LocalNode& node, HostWatcher* earlier) {
 }
 
 Result<vfs::OpenedNode> HostWatcher::open(const vfs::OpenRequest& request, bool create) {
-  if (request.parameters.may_host == false && may_host_.exchange(false)) announce();
+  if (request.parameters.values.boolean(parameter::kMayHost) == false && may_host_.exchange(false))
+    announce();
   const Deadline deadline = open_deadline(request.parameters);
   // The host checks each open of a database that is not mapped, because it may have been dropped.
   const bool is_known = request.path.name == vfs::kNodeOnly || guest_.has_mapped(request.path.name);
@@ -158,10 +159,15 @@ void HostWatcher::take_settings(const HostSettings& host, const vfs::OpenParamet
   listen_ = host.listen;
   if (accepted_.empty()) {
     // A shell that takes over must not begin to serve clients where the application said clients=0.
-    own_parameters_.clients = parameters.clients.value_or(static_cast<int>(host.clients));
-    own_parameters_.idle_ms = parameters.idle_ms.value_or(static_cast<int>(host.idle_ms));
+    const codec::ParameterValues& given = parameters.values;
+    codec::ParameterValues& own = own_parameters_.values;
+    own.set(parameter::kClients, given.amount(parameter::kClients).value_or(static_cast<int>(host.clients)));
+    own.set(parameter::kIdle, given.amount(parameter::kIdle).value_or(static_cast<int>(host.idle_ms)));
+
     // A URI with the key and without plaintext=1 is that of a restart which ends the plain text.
-    own_parameters_.plaintext = parameters.plaintext.value_or(!parameters.tls && host.plaintext != 0);
+    const bool allows_plaintext =
+        given.boolean(parameter::kPlaintext).value_or(!parameters.tls && host.plaintext != 0);
+    own.set(parameter::kPlaintext, allows_plaintext ? "1" : "0");
   }
   if (parameters.join) own_parameters_.join = parameters.join;
   // The directory remembers this choice only if the host was started with it.

@@ -246,14 +246,14 @@ Result<vfs::OpenedNode> NodeRegistry::open_once(const vfs::OpenRequest& request,
 
   const auto use = std::make_shared<NodeUse>(entry);
   if (is_for_node) entry->keep();
-  if (request.parameters.subdirectories == true)
+  if (request.parameters.values.boolean(parameter::kSubdirectories) == true)
     DQLITE_TRY(vfs::mark_subdirectories(vfs::posix_files(), path, true));
   if (is_guest) {
     Result<vfs::OpenedNode> opened = watcher->open(request, create);
     if (opened) opened->owner = use;
     return opened;
   }
-  if (request.parameters.may_host == false) {
+  if (request.parameters.values.boolean(parameter::kMayHost) == false) {
     return Status(Code::kRefused, "cannot apply may_host=0: this process is already running the node of " +
                                       path +
                                       "; pass the parameter in the first open, or set DQLITE_MAY_HOST");
@@ -360,7 +360,7 @@ Status NodeRegistry::enter(NodeEntry& entry, const vfs::OpenRequest& request, bo
       if (!socket) continue;
       failure = attach(entry, std::move(*socket), request, create);
       if (failure.code() != Code::kUnknown) return failure;
-    } else if (request.parameters.may_host == false) {
+    } else if (request.parameters.values.boolean(parameter::kMayHost) == false) {
       failure = may_not_host(directory);
     } else if (Clock::now() >= std::min(deadline, begin + kHoldBack) ||
                !has_guests(node_directory, Rank::kUnable)) {

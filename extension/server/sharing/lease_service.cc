@@ -37,13 +37,13 @@ struct OpenCall {
 // Returns why archive= or file_delay= has no effect, or an empty text. The call has no fields for them, but the host
 // remembers their values.
 Result<std::string> remembered_mismatch(const std::string& directory, const vfs::OpenParameters& parameters) {
-  if (!parameters.archive && !parameters.file_delay_ms) return std::string();
+  if (!parameters.archive && !parameters.values.amount(parameter::kFileDelay)) return std::string();
   const auto remembered = RememberedParameters::read(base::node_directory_in(directory));
   if (!remembered) return std::string();
 
   Result<std::string> mismatch = archive_mismatch(parameters.archive, remembered->value(kArchiveParameter));
   if (!mismatch.is_ok() || !mismatch->empty()) return mismatch;
-  return file_delay_mismatch(parameters, remembered_file_delay_ms(*remembered));
+  return file_delay_mismatch(parameters, remembered->values().amount_or_default(parameter::kFileDelay));
 }
 
 }  // namespace
@@ -92,8 +92,9 @@ Result<HostSettings> open_at_host(vfs::GuestNode& guest, const vfs::OpenRequest&
   call.fence = request.fence;
   call.only_attaches = codec::kCtlTimeout && call.name == vfs::kNodeOnly ? 1 : 0;
   call.is_read_only = request.is_read_only ? 1 : 0;
-  call.is_standby = parameters.is_standby ? 1 : 0;
-  if (parameters.remove_after_ms) call.remove_after_ms.push_back(*parameters.remove_after_ms);
+  call.is_standby = parameters.values.text(parameter::kRole) == "standby" ? 1 : 0;
+  if (const auto remove_after_ms = parameters.values.amount(parameter::kRemoveAfter))
+    call.remove_after_ms.push_back(*remove_after_ms);
   const Bytes bytes = write_fields(kOpenCall, call);
   DQLITE_TRY_VALUE(const Bytes answer, guest.call(bytes, deadline, is_cancelled));
   return codec::sharing::decode_fields<HostSettings>(answer);
@@ -113,8 +114,9 @@ Result<Bytes> answer_open(LocalNode& node, ByteView rest) {
   if (!call.tls.empty()) request.parameters.tls = call.tls.front();
   request.fence = call.fence;
   request.is_read_only = call.is_read_only != 0;
-  request.parameters.is_standby = call.is_standby != 0;
-  if (!call.remove_after_ms.empty()) request.parameters.remove_after_ms = call.remove_after_ms.front();
+  if (call.is_standby != 0) request.parameters.values.set(parameter::kRole, "standby");
+  if (!call.remove_after_ms.empty())
+    request.parameters.values.set(parameter::kRemoveAfter, call.remove_after_ms.front());
   request.may_call_sqlite = Gateway::may_call_sqlite();
   Status status = node.check_parameters(request.parameters, vfs::Origin::kGuest);
   if (status && call.only_attaches == 0) status = node.opener().open(request, call.create != 0);

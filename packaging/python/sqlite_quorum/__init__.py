@@ -25,15 +25,11 @@ import threading
 import urllib.parse
 from typing import Any, Dict, NoReturn, Optional, Sequence, Set, Union
 
-from . import _plain
+from . import _parameters, _plain
 
 __all__ = ["connect", "load", "path", "uri"]
 
 _HERE = pathlib.Path(__file__).resolve().parent
-# URI parameters that connect() finds among its options. `timeout` is left to sqlite3.connect().
-_PARAMETERS = ("commit_timeout", "read", "voters", "standbys", "grace", "failure_domain", "weight", "clients", "idle", "page_size",
-               "max_transaction", "tls", "plaintext", "advertise", "url", "http", "log", "may_host", "on_delete", "archive",
-               "restore", "restore_from", "subdirectories", "role", "remove_after", "file_delay", "unchecked_commit")
 _lock = threading.Lock()
 _loaded_with: Optional[Dict[str, Optional[str]]] = None  # the variables that the library has read
 _directories: Set[str] = set()  # in which connect() has opened a database with `join`
@@ -162,7 +158,7 @@ def connect(database: Union[str, "os.PathLike[str]"], *, listen: Optional[str] =
              `timeout` is the busy timeout of sqlite3.connect(); the cluster's timeout is `commit_timeout`, such as "30s".
     """
     load()
-    parameters = {name: options.pop(name, None) for name in _PARAMETERS}
+    parameters = {name: options.pop(name) for name in _parameters.NAMES if name in options and name != "timeout"}
     try:
         connection: sqlite3.Connection = sqlite3.connect(uri(database, listen=listen, join=join, **parameters), uri=True, **options)
     except sqlite3.OperationalError as error:

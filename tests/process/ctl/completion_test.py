@@ -1,14 +1,11 @@
 """The bash completion offers the subcommands, choices and options that the commands have."""
 
 import subprocess
-import sys
 import unittest
 
 from cluster import REPOSITORY
 from controlling import CTL
-
-sys.path.insert(0, str(REPOSITORY / "tests/released"))
-from interface import parameters  # noqa: E402
+from wheel_sources import parameter_names
 
 SCRIPT = 'source "$0"; COMP_WORDS=("${@:2}"); COMP_CWORD=$(($# - 2)); "$1"; echo "${COMPREPLY[@]}"'
 
@@ -69,7 +66,7 @@ class CompletionTest(unittest.TestCase):
             self.assertEqual(set(expected.split()), offered(*words), words)
 
     def test_the_launcher_offers_every_parameter_and_then_a_program(self):
-        options = {"--" + name.replace("_", "-") for name in parameters()} | {"--database", "--serve", "--check", "--allow-unreplicated"}
+        options = {"--" + name.replace("_", "-") for name in parameter_names()} | {"--database", "--serve", "--check", "--allow-unreplicated"}
         options |= {"--single", "--takeover", "--stop-timeout", "--forward", "--forward-to", "--files", "--files-exclude", "--paged"}
         options |= {"--forward-as-remote", "--health-check", "--health-timeout", "--health-start-period", "--node-directory", "--accept-loss"}
         self.assertLessEqual(options, offered("--", command="dqlite-run"))

@@ -2,7 +2,6 @@
 
 import re
 import subprocess
-import sys
 
 from child import connect
 from cluster import REPOSITORY
@@ -11,9 +10,7 @@ from launching import RUN
 from nodes import TIMEOUT_S
 from processes import ScratchTest, free_port, wait_until
 from web import fetch
-
-sys.path.append(str(REPOSITORY / "tests" / "released"))
-from interface import parameters  # noqa: E402
+from wheel_sources import parameter_names
 
 REFERENCE = (REPOSITORY / "docs" / "reference.md").read_text()
 TABLES = re.findall(r"^### (dqlite_\w+)$", REFERENCE, re.M)
@@ -50,6 +47,54 @@ def signatures() -> list[str]:
     return found
 
 
+def amounts(text: str) -> list[int]:
+    """Returns the numbers in a text, in milliseconds or bytes if they have a unit."""
+    factors = {"ms": 1, "s": 1000, "min": 60_000, "h": 3_600_000, "d": 86_400_000, "day": 86_400_000, "days": 86_400_000, "w": 604_800_000,
+               "KB": 1 << 10, "MB": 1 << 20, "GB": 1 << 30, "TB": 1 << 40}
+    return [int(number) * factors.get(unit, 1) for number, unit in re.findall(r"(\d+) ?([a-zA-Z]*)", text)]
+
+
+def declared_parameters() -> dict[str, tuple[bool, str, str]]:
+    """Returns whether each parameter is remembered, its values and its default, as dqlite-run prints them from the declarations."""
+    table = subprocess.check_output([RUN, "--help"], text=True).partition("those with a *:\n")[2]
+    found = re.findall(r"^  (\w+)( \*)? +(.*?)(?:; (.*) by default)?$", table, re.M)
+    return {name: (bool(star), values, default) for name, star, values, default in found}
+
+
+class ParametersTest(ScratchTest):
+    def test_the_names_are_the_declared_ones(self):
+        self.assertCountEqual(names("URI parameters", "parameter"), declared_parameters())
+        self.assertCountEqual(parameter_names(), declared_parameters(), "a declaration is missing from parameter::kAll")
+
+    def test_the_library_reads_each_declared_parameter(self):
+        sources = "".join(path.read_text() for module in ("vfs", "extension/node", "extension/server") for path in (REPOSITORY / module).rglob("*.cc"))
+        for name in parameter_names():
+            self.assertTrue(re.search(rf"parameter::k{name.title().replace('_', '')}\b", sources), name)
+
+    def test_the_values_and_the_defaults_are_the_declared_ones(self):
+        declared = declared_parameters()
+        for cell, values, default, _ in rows("URI parameters", "parameter"):
+            for name in re.findall(r"`(\w+)`", cell):
+                _, declared_values, declared_default = declared[name]
+                if amounts(declared_values):
+                    self.assertEqual(amounts(declared_values), amounts(values), name)
+                if values != "see below":
+                    words = {word for word in declared_values.split("|") if re.fullmatch("[a-z]+", word)}
+                    self.assertEqual(words, set(re.findall(r"(?<!as )`([a-z]+)`", values)) - {"host"}, name)
+
+                if amounts(declared_default):
+                    self.assertEqual(amounts(declared_default), amounts(default), name)
+                elif declared_default:
+                    self.assertEqual(f"`{declared_default}`", default, name)
+                else:
+                    self.assertIn(default, ("none", "unset", "unlimited", "no network", "`listen`"), name)
+
+    def test_the_stored_parameters_are_the_declared_ones(self):
+        exceptions = re.search(r"^(.+\n)+.*The node stores all other parameters", REFERENCE, re.M)[0]
+        forgotten = {name for name, (is_remembered, _, _) in declared_parameters().items() if not is_remembered}
+        self.assertEqual(forgotten, set(re.findall(r"`(\w+)`", exceptions)))
+
+
 class ReferenceTest(ScratchTest):
     def setUp(self):
         super().setUp()
@@ -78,12 +123,6 @@ class ReferenceTest(ScratchTest):
 
     def test_the_names_in_dqlite_status_are_those_of_the_extension(self):
         self.assertEqual(set(names("dqlite_status", "name")), set(self.lines("SELECT name FROM dqlite_status")))
-
-    def test_the_uri_parameters_are_those_the_extension_asks_for(self):
-        asked = (REPOSITORY / "vfs/options/open_request.cc").read_text()
-        self.assertEqual(parameters(), set(re.findall(r'"([a-z_]+)"', asked))
-                         - {"local", "linearizable", "immutable", "nolock", "on", "off", "drop", "latest", "required", "none", "standby", "report"})
-        self.assertEqual(set(names("URI parameters", "parameter")), parameters())
 
     def test_the_error_codes_are_those_of_the_code(self):
         text = (REPOSITORY / "codec" / "result_codes.h").read_text()

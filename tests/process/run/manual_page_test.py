@@ -6,6 +6,7 @@ import re
 from launching import RUN, LaunchingTest
 from manual import blocks
 from processes import REPOSITORY
+from wheel_sources import parameter_names
 
 PAGE = "dqlite-run.md"
 TEXT = (REPOSITORY / "docs" / PAGE).read_text()
@@ -28,8 +29,7 @@ class DqliteRunPageTest(LaunchingTest):
     def setUp(self):
         super().setUp()
         # The reference lists these, and the page says that each is an option and a variable.
-        names = (REPOSITORY / "codec" / "options" / "parameters.h").read_text().split("kParameterNames")[1].split(";")[0]
-        self.parameters = {"DQLITE_" + name.upper() for name in re.findall(r'"([a-z_]+)"', names)}
+        self.parameters = {"DQLITE_" + name.upper() for name in parameter_names()}
 
     def test_the_options_are_those_of_the_usage(self):
         option = r"--[a-z][a-z-]*"

@@ -48,8 +48,9 @@ std::string lost_vfs(std::vector<const char*> names_and_values) {
 }
 static std::string amount(const char* name, const char* typed) {
   const UriParameters uri = FileName({name, typed}).parameters();
-  const Status checked = uri.check_values();
-  return checked.is_ok() ? std::to_string(uri.amount(name).value()) : checked.message();
+  const Result<codec::ParameterValues> values = uri.values();
+  return values.is_ok() ? std::to_string(values->amount(*parameter::find(name)).value())
+                        : values.status().message();
 }
 }
 ;
@@ -57,7 +58,7 @@ static std::string amount(const char* name, const char* typed) {
 TEST(UriParameters, names_have_no_letter_case_and_no_spaces_around_them) {
   const FileName file({"Listen", " db1 ", " WEIGHT\n", "5"});
   STRCMP_EQUAL("db1", file.parameters().find("listen")->c_str());
-  LONGS_EQUAL(5, *file.parameters().amount("weight"));
+  LONGS_EQUAL(5, *file.parameters().values()->amount(parameter::kWeight));
   CHECK_FALSE(file.parameters().find("join").has_value());
   STRCMP_EQUAL("", file.parameters().find_mistake().message.c_str());
 }
@@ -65,16 +66,17 @@ TEST(UriParameters, names_have_no_letter_case_and_no_spaces_around_them) {
 TEST(UriParameters, an_error_names_the_source_of_the_value) {
   UriParameters uri = FileName({"weight", "x"}).parameters();
   uri.add({{"weight", "1"}});
-  STRCMP_CONTAINS("weight=x in the URI: ", uri.check_values().message().c_str());
+  STRCMP_CONTAINS("weight=x in the URI: ", uri.values().status().message().c_str());
 
   uri = FileName({"weight", "1"}).parameters();
   uri.add({{"voters", "y"}});
-  STRCMP_CONTAINS("voters=y in the environment (DQLITE_VOTERS): ", uri.check_values().message().c_str());
+  STRCMP_CONTAINS("voters=y in the environment (DQLITE_VOTERS): ", uri.values().status().message().c_str());
 }
 
 TEST(UriParameters, a_name_as_it_is_written_in_the_manual_comes_first) {
   const FileName file({"Weight", "1", "weight", "2", "weight", "3"});
   STRCMP_EQUAL("2", file.parameters().find("weight")->c_str());
+  LONGS_EQUAL(2, *file.parameters().values()->amount(parameter::kWeight));
 }
 
 TEST(UriParameters, times_have_units) {
@@ -104,8 +106,8 @@ TEST(UriParameters, an_empty_value_is_refused) {
   for (const char* value : {"", " "}) {
     const FileName file({"join", value});
     STRCMP_EQUAL("join= in the URI is empty; set a value or omit the parameter",
-                 file.parameters().check_values().message().c_str());
-    CHECK_FALSE(FileName({"weight", value}).parameters().check_values().is_ok());
+                 file.parameters().values().status().message().c_str());
+    CHECK_FALSE(FileName({"weight", value}).parameters().values().is_ok());
   }
 }
 

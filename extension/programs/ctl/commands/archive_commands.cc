@@ -7,6 +7,7 @@
 #include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
 #include "codec/options/amounts.h"
+#include "codec/options/settings.h"
 #include "extension/archive/settings/utc_time.h"
 #include "extension/programs/ctl/subcommand.h"
 #include "extension/programs/ctl/terminal/terminal.h"
@@ -16,7 +17,6 @@ namespace dqlite::ctl {
 namespace {
 
 constexpr int kLargestAmount = std::numeric_limits<int>::max();
-constexpr codec::Unit kRowUnits[] = {{"", 1}};
 
 // An archive has a folder for each cluster, which is named after its ID (extension/archive/format.h).
 Status check_archive_root(const std::string& archive) {
@@ -196,7 +196,7 @@ Status show_history(const Invocation& invocation) {
             "invalid --most '" + most + "'; " + suggestion(most, {"deleted", "updated", "inserted"})};
   const std::string typed_limit =
       invocation.option("limit", most.empty() ? std::to_string(kLargestAmount) : "10");
-  const std::optional<int> limit = codec::amount_of(typed_limit, 1, kLargestAmount, kRowUnits);
+  const std::optional<int> limit = codec::amount_of(typed_limit, 1, kLargestAmount, codec::Measure::kCount);
   if (!limit) return {Code::kInvalid, "invalid --limit '" + typed_limit + "': expected a number of rows"};
   DQLITE_TRY(invocation.target.check_not_paged());
   const std::string since = resolved(invocation.option("since", "1h"));

@@ -14,6 +14,8 @@
 #include "codec/base/text/utf8.h"
 #include "codec/cluster_lock.h"
 #include "codec/node/recovery_plan.h"
+#include "codec/options/settings.h"
+#include "codec/options/similar_names.h"
 #include "extension/node/advice/advice.h"
 #include "extension/programs/ctl/commands/moved_program.h"
 #include "extension/programs/ctl/subcommand.h"
@@ -169,7 +171,7 @@ Result<Table> change_member(Target& target, const std::string& function, const s
     if (address == member || address == member + ":" + std::to_string(base::kDefaultPort)) return result;
   }
   const std::string nearest =
-      function == "dqlite_remove" ? mistyped_name(member, addresses) : nearest_name(member, addresses);
+      function == "dqlite_remove" ? mistyped_name(member, addresses) : codec::nearest_name(member, addresses);
   if (nearest.empty()) return result;
   return Status(result.status().code(),
                 result.status().message() + "; did you mean " + base::shell_word(nearest) + "?");

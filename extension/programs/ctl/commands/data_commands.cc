@@ -3,6 +3,7 @@
 #include <iostream>
 
 #include "codec/base/text/quoting.h"
+#include "codec/options/settings.h"
 #include "extension/programs/ctl/contact/verify_progress.h"
 #include "extension/programs/ctl/setup/token.h"
 #include "extension/programs/ctl/subcommand.h"

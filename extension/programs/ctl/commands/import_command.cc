@@ -4,6 +4,7 @@
 #include <iostream>
 
 #include "codec/base/io/database_path.h"
+#include "codec/base/text/quoting.h"
 #include "codec/options/path_values.h"
 #include "extension/node/advice/advice.h"
 #include "extension/programs/ctl/subcommand.h"

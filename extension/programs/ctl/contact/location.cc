@@ -4,6 +4,7 @@
 
 #include "codec/base/io/database_path.h"
 #include "codec/base/io/node_names.h"
+#include "codec/base/text/key_text.h"
 #include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
 #include "codec/base/text/url_secrets.h"

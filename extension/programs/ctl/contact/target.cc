@@ -16,6 +16,8 @@
 #include "codec/options/amounts.h"
 #include "codec/options/ctl_timeout.h"
 #include "codec/options/parameters.h"
+#include "codec/options/settings.h"
+#include "codec/options/similar_names.h"
 #include "extension/archive/settings/variable_names.h"
 #include "extension/node/json_text.h"
 #include "extension/programs/ctl/contact/contact.h"
@@ -42,10 +44,9 @@ constexpr const char* kIgnoreSchema = "PRAGMA writable_schema = ON;";
 // True if dqlite-ctl keeps the variable of this setting, because it has no option for it. A lower max_transaction is
 // meant for the application, and must not refuse an operator's script.
 bool is_kept_setting(const std::string& name, const std::string& value) {
-  if (name != "max_transaction") return extension::archive::is_setting_variable(name);
-  return codec::amount_of(value, codec::kDefaultTransactionMb, codec::kHighestTransactionMb,
-                          codec::kMegabytes)
-      .has_value();
+  const parameter::Declaration& limit = parameter::kMaxTransaction;
+  if (name != limit.name) return extension::archive::is_setting_variable(name);
+  return codec::amount_of(value, limit.default_amount, limit.highest, limit.measure).has_value();
 }
 
 void prepare_environment(bool may_host, std::optional<int> timeout_ms) {
@@ -366,7 +367,7 @@ Status Target::check_name(Database which, bool& is_new) {
     is_new = which == Database::kOnlyOrNew;
     if (is_new) return Status::ok();
   }
-  const std::string nearest = nearest_name(name, *names);
+  const std::string nearest = codec::nearest_name(name, *names);
   std::string advice =
       names->empty() ? "it has no databases yet." : "its databases are " + listed(*names, "and") + ".";
   if (!nearest.empty()) advice = "did you mean " + base::shell_word(nearest) + "?";
@@ -399,7 +400,7 @@ Status Target::open_chosen(bool is_new) {
 
   std::string uri = file_uri(location_.directory / location_.database) + "?vfs=dqlite";
   uri += "&timeout=" + std::to_string(wait_ms());
-  if (!limits_transactions_) uri += "&max_transaction=" + std::to_string(codec::kHighestTransactionMb);
+  if (!limits_transactions_) uri += "&max_transaction=" + std::to_string(parameter::kMaxTransaction.highest);
 
   DQLITE_TRY_VALUE(SqlConnection opened, SqlConnection::open(uri, is_new));
   if (ignores_schema_) DQLITE_TRY(opened.query(kIgnoreSchema));

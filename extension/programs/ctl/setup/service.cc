@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <csignal>
 
-#include "codec/options/parameters.h"
+#include "codec/options/settings.h"
 
 namespace dqlite::ctl {
 namespace {

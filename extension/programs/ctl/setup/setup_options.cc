@@ -7,7 +7,9 @@
 #include "codec/base/text/lists.h"
 #include "codec/base/text/utf8.h"
 #include "codec/cluster_lock.h"
+#include "codec/options/parameter_values.h"
 #include "codec/options/path_values.h"
+#include "codec/options/similar_names.h"
 #include "extension/programs/common/node_place.h"
 #include "extension/programs/common/own_address.h"
 #include "extension/programs/common/parameter_options.h"
@@ -24,18 +26,32 @@ constexpr std::string_view kSetupFlags[] = {"undo",    "token",        "yes",   
                                             "compare", "keep_journal", "print_token"};
 constexpr std::string_view kRunFlags[] = {"serve", "single", "subdirectories", "import",
                                           "allow_unreplicated"};
-constexpr std::string_view kConnectionOptions[] = {"database",         "subdirectories",
-                                                   "timeout",          "read",
-                                                   "commit_timeout",   "idle",
-                                                   "page_size",        "max_transaction",
-                                                   "unchecked_commit", "allow_unreplicated",
-                                                   "node_directory"};
-constexpr std::string_view kMachineOptions[] = {"listen", "http",         "advertise",
-                                                "url",    "weight",       "failure_domain",
-                                                "role",   "remove_after", "node_directory"};
+// Each process needs these options to find its databases, besides the parameters of its connections.
+constexpr std::string_view kDatabaseOptions[] = {"database", "subdirectories", "node_directory",
+                                                 "allow_unreplicated"};
 
 bool is_one_of(const std::string& name, const auto& names) {
   return std::ranges::count(names, name) != 0;
+}
+
+bool has_scope(const std::string& name, parameter::Scope scope) {
+  const parameter::Declaration* declared = parameter::find(name);
+  return declared != nullptr && declared->scope == scope;
+}
+
+// Returns the value that makes the node forget a parameter. Unset if it is enough to omit the parameter.
+std::optional<std::string> value_to_unset(const std::string& name) {
+  const parameter::Declaration* declared = parameter::find(name);
+  if (declared == nullptr || !declared->is_remembered()) return std::nullopt;
+  // A default in the units would override the timeout in the service's own URI, or under the parameter's other name.
+  if (declared->scope == parameter::Scope::kConnection) return std::nullopt;
+  if (declared->may_be_empty) return "";
+
+  const std::string default_value = codec::default_text(*declared);
+  if (!default_value.empty()) return default_value;
+  if (declared->is_number())
+    return std::to_string(declared->highest);  // without a default, there is no limit
+  return std::nullopt;
 }
 
 bool belongs_to_single(const std::string& name) {
@@ -51,7 +67,7 @@ launcher::CommandSyntax setup_syntax() {
   std::ranges::copy(kSetupFlags, std::back_inserter(syntax.flags));
   std::ranges::copy(kRunFlags, std::back_inserter(syntax.flags));
   std::ranges::copy(launcher::kSingleFlagNames, std::back_inserter(syntax.flags));
-  std::ranges::copy(codec::kParameterNames, std::back_inserter(syntax.options));
+  launcher::add_parameter_names(syntax.options);
   std::ranges::copy(launcher::kSingleOptionNames, std::back_inserter(syntax.options));
 
   std::vector<std::string> names;
@@ -59,7 +75,7 @@ launcher::CommandSyntax setup_syntax() {
     for (const std::string_view name : list) names.push_back(option_text(name));
   }
   syntax.advise = [names](const std::string& typed) {
-    const std::string meant = nearest_name(typed, names);
+    const std::string meant = codec::nearest_name(typed, names);
     return meant.empty() ? "see 'dqlite-ctl setup --help'" : "did you mean " + meant + "?";
   };
   return syntax;
@@ -77,10 +93,9 @@ Result<std::string> with_absolute_path(const std::string& name, const std::strin
   if (name == "node_directory") return launcher::node_directory_path(value);
 
   Result<std::string> path = value;
-  if (name == "tls") path = codec::key_path_of(value);
-  if (name == "archive" || name == "restore_from") path = codec::archive_location_of(value);
+  if (const parameter::Declaration* declared = parameter::find(name))
+    path = codec::with_absolute_path(*declared, value);
   if (name == "files" || name == "accept_loss") path = codec::normal_path(codec::with_home(value));
-  if (name == "log") path = codec::log_destination_of(value);
   if (path.is_ok() && path->empty()) return std::string("off");
   return path;
 }
@@ -236,7 +251,9 @@ RunOptions RunOptions::for_node() const {
 }
 
 RunOptions RunOptions::for_connections() const {
-  return selected([](const std::string& name) { return is_one_of(name, kConnectionOptions); });
+  return selected([](const std::string& name) {
+    return is_one_of(name, kDatabaseOptions) || has_scope(name, parameter::Scope::kConnection);
+  });
 }
 
 RunOptions RunOptions::for_single() const {
@@ -252,7 +269,7 @@ RunOptions RunOptions::shared() const {
   return selected([this](const std::string& name) {
     const bool is_address = name == "listen" || name == "http";
     if (is_address && (value(name).starts_with(':') || codec::is_switch_word(value(name)))) return true;
-    return !is_one_of(name, kMachineOptions);
+    return name != "node_directory" && !has_scope(name, parameter::Scope::kMember);
   });
 }
 
@@ -262,8 +279,8 @@ RunOptions RunOptions::local() const {
 
 RunOptions::Words RunOptions::erased() const {
   Words names;
-  for (const char* name : kErasableParameters) {
-    if (has(name) && value(name).empty()) names.emplace_back(name);
+  for (const auto& [name, value] : values_) {
+    if (value.empty() && value_to_unset(name) == "") names.push_back(name);
   }
   return names;
 }
@@ -294,6 +311,15 @@ RunOptions::Words RunOptions::words() const {
   for (const auto& [name, value] : values_)
     words.push_back(option_text(name) + (value.empty() ? "" : "=" + value));
   return words;
+}
+
+std::string machine_options_help() {
+  std::string names;
+  for (const parameter::Declaration* declared : parameter::kAll) {
+    if (declared->scope == parameter::Scope::kMember) base::append_item(names, option_text(declared->name));
+  }
+  return "These options are not in the token, and may be added to --token; --listen and --http only with a host:\n  " +
+         names + ", --node-directory";
 }
 
 Result<SetupRequest> read_setup_request(const RunOptions::Words& arguments) {
@@ -336,10 +362,6 @@ Result<SetupRequest> read_setup_request(const RunOptions::Words& arguments) {
 }
 
 Result<RunOptions> without_unset(RunOptions options, const std::vector<std::string>& names) {
-  const std::map<std::string, std::string> stored_defaults{
-      {"archive", "off"}, {"file_delay", "1s"},     {"grace", "10s"},
-      {"http", "on"},     {"on_delete", "restore"}, {"remove_after", "off"},
-      {"standbys", "99"}, {"voters", "3"},          {"weight", "0"}};
   const std::map<std::string, RunOptions::Words> dependents{
       {"files", {"files_exclude", "accept_loss"}},
       {"forward", {"forward_to", "forward_as_remote"}},
@@ -352,8 +374,7 @@ Result<RunOptions> without_unset(RunOptions options, const std::vector<std::stri
     options = options.without({name});
     if (name == "single") options = options.without_single();
     if (dependents.contains(name)) options = options.without(dependents.at(name));
-    if (stored_defaults.contains(name)) options.add(name, stored_defaults.at(name));
-    if (is_one_of(name, kErasableParameters)) options.add(name);
+    if (const std::optional<std::string> value = value_to_unset(name)) options.add(name, *value);
   }
   return options;
 }

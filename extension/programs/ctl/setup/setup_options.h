@@ -10,9 +10,6 @@
 
 namespace dqlite::ctl {
 
-// The node stores these parameters, and forgets them only if they are empty. Without a value, they stand for that.
-inline constexpr const char* kErasableParameters[] = {"advertise", "failure_domain", "url"};
-
 // Options of dqlite-run, in a canonical order.
 class RunOptions {
  public:
@@ -45,7 +42,7 @@ class RunOptions {
   [[nodiscard]] RunOptions shared() const;
   [[nodiscard]] RunOptions local() const;
 
-  // Returns those of kErasableParameters that have no value.
+  // Returns the parameters without a value, which makes the node forget the one that it remembers.
   [[nodiscard]] Words erased() const;
   // True if the setup has to provide the cluster key.
   [[nodiscard]] bool needs_key() const { return has("join") && !has("tls"); }
@@ -78,6 +75,8 @@ struct SetupRequest {
   bool keeps_journal = false;
 };
 
+// Returns the paragraph of --help that lists the options which are not in the token.
+std::string machine_options_help();
 // Reads the words after "setup". Returns kInvalid for wrong usage.
 Result<SetupRequest> read_setup_request(const RunOptions::Words& arguments);
 // Returns the options without these, and without those that depend on them. A parameter that the node stores gets its default instead.

@@ -7,8 +7,10 @@
 #include "codec/base/io/database_path.h"
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
+#include "codec/base/text/key_text.h"
 #include "codec/base/text/lists.h"
 #include "codec/key_choice.h"
+#include "codec/options/parameters.h"
 #include "codec/options/settings.h"
 #include "extension/programs/common/command_line.h"
 #include "extension/programs/ctl/setup/trial.h"
@@ -26,8 +28,7 @@ Words options_in_variables(const Words& environment) {
 
   Words words;
   for (const auto& [name, value] : codec::settings_in(pointers.data())) {
-    const bool is_option = name == "database" || name == "node_directory" ||
-                           std::ranges::count(codec::kParameterNames, name) != 0;
+    const bool is_option = name == "database" || name == "node_directory" || parameter::find(name) != nullptr;
     if (is_option) words.push_back(launcher::option_text(name) + "=" + value);
   }
   return words;

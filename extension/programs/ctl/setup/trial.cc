@@ -11,6 +11,7 @@
 
 #include "codec/base/text/lists.h"
 #include "codec/options/parameters.h"
+#include "codec/options/settings.h"
 #include "extension/programs/ctl/setup/local_processes.h"
 #include "extension/programs/ctl/setup/setup_files.h"
 #include "extension/programs/ctl/setup/systemd.h"
@@ -126,7 +127,8 @@ Result<std::string> run_trial_unit(const std::string& service, UnitSettings sett
 // A service that was set up by hand has variables with which a scratch node would take the real one's address and archive.
 UnitSetting without_node_variables() {
   std::string names = "DQLITE_DATABASE DQLITE_IMPORT DQLITE_NODE_DIRECTORY";
-  for (const std::string_view name : codec::kParameterNames) names += " " + codec::variable_of(name);
+  for (const parameter::Declaration* declared : parameter::kAll)
+    names += " " + codec::variable_of(declared->name);
   return {"UnsetEnvironment", names};
 }
 
@@ -136,8 +138,8 @@ Status try_node(const Setup& setup, const Service& service, const Machine& machi
   RunOptions options = setup.options.without(setup.options.erased());
   if (start != NodeStart::kWithOwnData) options = options.without({"paged", "node_directory"}).with(scratch);
   if (start == NodeStart::kAsBefore)
-    options = options.without({"listen", "advertise", "http", "join", "role", "remove_after", "archive",
-                               "restore", "restore_from"});
+    options = options.without(
+        {"listen", "advertise", "http", "join", "role", "archive", "restore", "restore_from"});
   options.add("check");
   // The key of the setup is written only after the trials. A check serves nobody.
   if (options.needs_key()) options.add("tls", "off");

@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "codec/base/text/quoting.h"
-#include "codec/options/parameters.h"
+#include "codec/options/settings.h"
 #include "codec/options/similar_names.h"
 
 namespace dqlite::ctl {
@@ -113,29 +113,7 @@ bool differ_by_slip(std::string shorter, std::string longer) {
   return is_slip && longer.erase(at, 1) == shorter;
 }
 
-// A name that only lacks its end or its folders, or has more folders, counts as one mistake.
-size_t mistakes_in(const std::string& typed, const std::string& name) {
-  constexpr size_t kShortestBeginning = 3;
-  const size_t distance = codec::edit_distance(typed, name);
-  const bool is_part = (typed.size() >= kShortestBeginning && name.starts_with(typed)) ||
-                       name.ends_with("/" + typed) || typed.ends_with("/" + name) ||
-                       typed.starts_with(name + "?") || typed.starts_with(name + ",") ||
-                       typed.substr(0, typed.rfind('.')) == name.substr(0, name.rfind('.'));
-  return is_part ? std::min<size_t>(distance, 1) : distance;
-}
-
 }  // namespace
-
-std::string nearest_name(const std::string& typed, const std::vector<std::string>& names) {
-  const std::string word = codec::lower_case(typed);
-  const auto remoteness = [&word](const std::string& name) {
-    const std::string lower = codec::lower_case(name);
-    return std::pair(mistakes_in(word, lower), codec::edit_distance(word, lower));
-  };
-  const auto nearest = std::ranges::min_element(names, {}, remoteness);
-  const size_t most_mistakes = std::clamp<size_t>((word.size() + 1) / 3, 1, 3);
-  return nearest != names.end() && remoteness(*nearest).first <= most_mistakes ? *nearest : "";
-}
 
 std::string mistyped_name(const std::string& typed, const std::vector<std::string>& names) {
   const std::string word = codec::lower_case(typed);
@@ -147,7 +125,7 @@ std::string mistyped_name(const std::string& typed, const std::vector<std::strin
 }
 
 std::string suggestion(const std::string& typed, const std::vector<std::string>& names) {
-  const std::string nearest = nearest_name(typed, names);
+  const std::string nearest = codec::nearest_name(typed, names);
   return nearest.empty() ? "expected " + listed(names, "or") : "did you mean '" + nearest + "'?";
 }
 

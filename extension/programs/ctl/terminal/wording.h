@@ -7,9 +7,7 @@
 
 namespace dqlite::ctl {
 
-// Returns the one of `names` that `typed` was most likely meant to be, or an empty text if none is similar.
-std::string nearest_name(const std::string& typed, const std::vector<std::string>& names);
-// As `nearest_name`, for a name that a command may destroy. Returns only a name from which `typed` differs by a slip of the
+// As codec::nearest_name(), for a name that a command may destroy. Returns only a name from which `typed` differs by a slip of the
 // fingers, because "n2" is no misspelling of "n1" but another thing, which may be lost.
 std::string mistyped_name(const std::string& typed, const std::vector<std::string>& names);
 // Returns "did you mean 'NAME'?" for the nearest name, and otherwise "expected A, B or C".

@@ -6,7 +6,7 @@
 #include "codec/base/net/address.h"
 #include "codec/cluster_lock.h"
 #include "codec/options/amounts.h"
-#include "codec/options/parameters.h"
+#include "codec/options/settings.h"
 
 namespace dqlite::launcher {
 namespace {
@@ -17,10 +17,9 @@ constexpr int kMaxStopTimeoutHours = 24;
 Result<uint32_t> read_duration(const CommandLine& line, const char* option, int max_hours) {
   const std::string& typed = line.values.at(option);
   // A number alone would count as milliseconds, where most users mean seconds.
-  const bool has_unit = typed.find_first_not_of("0123456789 ") != std::string::npos;
-  const std::optional<int> milliseconds =
-      codec::amount_of(typed, codec::kMinTakeoverMs, max_hours * kHourMs, codec::kTimeUnits);
-  if (milliseconds && has_unit) return static_cast<uint32_t>(*milliseconds);
+  const std::optional<int> milliseconds = codec::amount_with_unit(
+      typed, codec::kMinTakeoverMs, max_hours * kHourMs, codec::Measure::kMilliseconds);
+  if (milliseconds) return static_cast<uint32_t>(*milliseconds);
   return Status(Code::kInvalid, "invalid " + option_text(option) + " '" + typed +
                                     "': expected a whole number with a unit from 1s to " +
                                     std::to_string(max_hours) + "h, as in " + option_text(option) + " 10s");

@@ -8,7 +8,6 @@
 #include <utility>
 
 #include "codec/base/io/standard_streams.h"
-#include "codec/options/parameters.h"
 #include "codec/options/settings.h"
 #include "extension/programs/run/messages.h"
 #include "extension/programs/run/supervisor/child_program.h"

@@ -19,10 +19,10 @@ TEST_GROUP(NodeSettings) {
 
 TEST(NodeSettings, a_later_start_keeps_the_remembered_settings_and_forgets_the_others) {
   parameters.timeout_ms = 1234;
-  parameters.file_delay_ms = 7700;
-  parameters.on_delete = "drop";
-  parameters.is_standby = true;
-  parameters.clients = 3;
+  parameters.values.set(parameter::kFileDelay, 7700);
+  parameters.values.set(parameter::kOnDelete, "drop");
+  parameters.values.set(parameter::kRole, "standby");
+  parameters.values.set(parameter::kClients, 3);
   parameters.join = "127.0.0.1:9001";
   const NodeSettings first = chosen();
   LONGS_EQUAL(3, first.client_limits.clients);
@@ -38,8 +38,23 @@ TEST(NodeSettings, a_later_start_keeps_the_remembered_settings_and_forgets_the_o
   LONGS_EQUAL(ClientLimits().clients, second.client_limits.clients);
   CHECK_FALSE(second.is_meant_to_join);
 
-  parameters.on_delete = "restore";
+  parameters.values.set(parameter::kOnDelete, "restore");
   CHECK_FALSE(chosen().drops_deleted);
+}
+
+TEST(NodeSettings, values_are_remembered_in_the_form_that_the_previous_release_reads) {
+  parameters.values.set(parameter::kFileDelay, "1s");
+  parameters.values.set(parameter::kRemoveAfter, "off");
+  parameters.values.set(parameter::kRole, "Standby");
+  parameters.values.set(parameter::kOnDelete, "restore");
+  parameters.values.set(parameter::kClients, 3);
+  chosen();
+
+  CHECK_IS("1000", remembered.value("file_delay"));
+  CHECK_IS("0", remembered.value("remove_after"));
+  CHECK_IS("standby", remembered.value("role"));
+  CHECK_IS("", remembered.value("on_delete"));
+  CHECK_IS("", remembered.value("clients"));
 }
 
 TEST(NodeSettings, only_a_node_without_addresses_and_archive_is_private) {
@@ -57,8 +72,8 @@ TEST(NodeSettings, only_a_node_without_addresses_and_archive_is_private) {
 TEST(NodeSettings, the_consensus_gets_the_given_options_and_otherwise_the_stored_ones) {
   stored.weight = 7;
   stored.voters = 5;
-  parameters.voters = 1;
-  parameters.failure_domain = "east";
+  parameters.values.set(parameter::kVoters, 1);
+  parameters.values.set(parameter::kFailureDomain, "east");
   const NodeSettings settings = chosen();
   const raft::NodeOptions options =
       consensus_options(settings, with_parameters(stored, settings, parameters));

@@ -117,7 +117,8 @@ class Enumeration {
     facts_.mount = rarity_ == Rarity::kMounted ? Status(Code::kRefused, "mounted; see") : Status::ok();
     facts_.drops_deleted = rarity_ == Rarity::kDrops;
     facts_.listen = rarity_ == Rarity::kHasListened ? "127.0.0.1:9001" : "";
-    given_.is_standby = rarity_ == Rarity::kStandby;
+    given_.values = {};
+    if (rarity_ == Rarity::kStandby) given_.values.set(parameter::kRole, "standby");
     given_.is_parameter_error_severe = rarity_ == Rarity::kMisspelt;
     follow_plan();
   }

@@ -60,14 +60,14 @@ TEST(NodeServer, one_port_serves_http_and_clients) {
 
 TEST(NodeServer, http_and_clients_can_be_switched_off) {
   parameters.http = "off";
-  parameters.clients = 0;
+  parameters.values.set(parameter::kClients, 0);
   start();
   CHECK_IS("", test::http(address, "GET /health"));
   CHECK_HAS("failed: ", ask_for_leader());
 }
 
 TEST(NodeServer, a_client_beyond_the_limit_is_refused_and_reported) {
-  parameters.clients = 1;
+  parameters.values.set(parameter::kClients, 1);
   start();
   Result<RemoteNode> first = RemoteNode::connect(address, {}, kTestTimeout);
   CHECK_SUCCEEDS(first->ask({.type = codec::RequestType::kClient}, codec::ResponseType::kWelcome));
@@ -79,7 +79,7 @@ TEST(NodeServer, a_client_beyond_the_limit_is_refused_and_reported) {
 }
 
 TEST(NodeServer, a_guest_gets_the_settings_and_runs_admin_commands) {
-  parameters.idle_ms = 1234;
+  parameters.values.set(parameter::kIdle, 1234);
   start();
   found();
   const vfs::NodePaths paths{directory.path(), node_directory};
