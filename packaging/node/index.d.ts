@@ -1,4 +1,4 @@
-/** URI parameters of a replicated database; docs/reference.md explains them. */
+/** URI parameters of a replicated database. Only the most common ones are named here; all in docs/reference.md are accepted. */
 export interface Parameters {
   listen?: string;
   join?: string | readonly string[];
@@ -6,20 +6,6 @@ export interface Parameters {
   tls?: string;
   /** A directory, a file of settings or s3://bucket/prefix, from which any moment can be restored. */
   archive?: string;
-  /** The state of the archive from which a new cluster starts: 'latest', 'none', a position or a time. */
-  restore?: string;
-  /** An archive from which a new cluster starts, and to which it never writes. */
-  restore_from?: string;
-  /** 1: the databases in subdirectories belong to this node, too. */
-  subdirectories?: string | number;
-  /** 'standby': this member never votes or leads. */
-  role?: string;
-  /** The silence after which such a standby is removed from the cluster, such as '1h'. */
-  remove_after?: string | number;
-  /** How long the plain file can lag behind the last commit, from '1s' to '30s'. A longer delay saves disk writes. */
-  file_delay?: string | number;
-  /** 'report': a failed commit that only a reset, a finalize or the close of a blob returns never kills this process. */
-  unchecked_commit?: 'exit' | 'report';
   read?: 'local' | 'linearizable';
   /** How long a commit waits for the cluster, such as '30s'. A number means milliseconds. */
   timeout?: string | number;
