@@ -10,13 +10,16 @@ namespace {
 
 constexpr std::string_view kVariablePrefix = "dqlite_";
 
+bool is_in_quotes(std::string_view text) {
+  const bool has_quote = text.starts_with('"') || text.starts_with('\'');
+  return has_quote && text.find(text.front(), 1) == text.size() - 1;
+}
+
 // Returns the name of an entry `NAME=VALUE` of the environment, trimmed and in lower case. Empty if it has no value.
 std::string name_in_entry(std::string_view entry) {
   const size_t equals = entry.find('=');
   if (equals == std::string_view::npos) return "";
-  constexpr std::string_view kExport = "export ";
-  const std::string name = lower_case(std::string(trimmed(entry.substr(0, equals))));
-  return name.starts_with(kExport) ? std::string(trimmed(name.substr(kExport.size()))) : name;
+  return lower_case(std::string(trimmed(entry.substr(0, equals))));
 }
 
 }  // namespace
@@ -28,31 +31,30 @@ std::string lower_case(std::string text) {
 }
 
 std::string_view trimmed(std::string_view text) {
-  constexpr std::string_view kBlanks[] = {" ", "\t", "\r", "\n", "\xEF\xBB\xBF", "\xC2\xA0", "\xE2\x80\x8B"};
-  for (size_t before = 0; before != text.size();) {
-    before = text.size();
-    for (const std::string_view blank : kBlanks) {
-      if (text.starts_with(blank)) text.remove_prefix(blank.size());
-      if (text.ends_with(blank)) text.remove_suffix(blank.size());
-    }
-  }
-  return text;
+  constexpr std::string_view kByteOrderMark = "\ufeff";
+  constexpr std::string_view kBlanks = " \t\r\n";
+  if (text.starts_with(kByteOrderMark)) text.remove_prefix(kByteOrderMark.size());
+
+  text.remove_prefix(std::min(text.find_first_not_of(kBlanks), text.size()));
+  return text.substr(0, text.find_last_not_of(kBlanks) + 1);
 }
 
 std::string clean_value(std::string_view text) {
-  constexpr std::pair<std::string_view, std::string_view> kQuotes[] = {
-      {"\"", "\""}, {"'", "'"}, {"\xE2\x80\x9C", "\xE2\x80\x9D"}, {"\xE2\x80\x98", "\xE2\x80\x99"}};
   text = trimmed(text);
-  for (size_t before = 0; before != text.size();) {
-    before = text.size();
-    for (const auto& [open, close] : kQuotes) {
-      const size_t both = open.size() + close.size();
-      if (text.size() >= both && text.starts_with(open) &&
-          text.find(close, open.size()) == text.size() - close.size())
-        text = trimmed(text.substr(open.size(), text.size() - both));
-    }
-  }
+  if (is_in_quotes(text)) text = trimmed(text.substr(1, text.size() - 2));
   return std::string(text);
+}
+
+Status check_stray_characters(std::string_view value) {
+  if (is_in_quotes(value)) return {Code::kInvalid, "it has two pairs of quotes; remove one"};
+  if (value.starts_with("\u201c") || value.starts_with("\u2018"))
+    return {Code::kInvalid, "it has typographic quotes; use straight quotes, or none"};
+
+  for (const std::string_view space : {"\u00a0", "\u200b", "\ufeff"}) {
+    if (value.starts_with(space) || value.ends_with(space))
+      return {Code::kInvalid, "it begins or ends with a no-break or zero-width space; type it again"};
+  }
+  return Status::ok();
 }
 
 bool means_on(std::string_view word) {
@@ -100,6 +102,28 @@ Settings settings_in(const char* const* environment) {
   std::erase_if(exact,
                 [](const auto& setting) { return setting.second.empty() && setting.first != "archive_key"; });
   return exact;
+}
+
+Status check_environment(const char* const* environment) {
+  for (const char* const* entry = environment; entry != nullptr && *entry != nullptr; entry++) {
+    const std::string name = name_in_entry(*entry);
+    const size_t prefix = name.find(kVariablePrefix);
+    if (prefix == std::string::npos) continue;
+
+    const std::string subject =
+        "invalid name of " + variable_of(name.substr(prefix + kVariablePrefix.size()));
+    if (name.starts_with("export "))
+      return {Code::kInvalid, subject + ": it begins with 'export'; remove that word from the env file"};
+    DQLITE_TRY(check_stray_characters(name).in(subject));
+  }
+
+  for (const auto& [name, value] : settings_in(environment)) {
+    const std::string subject = "invalid " + variable_of(name);
+    if (value.find("\rDQLITE_") != std::string::npos)
+      return {Code::kInvalid, subject + ": it contains the next variable; save the env file with LF or CRLF"};
+    DQLITE_TRY(check_stray_characters(value).in(subject));
+  }
+  return Status::ok();
 }
 
 }  // namespace dqlite::codec

@@ -14,10 +14,13 @@ namespace dqlite::codec {
 constexpr const char* kLauncherNodeSetting = "run_node";
 
 std::string lower_case(std::string text);
-// Removes white space and invisible characters at both ends.
+// Removes blanks and line ends at both ends, and a UTF-8 byte-order mark at the beginning.
 std::string_view trimmed(std::string_view text);
-// Returns a value without white space and quotes around it.
+// Returns a trimmed value without one pair of quotes around it.
 std::string clean_value(std::string_view text);
+// Returns kInvalid, with the cause and the remedy, if a clean_value() is still surrounded by characters that are hardly meant as
+// a part of it. The message does not repeat the value, which may be a secret.
+Status check_stray_characters(std::string_view value);
 
 // These three take a value in lower case.
 bool means_on(std::string_view word);
@@ -37,5 +40,7 @@ using Settings = std::map<std::string, std::string>;
 // An empty variable counts as none. DQLITE_ARCHIVE_KEY is the exception, because a secret that a deployment has failed to fill in
 // must not turn encryption off.
 Settings settings_in(const char* const* environment);
+// Returns kInvalid if settings_in() would overlook or misread a variable. Each program and the library call it once at their start.
+Status check_environment(const char* const* environment);
 
 }  // namespace dqlite::codec

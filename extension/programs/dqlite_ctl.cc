@@ -54,6 +54,7 @@ Result<Location> location_for(const Subcommand& subcommand, const launcher::Comm
 Status run_subcommand(const Subcommand& subcommand, const launcher::CommandLine& line,
                       std::vector<std::string> arguments) {
   DQLITE_TRY(check_usage(subcommand, line, arguments));
+  DQLITE_TRY(codec::check_environment(environ));
   DQLITE_TRY_VALUE(const std::optional<int> timeout_ms, read_timeout(line));
   const Result<Location> location = location_for(subcommand, line);
   if (!location) return {Code::kInvalid, location.status().message()};

@@ -395,6 +395,8 @@ int run(const std::vector<std::string>& words) {
   if (!options) return fail(kUsage, options.status().message());
   if (options->wants_help) return std::cout << kHelp << launcher::parameters_help(), 0;
   if (options->wants_version) return std::cout << "dqlite-run " DQLITE_VERSION "\n", 0;
+  if (const Status readable = codec::check_environment(environ); !readable.is_ok())
+    return fail(kUsage, readable.message());
   for (const std::string& warning : options->warnings) warn(warning);
   if (options->checks) return check(*options);
 

@@ -13,7 +13,7 @@ const REFUSED = ['listen', 'advertise', 'join', 'role', 'archive', 'restore', 'r
 const HAVE_OFF = ['archive', 'restore_from'];
 const OFF = ['off', 'none', 'no', 'false', '0'];
 
-// The library ignores blanks and quotes around a setting.
+// The library ignores or refuses blanks and quotes around a setting.
 function trimmed(text) {
   return text.replace(/^[\s\u200b"']+|[\s\u200b"']+$/g, '');
 }

@@ -133,6 +133,7 @@ base::Path split_below(const std::filesystem::path& wanted, const std::string& p
 }  // namespace
 
 Status read_environment() {
+  DQLITE_TRY(codec::check_environment(environ));
   base::capture_key_in_variable();
   auto present = std::make_unique<Environment>(present_environment());
   const bool names_database = !present->typed_database.empty();

@@ -152,7 +152,7 @@ Result<OpenRequest> read_open_request(const char* file_name, const base::Path& p
   UriParameters uri(file_name);
   // The log comes first, so that it gets the refusal of this very open.
   const std::optional<std::string> log = uri.find(parameter::kLog.name);
-  if (log && codec::mistake_in_log(*log).empty())
+  if (log && codec::check_stray_characters(*log).is_ok() && codec::mistake_in_log(*log).empty())
     base::set_event_destination(codec::log_destination_of(*log));
   add_environment(path, node_runs, uri);
   request.variables = uri.variables();

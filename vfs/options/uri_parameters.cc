@@ -118,6 +118,8 @@ Status UriParameters::check_value(const parameter::Declaration& declared, const 
   const std::string name(declared.name);
   if (value.empty() && declared.may_be_empty) return Status::ok();
   if (value.empty()) return invalid(name, "", " is empty; set a value or omit the parameter");
+  if (const Status clean = codec::check_stray_characters(value); !clean.is_ok())
+    return invalid(name, "", ": " + clean.message());
 
   const std::string mistake = codec::mistake_in_value(declared, value);
   if (mistake.empty()) return Status::ok();

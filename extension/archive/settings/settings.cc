@@ -132,14 +132,18 @@ Status apply_setting(std::string name, const std::string& value, Settings& setti
 }
 
 Status read_setting(std::string_view line, Settings& settings) {
-  constexpr std::string_view kExport = "export ";
-  if (line.starts_with(kExport)) line.remove_prefix(kExport.size());
+  if (line.starts_with("export "))
+    return bad_setting("the file is no shell script; remove the word 'export'");
+
   const size_t equals = line.find('=');
   if (equals == std::string_view::npos || equals == 0) return bad_setting("expected name=value");
 
+  const std::string name = codec::lower_case(std::string(codec::trimmed(line.substr(0, equals))));
+  DQLITE_TRY(codec::check_stray_characters(name).in("invalid name"));
+
   DQLITE_TRY_VALUE(const std::string value, setting_value(line.substr(equals + 1)));
-  return apply_setting(codec::lower_case(std::string(codec::trimmed(line.substr(0, equals)))), value,
-                       settings);
+  DQLITE_TRY(codec::check_stray_characters(value).in("invalid value"));
+  return apply_setting(name, value, settings);
 }
 
 // A variable cannot be repeated, so its keys are separated by commas.

@@ -23,6 +23,8 @@ bool contains(const std::vector<std::string_view>& names, std::string_view name)
 }
 
 Status unknown_option(const std::string& option, const CommandSyntax& syntax) {
+  DQLITE_TRY(codec::check_stray_characters(option).in("unknown option " + option));
+
   const std::string advice = syntax.advise ? syntax.advise(option) : "";
   if (!advice.empty()) return {Code::kInvalid, "unknown option " + option + "; " + advice};
 
@@ -37,6 +39,8 @@ Status unknown_option(const std::string& option, const CommandSyntax& syntax) {
 
 Status add_value(const std::string& option, const std::string& value, const CommandSyntax& syntax,
                  CommandLine& line) {
+  DQLITE_TRY(codec::check_stray_characters(value).in("invalid " + option));
+
   const auto [known, is_new] = line.values.emplace(name_of(option), value);
   if (contains(syntax.repeatable, known->first)) {
     std::vector<std::string>& list = line.lists[known->first];

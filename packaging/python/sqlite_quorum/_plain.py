@@ -16,7 +16,7 @@ SYSTEM: Optional[str] = {"darwin": "macOS", "win32": "Windows"}.get(sys.platform
 _REFUSED = ("listen", "advertise", "join", "role", "archive", "restore", "restore_from")
 _HAVE_OFF = ("archive", "restore_from")
 _OFF = ("off", "none", "no", "false", "0")
-_PADDING = " \t\r\n\ufeff\xa0\u200b\"'"  # the library ignores these around a setting
+_PADDING = " \t\r\n\ufeff\xa0\u200b\"'"  # the library ignores or refuses these around a setting
 
 
 def _is_refused(name: str, value: str) -> bool:

@@ -154,6 +154,7 @@ class EnvironmentTest(LaunchingTest):
         for name, value, words in (("DATABASE", "sqlite:///n1/app.db", "DQLITE_DATABASE: .* is a URL"),
                                    ("DATABASE", "/dev/null/app.db", "DQLITE_DATABASE: cannot use the directory /dev/null"),
                                    ("DATABSE", "n1/app.db", "DQLITE_DATABSE; did you mean DQLITE_DATABASE"),
+                                   ("FAILURE_DOMAIN", "\u201crack\u201d", "DQLITE_FAILURE_DOMAIN: it has typographic quotes"),
                                    ("JOIN", "[db1, db2]", r"\(DQLITE_JOIN\): .* expected host:port"),
                                    ("TLS", "missing.key", r"missing.key.*\(DQLITE_TLS\)")):
             def program():

@@ -48,6 +48,15 @@ class InvalidValuesTest(LaunchingTest):
             done = self.execute(RUN, "--database", "n1/app.db", f"--{parameter}", "--", "echo", "started")
             self.assertEqual((True, ""), (done.returncode > 0, done.stdout), parameter)
 
+    def test_a_pasted_or_exported_setting_keeps_the_program_from_starting(self) -> None:
+        for options, variables, cause in ((["--single=\u201cweb\u201d"], {}, "invalid --single: it has typographic quotes"),
+                                          (["--serve\u00a0"], {}, "no-break or zero-width space"),
+                                          ([], {"DQLITE_JOIN": "127.0.0.1\u00a0"}, "invalid DQLITE_JOIN: it begins or ends with a no-break"),
+                                          ([], {"export DQLITE_JOIN": "127.0.0.1"}, "DQLITE_JOIN: it begins with 'export'")):
+            done = self.execute(RUN, "--database", "n1/app.db", *options, "--", "echo", "started", **variables)
+            self.assertEqual((2, ""), (done.returncode, done.stdout), cause)
+            self.assertIn(cause, done.stderr)
+
     def test_a_short_duration_of_an_option_needs_a_unit(self) -> None:
         for option in "--timeout", "--commit-timeout", "--idle", "--grace", "--file-delay", "--remove-after":
             for command in (RUN, "--database", "n1/app.db", option, "30", "--", "true"), (CTL, "setup", "absent.service", option, "30"):

@@ -102,6 +102,12 @@ TEST(UriParameters, sizes_have_units) {
   STRCMP_CONTAINS("(bytes), or with a unit: 4KB", bytes("4MB").c_str());
 }
 
+TEST(UriParameters, typographic_quotes_are_refused_without_the_value) {
+  const FileName file({"failure_domain", "\u201crack\u201d"});
+  STRCMP_CONTAINS("failure_domain= in the URI: it has typographic quotes",
+                  file.parameters().values().status().message().c_str());
+}
+
 TEST(UriParameters, an_empty_value_is_refused) {
   for (const char* value : {"", " "}) {
     const FileName file({"join", value});

@@ -27,10 +27,9 @@ TEST(ArchiveSettings, only_the_store_is_needed_and_paths_begin_at_the_file) {
 TEST(ArchiveSettings, a_file_means_the_same_however_it_was_saved) {
   for (const char* text :
        {"store=s3://b\nsecret=a+b/c#=\n", "\xEF\xBB\xBFstore=s3://b\r\nsecret=a+b/c#=\r\n",
-        "store=s3://b\rsecret=a+b/c#=",
-        "# comment\n\n; another\n  Store = s3://b \n\tSECRET\t=\ta+b/c#=\xC2\xA0\n",
-        "export store=\"s3://b\" # here\nexport secret='a+b/c#='\t# it's new\ntoken= # none\n",
-        "store=\xE2\x80\x9Cs3://b\xE2\x80\x9D\nAWS_SECRET_ACCESS_KEY=a+b/c#= # old\n"}) {
+        "store=s3://b\rsecret=a+b/c#=", "# comment\n\n; another\n  Store = s3://b \n\tSECRET\t=\ta+b/c#= \n",
+        "store=\"s3://b\" # here\nsecret='a+b/c#='\t# it's new\ntoken= # none\n",
+        "store=s3://b\nAWS_SECRET_ACCESS_KEY=a+b/c#= # old\n"}) {
     const archive::Settings settings = parsed(text);
     STRCMP_EQUAL("s3://b a+b/c#= ", (settings.store + " " + settings.secret + " " + settings.token).c_str());
   }
@@ -56,6 +55,10 @@ TEST(ArchiveSettings, a_mistake_is_named_by_its_line_and_is_never_repeated) {
       {"hush==", "line 2: unknown name"},
       {"secret='hush", "line 2: a quote is not closed"},
       {"secret=hush\r\naws_secret_access_key=hush", "line 3: secret= is given twice"},
+      {"export secret=hush", "line 2: the file is no shell script; remove the word 'export'"},
+      {"secret=\u201chush\u201d", "line 2: invalid value: it has typographic quotes"},
+      {"secret=hush\u00a0", "line 2: invalid value: it begins or ends with a no-break"},
+      {"secret\u00a0=hush", "line 2: invalid name: it begins or ends with a no-break"},
       {"key=hush", "64 hexadecimal digits"},
       {"key=", "key= is empty"},
       {"key=hush" + std::string(60, '0'), "64 hexadecimal digits"},
@@ -63,6 +66,7 @@ TEST(ArchiveSettings, a_mistake_is_named_by_its_line_and_is_never_repeated) {
       {"every=9ms", "every= must be"},
       {"every=60", "every= must be"},
       {"keep=3600", "keep= must be"},
+      {"keep=6 m", "keep= must be"},
       {"keep=6M", "keep= must be"},
       {"keep=0d", "keep= must be"},
       {"keep=1.5d", "keep= must be"},

@@ -1,24 +1,34 @@
 // Variables and values as env files, YAML and Windows editors leave them.
 #include "codec/options/settings.h"
 
+#include <CppUTest/TestHarness.h>
+
 #include <fstream>
+#include <vector>
 
 #include "codec/options/path_values.h"
-#include "tests/vfs/fixture.h"
+#include "tests/lib/temporary_directory.h"
 
 using namespace dqlite;
-using namespace dqlite::vfs;
 
-TEST_GROUP(Settings){
-    static codec::Settings read(std::vector<const char*> variables){variables.push_back(nullptr);
-return codec::settings_in(variables.data());
+namespace {
+
+codec::Settings settings_of_variables(std::vector<const char*> variables) {
+  variables.push_back(nullptr);
+  return codec::settings_in(variables.data());
 }
+
+std::string refusal_of_variable(const char* variable) {
+  const char* const environment[] = {"PATH=/bin", variable, nullptr};
+  return codec::check_environment(environment).message();
 }
-;
+
+}  // namespace
+
+TEST_GROUP(Settings){};
 
 TEST(Settings, white_space_and_quotes_around_a_value_are_dropped) {
-  for (const char* typed :
-       {"a b", " a b\r\n", "\"a b\"\r", "' a b '", "\"'a b'\"", "\u201ca b\u201d", "\ufeffa b\u00a0"})
+  for (const char* typed : {"a b", " a b\r\n", "\"a b\"\r", "' a b '", "\ufeffa b"})
     STRCMP_EQUAL("a b", codec::clean_value(typed).c_str());
   for (const char* typed : {"", "\"", "'a", "a'", "'a','b'", "it's"})
     STRCMP_EQUAL(typed, codec::clean_value(typed).c_str());
@@ -26,14 +36,37 @@ TEST(Settings, white_space_and_quotes_around_a_value_are_dropped) {
 
 TEST(Settings, a_variable_counts_as_an_env_file_has_it) {
   for (const char* variable :
-       {"DQLITE_JOIN=db1\r", "\ufeffDQLITE_JOIN=db1", "DQLITE_JOIN = db1", "export DQLITE_JOIN='db1'",
+       {"DQLITE_JOIN=db1\r", "\ufeffDQLITE_JOIN=db1", "DQLITE_JOIN = db1", "DQLITE_JOIN='db1'",
         "dqlite_join=db1", "DQLITE_JOIN=\"db1\"  # the first machine"}) {
-    CHECK_TEXT((codec::Settings{{"join", "db1"}}) == read({"PATH=/bin", variable}), variable);
+    CHECK_TEXT((codec::Settings{{"join", "db1"}}) == settings_of_variables({"PATH=/bin", variable}),
+               variable);
+    STRCMP_EQUAL("", refusal_of_variable(variable).c_str());
   }
 }
 
+TEST(Settings, a_variable_that_would_be_overlooked_or_misread_is_refused_with_the_cause) {
+  const char* const causes[][2] = {
+      {"export DQLITE_DATABASE=hush", "DQLITE_DATABASE: it begins with 'export'"},
+      {"\u00a0DQLITE_DATABASE=hush", "DQLITE_DATABASE: it begins or ends with a no-break"},
+      {"DQLITE_DATABASE\u200b=hush", "zero-width space"},
+      {"DQLITE_DATABASE=hush\u00a0\r", "DQLITE_DATABASE: it begins or ends with a no-break"},
+      {"DQLITE_ARCHIVE_SECRET=\u201chush\u201d", "typographic quotes"},
+      {"DQLITE_URL=hush\rDQLITE_DATABASE=hush", "with LF or CRLF"},
+      {"dqlite_url=\u2018hush\u2019", "typographic quotes"},
+      {"DQLITE_URL=\"'hush'\"", "two pairs of quotes"}};
+  for (const auto& [variable, cause] : causes) {
+    STRCMP_CONTAINS(cause, refusal_of_variable(variable).c_str());
+    CHECK(refusal_of_variable(variable).find("hush") == std::string::npos);
+  }
+
+  for (const char* variable :
+       {"export OTHER=1", "OTHER=\u201cx\u201d", "MY_DQLITE_URL=\u00a0", "DQLITE_URL=it\u2019s"})
+    STRCMP_EQUAL("", refusal_of_variable(variable).c_str());
+}
+
 TEST(Settings, an_empty_variable_counts_as_none) {
-  CHECK(read({"DQLITE_JOIN=", "DQLITE_TLS=\r", "DQLITE_LISTEN=\"\"", "DQLITE_LOG= # none", "DQLITE_URL"})
+  CHECK(settings_of_variables(
+            {"DQLITE_JOIN=", "DQLITE_TLS=\r", "DQLITE_LISTEN=\"\"", "DQLITE_LOG= # none", "DQLITE_URL"})
             .empty());
 }
 
@@ -48,7 +81,7 @@ TEST(Settings, a_log_value_that_is_not_meant_as_a_path_names_no_file) {
 
 TEST(Settings, the_exact_name_comes_first) {
   CHECK((codec::Settings{{"join", "db2"}}) ==
-        read({"DQLITE_JOIN =db1", "DQLITE_JOIN=db2", "dqlite_url=a", "DQLITE_URL="}));
+        settings_of_variables({"DQLITE_JOIN =db1", "DQLITE_JOIN=db2", "dqlite_url=a", "DQLITE_URL="}));
 }
 
 TEST(Settings, a_database_that_is_no_path_is_refused_with_the_cause) {
