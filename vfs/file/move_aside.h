@@ -3,16 +3,12 @@
 
 #include <array>
 #include <string>
-#include <string_view>
 
-#include "codec/base/io/node_names.h"
 #include "vfs/os/files.h"
 
 namespace dqlite::vfs {
 
 inline constexpr std::array<const char*, 3> kSideFiles = {"-wal", "-shm", "-journal"};
-// Ends the name of a file that awaits its adoption (vfs/replica/stray_files.h).
-inline constexpr std::string_view kCandidateSuffix = base::kAdoptingSuffix;
 
 // Renames the side files of `from` to those of `to`, in the same directory. Durable on return.
 Status move_side_files(Files& files, const std::string& from, const std::string& to);

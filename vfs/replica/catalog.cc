@@ -220,7 +220,7 @@ size_t Catalog::size() {
 }
 
 std::vector<SharedDatabase> Catalog::colliding_with(const std::string& name) {
-  std::vector<std::string> suffixes{"", std::string(kCandidateSuffix)};
+  std::vector<std::string> suffixes{"", base::kCandidateSuffix};
   suffixes.insert(suffixes.end(), kSideFiles.begin(), kSideFiles.end());
 
   std::vector<SharedDatabase> found;

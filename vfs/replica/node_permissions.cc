@@ -7,10 +7,10 @@
 #include <algorithm>
 #include <cerrno>
 #include <chrono>
-#include <cstring>
 #include <optional>
 
 #include "codec/base/io/file_access.h"
+#include "codec/base/io/file_error.h"
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
 #include "codec/base/io/posix_io.h"
@@ -38,7 +38,7 @@ void give_writers(const std::string& path, const base::Writers& writers, mode_t 
 // Also covers the store's side files, and its copies that were moved aside or are being adopted.
 void give_store(const std::string& directory, const std::string& store, const base::Writers& writers) {
   const std::string prefix = directory + "/";
-  std::set<std::string> paths{prefix + store, prefix + store + std::string(kCandidateSuffix)};
+  std::set<std::string> paths{prefix + store, prefix + store + base::kCandidateSuffix};
   int error = 0;
   for (const std::string& name : base::names_in(directory, error)) {
     if (base::name_before_move(name) == store) paths.insert(prefix + name);
@@ -88,7 +88,7 @@ void restrict_file(const std::string& path, mode_t mode, mode_t original) {
   if (descriptor >= 0) base::close_file(descriptor);
   if (error == 0) return;
   base::queue_log(
-      "chmod of " + path + " failed: " + std::strerror(error) +
+      base::failed_call_text("chmod", path, error) +
       "; the file is readable by more users than the original on another member, so run chmod on it "
       "as its owner");
 }

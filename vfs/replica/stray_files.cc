@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <climits>
+#include <cstring>
 #include <mutex>
 #include <set>
 #include <string_view>
@@ -58,12 +59,12 @@ std::string advice_to_create(const std::string& path, const std::string& aside) 
 }  // namespace
 
 std::string candidate_path(const std::string& path) {
-  return path + std::string(kCandidateSuffix);
+  return path + base::kCandidateSuffix;
 }
 
 Status check_adoptable_name(const std::string& name) {
   constexpr size_t kLongestAdoptedName =
-      NAME_MAX - kCandidateSuffix.size() - std::string_view("-journal").size();
+      NAME_MAX - std::strlen(base::kCandidateSuffix) - std::string_view("-journal").size();
   if (name.size() <= kLongestAdoptedName) return Status::ok();
   return {Code::kRefused, "the name is too long; rename the file to at most " +
                               std::to_string(kLongestAdoptedName) + " bytes"};
@@ -102,7 +103,8 @@ Status StrayFiles::load_directory(const std::string& prefix) {
                    files_.list(base::split_path(directory_ + "/" + prefix).directory));
   for (const std::string& entry : entries) {
     const std::string name = prefix + entry;
-    if (name.ends_with(kCandidateSuffix)) resume(name.substr(0, name.size() - kCandidateSuffix.size()));
+    if (name.ends_with(base::kCandidateSuffix))
+      resume(name.substr(0, name.size() - std::strlen(base::kCandidateSuffix)));
 
     const std::string former = base::name_before_move(name);
     if (former.empty() || catalog_.find_name(name) != nullptr) continue;

@@ -49,7 +49,7 @@ inline constexpr const char* kBarrierSocketEnding = ".socket";
 inline constexpr const char* kConvertingEnding = ".converting";
 
 // These follow the name of a database, and the last two are followed by a number.
-inline constexpr const char* kAdoptingSuffix = ".dqlite-adopting";
+inline constexpr const char* kCandidateSuffix = ".dqlite-adopting";  // the file awaits its adoption
 inline constexpr const char* kAsideSuffix = ".aside-";
 inline constexpr const char* kChangedSuffix = ".changed-";
 

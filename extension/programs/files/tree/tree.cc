@@ -14,7 +14,7 @@ namespace {
 std::vector<std::string> database_candidates(std::string name) {
   std::vector<std::string> names{name};
   name = names.emplace_back(main_file_of(name));
-  for (const char* mark : {base::kAdoptingSuffix, base::kChangedSuffix, base::kAsideSuffix}) {
+  for (const char* mark : {base::kCandidateSuffix, base::kChangedSuffix, base::kAsideSuffix}) {
     if (const size_t at = name.rfind(mark); at != std::string::npos) names.push_back(name.substr(0, at));
   }
   return names;

@@ -104,7 +104,7 @@ Result<std::vector<std::string>> Session::list_databases() {
   for (const std::string& name : take_reserved_names(known)) {
     // The node renames a file while it imports it.
     const bool is_file = !named_database_.empty() || stored_reserved_names_.contains(name);
-    known.databases.push_back(is_file ? name + base::kAdoptingSuffix : name);
+    known.databases.push_back(is_file ? name + base::kCandidateSuffix : name);
   }
 
   if (task_.paging == Paging::kRequired && std::ranges::count(known.databases, named_database_) != 0)
