@@ -7,6 +7,7 @@
 #include <string>
 
 #include "codec/base/io/database_path.h"
+#include "codec/base/io/file_error.h"
 #include "codec/base/io/node_names.h"
 #include "codec/base/threads/worker.h"
 #include "codec/page.h"
@@ -226,8 +227,8 @@ Result<std::string> check_backup_target(const std::string& path) {
   const std::string directory = slash == std::string::npos ? "." : path.substr(0, slash + 1);
   char resolved[PATH_MAX];
   if (::realpath(directory.c_str(), resolved) == nullptr) {
-    return Status(Code::kRefused, "cannot write the backup " + path + ": cannot access the directory " +
-                                      directory + ": " + std::strerror(errno));
+    const std::string cause = base::file_failure_text("access the directory", directory, errno);
+    return Status(Code::kRefused, "cannot write the backup " + path + ": " + cause);
   }
   const std::string parent = resolved;
   std::string target = (parent == "/" ? "" : parent) + "/" + name;

@@ -18,7 +18,6 @@
 #include "codec/base/io/descriptor_table.h"
 #include "codec/base/io/descriptors.h"
 #include "codec/base/io/file_access.h"
-#include "codec/base/io/small_file.h"
 
 namespace dqlite::base {
 

@@ -13,6 +13,7 @@
 #include "codec/options/settings.h"
 #include "extension/archive/settings/settings.h"
 #include "extension/archive/settings/variable_names.h"
+#include "extension/programs/common/child_process.h"
 #include "extension/programs/common/secret_variables.h"
 #include "extension/programs/run/supervisor/process_setup.h"
 
@@ -61,7 +62,7 @@ BucketNeeds needs_of_archive(const std::string& typed, const codec::Settings& va
   // Some file systems ignore SIGKILL. The socket becomes readable when the child exits.
   if (::waitpid(reader->child, nullptr, WNOHANG) == 0) {
     ::kill(reader->child, SIGKILL);
-    if (is_readable(reader->socket, kSettingsTimeoutMs)) ::waitpid(reader->child, nullptr, 0);
+    if (is_readable(reader->socket, kSettingsTimeoutMs)) await_child(reader->child);
   }
   ::close(reader->socket);
   return needs;

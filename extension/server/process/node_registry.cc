@@ -5,7 +5,6 @@
 #include <climits>
 #include <csignal>
 #include <cstdlib>
-#include <cstring>
 #include <exception>
 #include <list>
 #include <map>
@@ -19,6 +18,7 @@
 #include "codec/base/fork.h"
 #include "codec/base/io/descriptor_table.h"
 #include "codec/base/io/descriptors.h"
+#include "codec/base/io/file_error.h"
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
 #include "codec/base/io/standard_streams.h"
@@ -54,7 +54,7 @@ Result<std::string> canonical(const std::string& directory) {
                                        " does not exist; create it first (mkdir -p " +
                                        base::shell_word(directory) + ")");
   }
-  return Status(Code::kIo, "cannot access the directory " + directory + ": " + std::strerror(errno));
+  return Status(Code::kIo, base::file_failure_text("access the directory", directory, errno));
 }
 
 // File descriptors that a new node needs until it has its first table. With fewer it would fail somewhere on

@@ -3,8 +3,8 @@
 #include <cerrno>
 #include <iostream>
 
-#include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
+#include "codec/base/io/small_file.h"
 #include "codec/base/text/lists.h"
 #include "extension/node/advice/advice.h"
 #include "extension/node/json_text.h"

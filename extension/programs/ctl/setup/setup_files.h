@@ -7,12 +7,9 @@
 #include <string>
 #include <vector>
 
-#include "codec/base/io/small_file.h"
 #include "extension/programs/ctl/setup/unit_texts.h"
 
 namespace dqlite::ctl {
-
-using base::read_text_file;
 
 struct SetupFile {
   std::string path;

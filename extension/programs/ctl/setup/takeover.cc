@@ -5,8 +5,8 @@
 #include <algorithm>
 
 #include "codec/base/io/database_path.h"
-#include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
+#include "codec/base/io/small_file.h"
 #include "codec/base/text/key_text.h"
 #include "codec/base/text/lists.h"
 #include "codec/key_choice.h"

@@ -6,9 +6,10 @@
 #include <algorithm>
 #include <cerrno>
 #include <csignal>
-#include <cstring>
 #include <fstream>
 
+#include "codec/base/io/file_error.h"
+#include "codec/base/io/small_file.h"
 #include "codec/base/text/lists.h"
 #include "codec/options/parameters.h"
 #include "codec/options/settings.h"
@@ -75,7 +76,7 @@ class ScratchDirectory {
                             ::lchown(path_.c_str(), parent.st_uid, parent.st_gid) == 0;
     ::umask(mask);
     if (is_created) return Status::ok();
-    return {Code::kRefused, "cannot write to " + parent_ + ": " + std::strerror(errno)};
+    return {Code::kRefused, base::file_failure_text("write to", parent_, errno)};
   }
 
  private:
@@ -89,7 +90,7 @@ class ScratchDirectory {
 };
 
 std::string explain_trial_failure(const std::string& unit) {
-  std::string output = as_error_lines(read_text_file(kTrialOutput).value_or(""));
+  std::string output = as_error_lines(base::read_text_file(kTrialOutput).value_or(""));
   std::map<std::string, std::string> properties = unit_properties(unit);
   if (properties["Result"] == "exit-code" && !output.empty()) return output;
 
@@ -115,7 +116,7 @@ Result<std::string> run_trial_unit(const std::string& service, UnitSettings sett
 
   Status outcome = systemctl({"start"}, {unit}).status();
   if (!outcome.is_ok()) outcome = {Code::kRefused, failure + explain_trial_failure(unit)};
-  std::string output = read_text_file(kTrialOutput).value_or("");
+  std::string output = base::read_text_file(kTrialOutput).value_or("");
 
   (void)systemctl({"reset-failed"}, {unit});
   ::unlink(file.path.c_str());

@@ -1,7 +1,6 @@
 #include "extension/programs/run/supervisor/supervisor.h"
 
 #include <sys/prctl.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <cstdlib>
@@ -9,6 +8,7 @@
 
 #include "codec/base/io/standard_streams.h"
 #include "codec/options/settings.h"
+#include "extension/programs/common/child_process.h"
 #include "extension/programs/run/messages.h"
 #include "extension/programs/run/supervisor/child_program.h"
 #include "extension/programs/run/supervisor/process_setup.h"
@@ -47,7 +47,7 @@ Result<int> supervise_beside_service(const NodeTask& task, int signals) {
   const WatchedProgram service{.pid = ::getpid(), .owns_group = ::getsid(0) == ::getpid()};
   DQLITE_TRY_VALUE(const Forked forked, fork_with_socket());
   if (forked.child != 0) {
-    ::waitpid(forked.child, nullptr, 0);
+    await_child(forked.child);
     return forked.socket;
   }
 
