@@ -12,6 +12,8 @@
 namespace dqlite::launcher {
 
 TEST_GROUP(HealthCheck) {
+  using Kind = HealthResult::Kind;
+
   int listener = bind_tcp_socket(numeric_tcp_addresses({"127.0.0.1", 0}));
   base::SocketAddress address = base::SocketAddress::local_end(listener);
   Deadline now = Clock::now();
@@ -29,14 +31,19 @@ TEST_GROUP(HealthCheck) {
   }
   static std::string await_result(HealthAttempt & attempt, Deadline at) {
     for (;; ::poll(nullptr, 0, 1)) {
-      if (std::optional<std::string> result = attempt.advance(at)) return *result;
+      const HealthResult result = attempt.advance(at);
+      if (result.kind == Kind::kNotChecked) continue;
+
+      CHECK_EQUAL(result.failure.empty(), result.kind == Kind::kPassed);
+      CHECK(attempt.advance(at).kind == Kind::kNotChecked);
+      return result.failure;
     }
   }
   // Returns the result if the server sends `answer` and closes.
   std::string result_of(const std::string& answer, std::string* request = nullptr) {
     const HealthCheck check{{"wiki.example", 80}, "/up?x=1"};
     HealthAttempt attempt(check, {address}, now);
-    CHECK_FALSE(attempt.advance(now).has_value());
+    CHECK(attempt.advance(now).kind == Kind::kNotChecked);
 
     const int server = ::accept(listener, nullptr, nullptr);
     for (pollfd sent{server, POLLIN, 0}; ::poll(&sent, 1, 1) == 0;) (void)attempt.advance(now);
@@ -94,16 +101,16 @@ TEST(HealthCheck, a_port_passes_only_if_a_process_accepts_the_connection) {
   const Deadline later = now + std::chrono::seconds(1);
 
   HealthAttempt accepted(check, {address}, now);
-  CHECK_FALSE(accepted.advance(now).has_value());
+  CHECK(accepted.advance(now).kind == Kind::kNotChecked);
   const int server = ::accept(listener, nullptr, nullptr);
   STRCMP_EQUAL("", await_result(accepted, later).c_str());
   ::close(server);
 
   HealthAttempt waiting(check, {address}, now);
-  CHECK_FALSE(waiting.advance(now).has_value());
+  CHECK(waiting.advance(now).kind == Kind::kNotChecked);
   pollfd backlog{listener, POLLIN, 0};
   ::poll(&backlog, 1, -1);
-  for (int call = 0; call < 3; call++) CHECK_FALSE(waiting.advance(later).has_value());
+  for (int call = 0; call < 3; call++) CHECK(waiting.advance(later).kind == Kind::kNotChecked);
 
   ::shutdown(listener, SHUT_RDWR);
   HealthAttempt refused(check, {address}, now);

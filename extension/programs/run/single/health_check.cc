@@ -79,28 +79,33 @@ Result<HealthCheck> HealthCheck::parse(std::string_view text) {
       "expected the program's port or an HTTP URL, as in --health-check 8000 or --health-check http://localhost:8000/health");
 }
 
-std::optional<std::string> HealthAttempt::advance(Deadline now) {
-  std::optional<std::string> result = is_connected_ || has_result_ ? std::nullopt : connect(now);
-  if (is_connected_ && socket_) result = read_answer(now);
-  if (!result || std::exchange(has_result_, true)) return std::nullopt;
+HealthResult HealthAttempt::advance(Deadline now) {
+  HealthResult result;
+  if (stage_ == Stage::kConnecting) result = connect(now);
+  // The answer is also read after the result, because the program might otherwise log a broken pipe.
+  if (stage_ != Stage::kConnecting) read_answer();
+  if (stage_ == Stage::kConnected) result = judge_answer(now);
+
+  if (result.kind != HealthResult::Kind::kNotChecked) stage_ = Stage::kFinished;
   return result;
 }
 
 // Returns a failure if no address is left.
-std::optional<std::string> HealthAttempt::connect(Deadline now) {
+HealthResult HealthAttempt::connect(Deadline now) {
   int error = ECONNREFUSED;
   for (; !untried_.empty(); untried_.erase(untried_.begin())) {
     if (!socket_) socket_.emplace(untried_.front(), now);
 
     const int outcome = socket_->connect_result(now);
-    if (outcome == EINPROGRESS) return std::nullopt;
+    if (outcome == EINPROGRESS) return {};
     if (outcome == 0) break;
     if (outcome == ETIMEDOUT) error = outcome;
     socket_.reset();
   }
-  if (!socket_) return "port " + std::to_string(check_.address.port) + ": " + std::strerror(error);
+  if (!socket_)
+    return HealthResult::failed("port " + std::to_string(check_.address.port) + ": " + std::strerror(error));
 
-  is_connected_ = true;
+  stage_ = Stage::kConnected;
   const int socket = socket_->descriptor();
   set_reset_on_close(socket, false);  // many servers log a reset as an error
   if (check_.path.empty()) {
@@ -109,7 +114,7 @@ std::optional<std::string> HealthAttempt::connect(Deadline now) {
     const std::string request = http_request_of(check_);
     ::send(socket, request.data(), request.size(), MSG_NOSIGNAL);
   }
-  return std::nullopt;
+  return {};
 }
 
 // The kernel completes connections also for a program that is stopped.
@@ -118,8 +123,7 @@ bool HealthAttempt::is_accepted(Deadline now) {
   return !is_in_backlog(socket_->source().numeric(), check_.address.port);
 }
 
-// Reads on after the result, because the program might log a broken pipe.
-std::optional<std::string> HealthAttempt::read_answer(Deadline now) {
+void HealthAttempt::read_answer() {
   std::array<char, 1 << 16> block;
   for (int reads = 0; socket_ && reads < kReadsPerAdvance; reads++) {
     const ssize_t size = ::recv(socket_->descriptor(), block.data(), block.size(), 0);
@@ -129,19 +133,24 @@ std::optional<std::string> HealthAttempt::read_answer(Deadline now) {
     if (size > 0)
       answer_.append(block.data(), std::min(static_cast<size_t>(size), kMaxStatusBytes - answer_.size()));
   }
+}
 
+HealthResult HealthAttempt::judge_answer(Deadline now) {
   if (check_.path.empty()) {
-    if (socket_ && answer_.empty() && !is_accepted(now)) return std::nullopt;
+    if (socket_ && answer_.empty() && !is_accepted(now)) return {};
     socket_.reset();
-    return "";
+    return {HealthResult::Kind::kPassed};
   }
 
   const int status = http_status_of(answer_);
+  if (status == 0 && socket_) return {};
+
   // The failure is shown without a login, and the query may contain a key.
   const std::string request = "GET " + check_.path.substr(0, check_.path.find('?')) + ": ";
-  if (status < 0) return request + "the answer is not HTTP";
-  if (status == 0) return socket_ ? std::nullopt : std::optional(request + "closed without an answer");
-  return status < 400 ? "" : request + "status " + std::to_string(status);
+  if (status < 0) return HealthResult::failed(request + "the answer is not HTTP");
+  if (status == 0) return HealthResult::failed(request + "closed without an answer");
+  if (status >= 400) return HealthResult::failed(request + "status " + std::to_string(status));
+  return {HealthResult::Kind::kPassed};
 }
 
 }  // namespace dqlite::launcher

@@ -19,28 +19,39 @@ struct HealthCheck {
   static Result<HealthCheck> parse(std::string_view text);
 };
 
+struct HealthResult {
+  enum class Kind : uint8_t { kNotChecked, kPassed, kFailed };
+
+  static HealthResult failed(std::string failure) { return {Kind::kFailed, std::move(failure)}; }
+
+  Kind kind = Kind::kNotChecked;
+  std::string failure{};  // empty except in kFailed
+};
+
 class HealthAttempt {
  public:
   // Connects to the first of `addresses` that accepts.
   HealthAttempt(const HealthCheck& check, base::SocketAddresses addresses, Deadline now)
       : check_(check), untried_(std::move(addresses)), began_at_(now) {}
 
-  // Returns the result once: the failure, or an empty text.
-  std::optional<std::string> advance(Deadline now);
-  [[nodiscard]] bool has_ended() const { return has_result_ && !socket_; }
+  // Returns kPassed or kFailed once, and kNotChecked before and afterwards.
+  HealthResult advance(Deadline now);
+  [[nodiscard]] bool has_ended() const { return stage_ == Stage::kFinished && !socket_; }
   [[nodiscard]] Deadline began_at() const { return began_at_; }
 
  private:
-  std::optional<std::string> connect(Deadline now);
-  std::optional<std::string> read_answer(Deadline now);
+  enum class Stage : uint8_t { kConnecting, kConnected, kFinished };
+
+  HealthResult connect(Deadline now);
+  void read_answer();
+  HealthResult judge_answer(Deadline now);
   [[nodiscard]] bool is_accepted(Deadline now);
 
   const HealthCheck& check_;
   base::SocketAddresses untried_;  // begins with the address of the socket
   const Deadline began_at_;
   std::optional<OutgoingSocket> socket_;
-  bool is_connected_ = false;
-  bool has_result_ = false;
+  Stage stage_ = Stage::kConnecting;
   bool has_searched_backlog_ = false;
   std::string answer_;  // its beginning
 };

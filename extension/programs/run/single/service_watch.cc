@@ -25,6 +25,7 @@ ServiceWatch::ServiceWatch(const SingleOptions& options, const std::string& own_
       own_host_(base::parse_host_and_port(own_address).value_or(base::Address{}).host),
       began_at_(now),
       attempt_at_(options.health_check ? now : Deadline::max()),
+      starting_until_(now + kStartCheckTime),
       ports_at_(options.forward.empty() ? Deadline::max() : now),
       open_at_(now) {}
 
@@ -68,7 +69,7 @@ base::SocketAddresses ServiceWatch::local_addresses(const base::Address& address
 void ServiceWatch::check_health(const HealthCheck& check, Claimant& claimant, Deadline now) {
   const std::chrono::milliseconds timeout = options_.health_limits.timeout;
   if (now >= attempt_at_) {
-    const bool is_starting = !has_passed_ && attempts_.empty() && now < began_at_ + kStartCheckTime;
+    const bool is_starting = attempts_.empty() && now < starting_until_;
     attempt_at_ = now + std::min(timeout / kChecksPerTimeout,
                                  is_starting ? kStartCheckInterval : kLongestCheckInterval);
     // Requests must not pile up in a program that is overloaded.
@@ -77,9 +78,11 @@ void ServiceWatch::check_health(const HealthCheck& check, Claimant& claimant, De
   }
 
   for (HealthAttempt& attempt : attempts_) {
-    const std::optional<std::string> failure = attempt.advance(now);
-    if (failure) claimant.note_check(*failure, now);
-    has_passed_ |= failure && failure->empty();
+    const HealthResult result = attempt.advance(now);
+    if (result.kind == HealthResult::Kind::kNotChecked) continue;
+
+    claimant.note_check(result.failure, now);
+    if (result.kind == HealthResult::Kind::kPassed) starting_until_ = Deadline::min();
   }
 
   attempts_.remove_if(

@@ -38,7 +38,7 @@ class ServiceWatch {
 
   std::list<HealthAttempt> attempts_;  // the oldest first
   Deadline attempt_at_;
-  bool has_passed_ = false;
+  Deadline starting_until_;  // checks are frequent until then; the first check that passes ends that time
 
   Deadline ports_at_;
   Deadline open_at_;  // when a port was last open, or else `began_at_`
