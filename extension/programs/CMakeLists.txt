@@ -49,7 +49,7 @@ dqlite_program_part(replicated_files files/tree files/store files/local files/ho
 dqlite_program_part(run run run/supervisor run/single run/unit run/files LINK replicated_files)
 dqlite_command(dqlite-run dqlite_run.cc run)
 
-dqlite_program_part(ctl ctl ctl/terminal ctl/contact ctl/setup ctl/shell ctl/commands LINK replicated_files)
+dqlite_program_part(ctl ctl ctl/terminal ctl/setup/record ctl/contact ctl/setup ctl/shell ctl/commands LINK replicated_files)
 dqlite_command(dqlite-ctl dqlite_ctl.cc ctl)
 
 # The extension finds these functions of dqlite-run by their names. The linker for musl has no option that exports only some.

@@ -31,7 +31,7 @@ ALLOWED = {
     "vfs/replica/repairer.cc": (1, "logs a lasting obstacle once"),
     "vfs/sqlite/error_codes.cc": (1, "logs a repeated error once"),
     # Texts in dqlite-ctl that are no messages
-    "extension/programs/ctl/setup/unit_syntax.cc": (1, "parses a command of a unit"),
+    "extension/programs/ctl/setup/record/unit_syntax.cc": (1, "parses a command of a unit"),
     "extension/programs/ctl/shell/shell.cc": (1, "omits SQLite's own tables"),
     "extension/programs/ctl/terminal/table.cc": (1, "writes an infinite number as JSON"),
     # Clients that receive only text

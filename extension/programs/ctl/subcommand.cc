@@ -6,7 +6,7 @@
 #include "codec/base/text/quoting.h"
 #include "codec/base/text/utf8.h"
 #include "codec/options/settings.h"
-#include "extension/programs/ctl/setup/setup_options.h"
+#include "extension/programs/ctl/setup/record/setup_options.h"
 #include "extension/programs/ctl/terminal/standard_streams.h"
 #include "extension/programs/ctl/terminal/terminal.h"
 

@@ -3,7 +3,7 @@
 
 #include "codec/base/io/small_file.h"
 #include "extension/programs/ctl/setup/drop_in.h"
-#include "extension/programs/ctl/setup/token.h"
+#include "extension/programs/ctl/setup/record/token.h"
 
 namespace dqlite::ctl {
 namespace {

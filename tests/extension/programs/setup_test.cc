@@ -3,8 +3,8 @@
 
 #include <random>
 
-#include "extension/programs/ctl/setup/token.h"
-#include "extension/programs/ctl/setup/unit_syntax.h"
+#include "extension/programs/ctl/setup/record/token.h"
+#include "extension/programs/ctl/setup/record/unit_syntax.h"
 
 namespace dqlite::ctl {
 namespace {

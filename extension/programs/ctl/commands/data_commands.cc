@@ -5,7 +5,7 @@
 #include "codec/base/text/quoting.h"
 #include "codec/options/settings.h"
 #include "extension/programs/ctl/contact/verify_progress.h"
-#include "extension/programs/ctl/setup/token.h"
+#include "extension/programs/ctl/setup/record/token.h"
 #include "extension/programs/ctl/subcommand.h"
 #include "extension/programs/ctl/terminal/terminal.h"
 #include "extension/programs/ctl/terminal/wording.h"

@@ -8,8 +8,8 @@
 #include "codec/base/text/lists.h"
 #include "extension/node/advice/advice.h"
 #include "extension/node/json_text.h"
+#include "extension/programs/ctl/setup/record/setup_files.h"
 #include "extension/programs/ctl/setup/service_check.h"
-#include "extension/programs/ctl/setup/setup_files.h"
 #include "extension/programs/ctl/subcommand.h"
 #include "extension/programs/ctl/terminal/terminal.h"
 

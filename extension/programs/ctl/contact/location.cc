@@ -11,7 +11,7 @@
 #include "codec/options/path_values.h"
 #include "codec/separate_node.h"
 #include "extension/programs/common/node_place.h"
-#include "extension/programs/ctl/setup/setup_files.h"
+#include "extension/programs/ctl/setup/record/setup_files.h"
 #include "extension/programs/ctl/terminal/wording.h"
 
 namespace dqlite::ctl {

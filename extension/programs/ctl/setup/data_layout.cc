@@ -16,7 +16,7 @@
 #include "codec/base/text/utf8.h"
 #include "codec/options/path_values.h"
 #include "extension/programs/ctl/setup/local_processes.h"
-#include "extension/programs/ctl/setup/setup_files.h"
+#include "extension/programs/ctl/setup/record/setup_files.h"
 
 namespace dqlite::ctl {
 namespace {

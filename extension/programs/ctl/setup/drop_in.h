@@ -3,7 +3,7 @@
 
 #include <string>
 
-#include "extension/programs/ctl/setup/unit_texts.h"
+#include "extension/programs/ctl/setup/record/unit_texts.h"
 
 namespace dqlite::ctl {
 

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "extension/programs/ctl/contact/target.h"
-#include "extension/programs/ctl/setup/unit_texts.h"
+#include "extension/programs/ctl/setup/record/unit_texts.h"
 
 namespace dqlite::ctl {
 

@@ -15,7 +15,7 @@
 #include "extension/programs/common/installed_files.h"
 #include "extension/programs/common/rollback_journal.h"
 #include "extension/programs/ctl/setup/local_processes.h"
-#include "extension/programs/ctl/setup/setup_files.h"
+#include "extension/programs/ctl/setup/record/setup_files.h"
 #include "extension/programs/files/store/sql_database.h"
 
 namespace dqlite::ctl {

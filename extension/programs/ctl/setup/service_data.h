@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "extension/programs/ctl/setup/unit_texts.h"
+#include "extension/programs/ctl/setup/record/unit_texts.h"
 
 namespace dqlite::ctl {
 

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "extension/programs/ctl/setup/setup_options.h"
+#include "extension/programs/ctl/setup/record/setup_options.h"
 
 namespace dqlite::ctl {
 

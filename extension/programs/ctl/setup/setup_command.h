@@ -1,7 +1,7 @@
 // The two directions of `dqlite-ctl setup`. Plans and progress go to standard error, and only the token to standard output.
 #pragma once
 
-#include "extension/programs/ctl/setup/setup_options.h"
+#include "extension/programs/ctl/setup/record/setup_options.h"
 
 namespace dqlite::ctl {
 

@@ -6,8 +6,8 @@
 #include <vector>
 
 #include "extension/programs/ctl/setup/data_layout.h"
-#include "extension/programs/ctl/setup/setup_files.h"
-#include "extension/programs/ctl/setup/token.h"
+#include "extension/programs/ctl/setup/record/setup_files.h"
+#include "extension/programs/ctl/setup/record/token.h"
 
 namespace dqlite::ctl {
 

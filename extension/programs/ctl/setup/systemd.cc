@@ -14,7 +14,7 @@
 #include "codec/base/io/small_file.h"
 #include "codec/base/text/lists.h"
 #include "extension/programs/common/child_process.h"
-#include "extension/programs/ctl/setup/unit_texts.h"
+#include "extension/programs/ctl/setup/record/unit_texts.h"
 #include "extension/programs/ctl/terminal/table.h"
 #include "extension/programs/ctl/terminal/wording.h"
 

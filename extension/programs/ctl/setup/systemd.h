@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "extension/programs/ctl/setup/service.h"
+#include "extension/programs/ctl/setup/record/service.h"
 
 namespace dqlite::ctl {
 

@@ -1,7 +1,7 @@
 // The options of a node that was set up by hand, for a setup that takes it over. Calls block.
 #pragma once
 
-#include "extension/programs/ctl/setup/service.h"
+#include "extension/programs/ctl/setup/record/service.h"
 
 namespace dqlite::ctl {
 

@@ -1,7 +1,7 @@
 // Reads the token from the terminal or from standard input. Main thread.
 #pragma once
 
-#include "extension/programs/ctl/setup/token.h"
+#include "extension/programs/ctl/setup/record/token.h"
 
 namespace dqlite::ctl {
 

@@ -14,7 +14,7 @@
 #include "codec/options/parameters.h"
 #include "codec/options/settings.h"
 #include "extension/programs/ctl/setup/local_processes.h"
-#include "extension/programs/ctl/setup/setup_files.h"
+#include "extension/programs/ctl/setup/record/setup_files.h"
 #include "extension/programs/ctl/setup/systemd.h"
 #include "extension/programs/ctl/terminal/table.h"
 #include "extension/programs/ctl/terminal/wording.h"

@@ -1,4 +1,4 @@
-#include "extension/programs/ctl/setup/unit_syntax.h"
+#include "extension/programs/ctl/setup/record/unit_syntax.h"
 
 #include <algorithm>
 #include <cctype>

@@ -1,4 +1,4 @@
-#include "extension/programs/ctl/setup/service.h"
+#include "extension/programs/ctl/setup/record/service.h"
 
 #include <algorithm>
 #include <csignal>

@@ -7,8 +7,8 @@
 #include <vector>
 
 #include "codec/base/status.h"
-#include "extension/programs/ctl/setup/setup_options.h"
-#include "extension/programs/ctl/setup/unit_syntax.h"
+#include "extension/programs/ctl/setup/record/setup_options.h"
+#include "extension/programs/ctl/setup/record/unit_syntax.h"
 
 namespace dqlite::ctl {
 

@@ -1,4 +1,4 @@
-#include "extension/programs/ctl/setup/unit_texts.h"
+#include "extension/programs/ctl/setup/record/unit_texts.h"
 
 #include <algorithm>
 

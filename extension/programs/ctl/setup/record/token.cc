@@ -1,4 +1,4 @@
-#include "extension/programs/ctl/setup/token.h"
+#include "extension/programs/ctl/setup/record/token.h"
 
 #include <sstream>
 

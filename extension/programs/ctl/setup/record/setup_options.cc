@@ -1,4 +1,4 @@
-#include "extension/programs/ctl/setup/setup_options.h"
+#include "extension/programs/ctl/setup/record/setup_options.h"
 
 #include <algorithm>
 #include <functional>
@@ -13,7 +13,7 @@
 #include "extension/programs/common/node_place.h"
 #include "extension/programs/common/own_address.h"
 #include "extension/programs/common/parameter_options.h"
-#include "extension/programs/ctl/setup/token.h"
+#include "extension/programs/ctl/setup/record/token.h"
 #include "extension/programs/ctl/terminal/wording.h"
 #include "extension/programs/run/single/single_options.h"
 

@@ -1,4 +1,4 @@
-#include "extension/programs/ctl/setup/setup_files.h"
+#include "extension/programs/ctl/setup/record/setup_files.h"
 
 #include <fcntl.h>
 #include <sys/stat.h>
