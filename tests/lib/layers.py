@@ -27,7 +27,9 @@ FOLDERS = {
                   "extension/server/process", "extension/sql", "extension",
                   "extension/programs/common/binaries", "extension/programs/common", "extension/programs/preload",
                   *(f"extension/programs/files/{part}" for part in ("tree", "store", "local", "holder", "waiter")),
-                  "extension/programs/run", "extension/programs/ctl/terminal", "extension/programs/ctl", "extension/programs"),
+                  "extension/programs/run",
+                  *(f"extension/programs/ctl{part}" for part in ("/terminal", "/setup/record", "/contact", "", "/setup", "/shell", "/commands")),
+                  "extension/programs"),
 }
 # The holder's code comes before the waiter's only because the order needs one. Neither may include the other.
 INDEPENDENT = {"extension/programs/files/waiter": {"extension/programs/files/holder"}}
@@ -35,7 +37,6 @@ USES = {"codec": (), "raft": ("codec",), "vfs": ("codec",), "extension": ("codec
 # These folders count as a part of another one.
 PART_OF = {
     "extension/archive/settings": "extension/archive/store",
-    **{f"extension/programs/ctl/{part}": "extension/programs/ctl" for part in ("contact", "setup", "shell", "commands")},
     **{f"extension/programs/run/{part}": "extension/programs/run" for part in ("supervisor", "single", "unit", "files")},
 }
 # The programs link only codec and extension_support, so they can use only what is inline in the other headers.

@@ -9,7 +9,7 @@
 
 #include "codec/base/io/node_names.h"
 #include "extension/client/port_probe.h"
-#include "extension/programs/ctl/setup/service_check.h"
+#include "extension/programs/ctl/setup/record/setup_files.h"
 #include "extension/programs/ctl/terminal/terminal.h"
 
 namespace dqlite::ctl {
@@ -45,6 +45,16 @@ std::string why_no_answer(const std::string& address, PortOwner owner, const std
   return failure;
 }
 
+std::string remedy_for_stopped_node(const Location& location) {
+  const std::optional<Setup> setup = setup_of_directory(location.directory);
+  if (!setup)
+    return "start the application, or run the node alone with: dqlite-run " + location.options() + "/";
+
+  return "start it with 'sudo systemctl start " + setup->node_unit() +
+         "'; if it does not start or is still starting, '" + journal_command(setup->node_unit()) +
+         "' says why";
+}
+
 }  // namespace
 
 Status check_directory(const Location& location) {
@@ -63,11 +73,8 @@ Status check_running(SqlConnection& connection, const Location& location) {
                    connection.query("SELECT dqlite_ctl_is_running(?) AS runs", {location.directory}));
   if (found.at(0, "runs").text == "1") return Status::ok();
 
-  std::string remedy = remedy_for_stopped_node(location.directory);
-  if (remedy.empty())
-    remedy = "start the application, or run the node alone with: dqlite-run " + location.options() + "/";
-  return {Code::kRefused,
-          "the node is not running: no process is using " + location.directory.string() + "; " + remedy};
+  return {Code::kRefused, "the node is not running: no process is using " + location.directory.string() +
+                              "; " + remedy_for_stopped_node(location)};
 }
 
 Status join_local_node(SqlConnection& connection, const Location& location) {

@@ -31,10 +31,6 @@ using base::shell_word;
 // A program that has not listened after this time has failed, as for --forward.
 constexpr std::chrono::seconds kListenTime{45};
 
-std::string journal_command(const std::string& unit) {
-  return "sudo journalctl -u " + shell_word(unit);
-}
-
 // RuntimeMaxSec= ends a run with the result `timeout`.
 bool has_crashed(const Service& service) {
   const std::string result = service.property("Result");
@@ -323,14 +319,6 @@ std::string tool_command(const Setup& setup) {
   if (setup.options.has("paged")) return command;
   return command + " dqlite-run --database " + shell_word(setup.options.value("database")) +
          (setup.options.has("subdirectories") ? " --subdirectories" : "") + " --may-host 0 --";
-}
-
-std::string remedy_for_stopped_node(const std::string& directory) {
-  const std::optional<Setup> setup = setup_of_directory(directory);
-  if (!setup) return "";
-  return "start it with 'sudo systemctl start " + setup->node_unit() +
-         "'; if it does not start or is still starting, '" + journal_command(setup->node_unit()) +
-         "' says why";
 }
 
 }  // namespace dqlite::ctl

@@ -34,7 +34,5 @@ void store_setup_warning(const Setup& setup, const std::string& warning);
 std::string remedy_for_unreachable(const Setup& setup);
 // Returns the beginning of a command that runs a tool on the database.
 std::string tool_command(const Setup& setup);
-// Returns how to start the node in this directory, or an empty text if it has no setup.
-std::string remedy_for_stopped_node(const std::string& directory);
 
 }  // namespace dqlite::ctl

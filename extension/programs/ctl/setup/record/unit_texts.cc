@@ -179,4 +179,8 @@ std::string settings_text(const UnitSettings& settings) {
   return text;
 }
 
+std::string journal_command(const std::string& unit) {
+  return "sudo journalctl -u " + shell_word(unit);
+}
+
 }  // namespace dqlite::ctl

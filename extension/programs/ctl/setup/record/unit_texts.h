@@ -75,4 +75,6 @@ std::string file_heading(const Setup& setup);
 std::string without_record(const std::string& text);
 std::string settings_text(const UnitSettings& settings);
 
+std::string journal_command(const std::string& unit);
+
 }  // namespace dqlite::ctl
