@@ -849,11 +849,13 @@ mutation("files: an emptied directory is an edit", FILES + "store/decisions.cc",
 mutation("files: silence counts as an empty directory", FILES + "store/decisions.cc", "if (!is_complete) return Source::kSilence;", "")
 mutation("files: an empty last holder provides the first content", FILES + "store/decisions.cc", "last->second.filled_roots == 0", "false")
 mutation("files: an unprotected path is not named", FILES + "holder/recorder.cc", "held_.add_to(list, now);", "")
-mutation("files: holding a file back publishes its deletion", FILES + "holder/recorder.cc", "if (!held_.covers(key)) DQLITE_TRY(read_key(key));",
-         "if (!held_.covers(key)) DQLITE_TRY(read_key(key)); if (held_.covers(key)) batch_[key].reset();")
+mutation("files: holding a file back publishes its deletion", FILES + "holder/recorder.cc", "keys = states_.keys_in(FileStates::kInBatch);",
+         "keys = states_.keys_in({FileState::kRead, FileState::kPagedRead, FileState::kHeldFile});")
+mutation("files: a released tree forgets the side files of its name", FILES + "holder/recorder.cc", "action >= Action::kReadWithSideFiles",
+         "action == Action::kReadWithSideFiles")
 mutation("files: a WAL is stored without its main file", FILES + "holder/held_back.cc", "if (!has_held_member) return false;", "return false;")
 mutation("files: a held file is rolled back on its own machine", FILES + "holder/recorder.cc", "(void)held_.save();", "",
-         "DQLITE_TRY_VALUE(Marks marks, held_.prepare_marks(batch_));", "Marks marks;")
+         "DQLITE_TRY_VALUE(Marks marks, held_.prepare_marks(batch));", "Marks marks;")
 mutation("files: a held file is published after a run elsewhere", FILES + "waiter/planner.cc", "if (plan_.is_last_holder) DQLITE_TRY(keep_held",
          "DQLITE_TRY(keep_held")
 mutation("files: a database is moved aside without its WAL", FILES + "waiter/planner.cc", "  move_databases_whole();", "")
@@ -885,10 +887,12 @@ mutation("pages: a writer without a journal is ignored", READER, "return journal
 mutation("pages: databases and files are of different moments", FOLLOWED, "if (changed.size() == 1 && other_events_ == events) return {};", "return {};")
 mutation("pages: the form is used before the cluster supports it", FOLLOWED, "is_enabled_ = settings_.enable().is_ok();", "is_enabled_ = true;")
 mutation("pages: a database on trial loses its events", FOLLOWED, "return !found->second.is_on_trial;", "return true;")
-mutation("pages: the side files stay in the store", FILES + "holder/recorder.cc", "if (main_file_of(key) != key) batch_[key] = std::nullopt;", "")
-mutation("pages: a database enters the form in two publications", FILES + "holder/recorder.cc", "    read_again(member);\n", "")
-mutation("pages: a database leaves the form without its journal", FILES + "holder/recorder.cc",
-         "for (const std::string& member : database_files_of(key)) changed_keys.insert(member);", "changed_keys.insert(key);")
+mutation("pages: the side files stay in the store", FILES + "holder/recorder.cc", "if (main_file_of(key) != key) states_.note_read(key, std::nullopt);", "")
+mutation("pages: a database enters the form in two publications", FILES + "holder/recorder.cc",
+         "has_new_database_ = true;", "has_new_database_ = true; Changes lost;",
+         "Event::kReleased, changes_);", "Event::kReleased, lost);", "Event::kFollowBegan, changes_);", "Event::kFollowBegan, lost);")
+mutation("pages: a database leaves the form without its journal", FILES + "holder/file_states.cc",
+         "Event::kFollowEnded, kIdle, Action::kReadWithSideFiles", "Event::kFollowEnded, kIdle, Action::kReadKey")
 mutation("pages: a file that changes in place counts as an upload", FILES + "holder/recorder.cc", "if (is_read) return false;", "")
 mutation("pages: an unstable file blocks the others", FILES + "holder/recorder.cc", "hold_back(key, Cause::kUnstable, Scope::kFile);", ";")
 mutation("pages: a file is patched before its rename is durable", FILES + "waiter/mirror.cc", "if (!patched_.empty()) DQLITE_TRY(sync_directories());", "",

@@ -267,7 +267,7 @@ std::set<std::string> FollowedDatabases::find_moment() {
   return changed;
 }
 
-Result<bool> FollowedDatabases::complete(const std::string& key, Followed& followed, Batch& batch) {
+Result<bool> FollowedDatabases::complete(const std::string& key, Followed& followed, const TakeEntry& take) {
   DatabaseReader& reader = *followed.reader;
   followed.is_changed |= reader.state() != State::kAtCommit || reader.unread_pages() != 0;
   if (!followed.is_changed) return true;
@@ -282,17 +282,17 @@ Result<bool> FollowedDatabases::complete(const std::string& key, Followed& follo
   Entry entry = attributes_of(*info);
   entry.size = reader.size().bytes();
   DQLITE_TRY_VALUE(entry.pages, followed.changes->resize(reader.size()));
-  batch[key] = std::move(entry);
+  take(key, std::move(entry));
   followed.is_changed = false;
   return true;
 }
 
-Result<std::set<std::string>> FollowedDatabases::fix_moment(Batch& batch) {
+Result<std::set<std::string>> FollowedDatabases::fix_moment(const TakeEntry& take) {
   if (followed_.empty()) return std::set<std::string>();
 
   std::set<std::string> failed = find_moment();
   for (auto& [key, followed] : followed_) {
-    DQLITE_TRY_VALUE(const bool is_complete, complete(key, followed, batch));
+    DQLITE_TRY_VALUE(const bool is_complete, complete(key, followed, take));
     if (!is_complete) failed.insert(key);
   }
   return failed;

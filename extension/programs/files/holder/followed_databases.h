@@ -38,6 +38,7 @@ class FollowedDatabases {
   enum class Use : uint8_t { kClosed, kSmallAndOpen, kLarge };
   // How a database is stored. With kTooLarge, it is not.
   enum class Form : uint8_t { kOrdinary, kPaged, kTooLarge };
+  using TakeEntry = std::function<void(const std::string& key, Entry entry)>;
 
   // `drain` must pass all queued events to `note_event`.
   FollowedDatabases(const Tree& tree, Store& store, StoreWriter& writer, const ChangeWatch& watch,
@@ -67,9 +68,6 @@ class FollowedDatabases {
   void stop_following(const std::string& key);
   // Returns the databases that can no longer be followed. After the end of the program, those include the ones that are in a transaction.
   [[nodiscard]] std::vector<std::string> lost_keys(bool has_program_ended) const;
-  [[nodiscard]] std::vector<std::string> keys_below(const std::string& prefix) const {
-    return files::keys_below(followed_, prefix);
-  }
 
   // Returns true if the event concerns a followed database.
   bool note_event(const std::string& key, uint32_t mask);
@@ -81,9 +79,9 @@ class FollowedDatabases {
 
   // Reads most of what has changed. Large changes wait on the local disk if the program may write, and are otherwise written ahead.
   Status read_ahead(bool may_program_write);
-  // Puts into `batch` the commits that all databases had at one moment, at which the other files had the changes that are drained on
+  // Passes to `take` the commits that all databases had at one moment, at which the other files had the changes that are drained on
   // return. Returns the keys of the databases for which that has failed.
-  Result<std::set<std::string>> fix_moment(Batch& batch);
+  Result<std::set<std::string>> fix_moment(const TakeEntry& take);
 
   // Returns the keys of the large databases that must be compared whole at each change.
   [[nodiscard]] std::vector<std::string> with_rollback_journal() const;
@@ -115,7 +113,7 @@ class FollowedDatabases {
   bool is_enabled();
   std::set<std::string> look_at_all();
   std::set<std::string> find_moment();
-  Result<bool> complete(const std::string& key, Followed& followed, Batch& batch);
+  Result<bool> complete(const std::string& key, Followed& followed, const TakeEntry& take);
 
   const Tree& tree_;
   Store& store_;

@@ -32,31 +32,27 @@ Status HeldBack::load() {
   return Status::ok();
 }
 
-void HeldBack::hold(const std::string& key, Cause cause, Scope scope) {
-  Hold& hold = holds_.try_emplace(key, Hold{.since = Clock::now()}).first->second;
+void HeldBack::note_held(const std::string& key, Cause cause) {
+  FileStates::Hold& hold = states_.hold_of(key);
   hold.cause = cause;
-  hold.is_directory = scope == Scope::kTree;
+  hold.since = std::min(hold.since, Clock::now());
   unsaved_.insert(main_file_of(key));
 }
 
-void HeldBack::release(const std::string& key) {
-  if (holds_.erase(key) != 0) unsaved_.insert(main_file_of(key));
-}
-
 bool HeldBack::covers(const std::string& key) const {
-  if (holds_.empty()) return false;
+  if (!states_.has_any(FileStates::kHolds)) return false;
+  if (states_.is_in(key, FileStates::kHolds)) return true;
 
   for (std::string each = key; !each.empty(); each = tree_.selection().parent_of(each)) {
-    const auto hold = holds_.find(each);
-    if (hold != holds_.end() && (each == key || hold->second.is_directory)) return true;
+    if (states_.at(each).state == FileState::kHeldTree) return true;
   }
 
   const bool has_held_member = std::ranges::any_of(database_files_of(key), [this](const std::string& member) {
-    const auto hold = holds_.find(member);
-    return hold != holds_.end() && !hold->second.is_directory;
+    return states_.is_in(member, FileStates::kFileHolds);
   });
   if (!has_held_member) return false;
 
+  // A directory is no side file, whatever its name is.
   const std::optional<Tree::Found> found = tree_.find(key);
   return !found || !S_ISDIR(found->info.st_mode);
 }
@@ -66,7 +62,7 @@ bool HeldBack::set_mapped(const std::set<std::string>& keys) {
 
   for (const std::string& key : std::exchange(mapped_, keys)) {
     unsaved_.insert(main_file_of(key));
-    if (const auto hold = holds_.find(key); hold != holds_.end()) hold->second.was_mapped = true;
+    if (states_.is_in(key, FileStates::kHolds)) states_.hold_of(key).was_mapped = true;
   }
   for (const std::string& key : mapped_) unsaved_.insert(main_file_of(key));
   return true;
@@ -104,8 +100,8 @@ bool HeldBack::is_open_database(const std::string& key) const {
 std::optional<Cause> HeldBack::why_stale(const std::string& key) const {
   if (links_.contains(key)) return Cause::kOutsideLink;
 
-  const auto found = holds_.find(key);
-  const Hold hold = found != holds_.end() && tree_.is_tracked(key) ? found->second : Hold();
+  const bool is_held = states_.is_in(key, FileStates::kHolds) && tree_.is_tracked(key);
+  const FileStates::Hold hold = is_held ? states_.at(key).hold : FileStates::Hold();
   if (hold.cause == Cause::kTooLarge || hold.cause == Cause::kUnstable) return hold.cause;
   if (hold.was_mapped || mapped_.contains(key)) return Cause::kMapped;
   if (hold.cause == Cause::kLargeOpenFile && is_open_database(key)) return Cause::kLargeOpenDatabase;
@@ -131,7 +127,7 @@ Result<HeldFiles> HeldBack::records_for(const std::string& main_file) {
   HeldFiles records;
   for (const std::string& member : database_files_of(main_file)) {
     const bool is_unwatched = mapped_.contains(member) || links_.contains(member);
-    if (!holds_.contains(member) && !is_unwatched) continue;
+    if (!states_.is_in(member, FileStates::kHolds) && !is_unwatched) continue;
 
     // A file that has just become unreachable keeps its record. One that has just been deleted keeps its mark until the next round.
     const std::string key = database_or_file(member);
@@ -154,7 +150,7 @@ Result<Marks> HeldBack::prepare_marks(const Batch& batch) {
   }
 
   std::set<std::string> keys = mapped_;
-  for (const auto& [key, hold] : holds_) keys.insert(key);
+  for (const std::string& key : states_.keys_in(FileStates::kHolds)) keys.insert(key);
   for (const auto& [key, target] : links_) keys.insert(key);
 
   Marks marks;
@@ -204,9 +200,10 @@ Status HeldBack::save_records(const std::set<std::string>& main_files, bool may_
 }
 
 void HeldBack::add_to(UnprotectedList& list, Deadline now) const {
-  for (const auto& [key, hold] : holds_) {
+  for (const std::string& key : states_.keys_in(FileStates::kHolds)) {
     if (!tree_.is_tracked(key)) continue;
 
+    const FileStates::Hold& hold = states_.at(key).hold;
     const std::string main_file = database_or_file(key);
     if (hold.cause != Cause::kLargeOpenFile) {
       list.add(tree_, key, hold.cause);

@@ -1,11 +1,12 @@
-// The holder's files whose changes are left out of the store, which keeps their former versions. A directory is held back with all that it
-// contains, and a database with its side files. This class also decides which paths are marked. One thread.
+// Draws the consequences of the holds in FileStates: which other keys they cover, which paths are marked, and what the RunRecord keeps.
+// The store keeps the former versions of covered files. One thread; calls block on the disk.
 #pragma once
 
 #include <map>
 #include <set>
 #include <string>
 
+#include "extension/programs/files/holder/file_states.h"
 #include "extension/programs/files/holder/store_writer.h"
 #include "extension/programs/files/local/run_record.h"
 #include "extension/programs/files/local/unprotected.h"
@@ -14,24 +15,16 @@ namespace dqlite::launcher::files {
 
 class HeldBack {
  public:
-  enum class Scope : uint8_t { kFile, kTree };
-  struct Hold {
-    Cause cause = Cause::kUnreadable;
-    bool is_directory = false;
-    Deadline since{};
-    bool was_mapped = false;  // true if it may have changes through a mapping that has ended
-  };
-
-  HeldBack(const Tree& tree, Store& store, AppliedState& applied)
-      : tree_(tree), store_(store), record_(applied) {}
+  HeldBack(const Tree& tree, Store& store, AppliedState& applied, FileStates& states)
+      : tree_(tree), store_(store), record_(applied), states_(states) {}
 
   // Must be called first.
   Status load();
 
-  [[nodiscard]] const std::map<std::string, Hold>& holds() const { return holds_; }
-  void hold(const std::string& key, Cause cause, Scope scope);
-  void release(const std::string& key);
-  // True if the key is held back, by itself or with another one.
+  // Called after each event that holds a key back, and after the event that ends its hold.
+  void note_held(const std::string& key, Cause cause);
+  void note_released(const std::string& key) { unsaved_.insert(main_file_of(key)); }
+  // True if the key is held back by itself, with a directory above it, or with another file of its database.
   [[nodiscard]] bool covers(const std::string& key) const;
 
   // Large mapped files and links to outside directories are stored, but changes through them are missed. So they are recorded and marked
@@ -58,9 +51,9 @@ class HeldBack {
   const Tree& tree_;
   Store& store_;
   RunRecord record_;
+  FileStates& states_;
   const int64_t began_ns_ = file_clock_ns();
 
-  std::map<std::string, Hold> holds_;  // by key
   std::set<std::string> mapped_;
   std::map<std::string, std::string> links_;  // by key: the target
   HeldFiles recorded_;

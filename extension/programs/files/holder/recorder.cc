@@ -18,6 +18,7 @@ constexpr int kSilentRounds = 3;
 // A larger file that is mapped for writing is marked, because comparing it would delay each response.
 constexpr off_t kMaxPolledBytes = 64 << 10;
 
+using Action = FileStates::Action;
 using Form = FollowedDatabases::Form;
 using Use = FollowedDatabases::Use;
 
@@ -33,9 +34,28 @@ bool may_have_writer(const Place& place) {
 
 }  // namespace
 
+// `to_read` is the current round's changes if that round can still read them, and otherwise `changes_`.
+void Recorder::handle(const std::string& key, Event event, Changes& to_read) {
+  const FileState before = states_.at(key).state;
+  const auto [after, action] = states_.handle(key, event);
+
+  const auto has_left = [before, now = after](FileStateSet states) {
+    return states.contains(before) && !states.contains(now);
+  };
+  if (has_left(FileStates::kFollowed)) databases_.stop_following(key);
+  if (has_left(FileStates::kHolds)) held_.note_released(key);
+
+  if (action >= Action::kReadKey) to_read.keys.insert(key);
+  if (action >= Action::kReadWithSideFiles) {
+    for (const std::string& member : database_files_of(key)) to_read.keys.insert(member);
+  }
+  if (action == Action::kScanTree) to_read.trees.insert(key + "/");
+}
+
 void Recorder::drain() {
   const size_t overflows = watch_.overflows();
   watch_.drain(changes_, [this](const std::string& key, uint32_t mask) {
+    // After a close or a rename, the next writer may use the file in another way.
     if ((mask & (IN_MODIFY | IN_ATTRIB)) == 0) open_files_.forget(key);
     return databases_.note_event(key, mask);
   });
@@ -55,7 +75,8 @@ Status Recorder::load_last_run() {
   return held_.load();
 }
 
-// Something may have changed since the comparison, which also keeps unknown directories with excluded content.
+// Each key is checked again, because a change between the comparison and the first watch causes no event. The comparison also keeps
+// unknown directories with excluded content, which the store lacks.
 Status Recorder::begin(const std::set<std::string>& kept) {
   DQLITE_TRY(load_last_run());
   changes_.keys = kept;
@@ -77,7 +98,11 @@ Status Recorder::resume_databases() {
     const bool may_differ = std::ranges::any_of(
         members, [this](const std::string& each) { return changes_.keys.contains(each); });
     DQLITE_TRY_VALUE(const bool is_resumed, may_differ ? Result<bool>(false) : databases_.resume(key));
-    if (!is_resumed) changes_.keys.insert(members.begin(), members.end());
+    if (is_resumed) {
+      handle(key, Event::kResumed, changes_);
+    } else {
+      changes_.keys.insert(members.begin(), members.end());
+    }
   }
 
   // The program's database may have been stored before it took that form.
@@ -161,7 +186,7 @@ Status Recorder::flush(Deadline deadline) {
     if (is_consistent) return publish();
     if (round < kSilentRounds) continue;
 
-    // The end of a transaction may cause no event.
+    // The end of a transaction may cause no event, so the wait for one is limited to a millisecond.
     const bool awaits_database = databases_.covers(unstable_key_);
     if (Clock::now() < deadline) {
       if (pollfd events{watch_.descriptor(), POLLIN, 0}; awaits_database) ::poll(&events, 1, 1);
@@ -182,20 +207,24 @@ Status Recorder::flush(Deadline deadline) {
 
 // True if a change of the key does not affect the batch.
 bool Recorder::is_left_out(const std::string& key) const {
-  const bool was_closed = uploads_.contains(key) && !watch_.is_being_written(key);
+  // A closed upload is complete, so a response must wait for it although it is still held back.
+  const bool was_closed = states_.at(key).state == FileState::kUploading && !watch_.is_being_written(key);
   return held_.covers(key) && !was_closed;
 }
 
 // Returns true if the batch is a state that the directories had.
 Result<bool> Recorder::read_round(bool wants_silence) {
-  for (const std::string& key : databases_.lost_keys(has_program_ended_)) stop_following(key, changes_.keys);
+  for (const std::string& key : databases_.lost_keys(has_program_ended_))
+    handle(key, Event::kFollowEnded, changes_);
   DQLITE_TRY(databases_.read_ahead(has_published_));
-  DQLITE_TRY_VALUE(std::set<std::string> unstable, databases_.fix_moment(batch_));
+  const auto take_commit = std::bind_front(&FileStates::note_read, &states_);
+  DQLITE_TRY_VALUE(std::set<std::string> unstable, databases_.fix_moment(take_commit));
 
   Changes taken = std::exchange(changes_, {});
   has_new_database_ = false;
   Status outcome = read_changes(taken);
   if (!outcome.is_ok()) {
+    // No further event may come for these keys, so the next round must take them again.
     changes_.keys.merge(taken.keys);
     changes_.trees.merge(taken.trees);
     return outcome;
@@ -229,21 +258,13 @@ bool Recorder::is_consistent(const Changes& taken, bool wants_silence) {
 // Adds the keys below the changed trees. A directory stays held back only if the scan fails again.
 Status Recorder::scan_trees(Changes& taken) {
   for (const std::string& key : taken.keys) {
-    const auto hold = held_.holds().find(key);
-    if (hold == held_.holds().end() || !hold->second.is_directory) continue;
-
-    held_.release(key);
-    taken.trees.insert(key + "/");
+    if (states_.at(key).state == FileState::kHeldTree) handle(key, Event::kReleased, taken);
   }
 
+  // A deleted file is no longer in its directory, so the keys also come from the states and from the store.
   const auto add = [&taken](const std::string& key) { taken.keys.insert(key); };
   for (const std::string& prefix : taken.trees) {
-    for (const std::string& key : databases_.keys_below(prefix)) stop_following(key, taken.keys);
-    for (const std::string& key : keys_below(batch_, prefix)) add(key);
-    for (const std::string& key : keys_below(held_.holds(), prefix)) {
-      add(key);
-      if (held_.holds().at(key).is_directory) held_.release(key);
-    }
+    for (const std::string& key : states_.keys_below(prefix)) handle(key, Event::kTreeChanged, taken);
 
     DQLITE_TRY(watch(prefix, add));
     DQLITE_TRY(
@@ -260,7 +281,7 @@ Status Recorder::read_changes(Changes& taken) {
   DQLITE_TRY(tree_.refresh_databases());
   if (!taken.trees.empty()) DQLITE_TRY(check_volume(taken.keys));
 
-  DQLITE_TRY(review_held_files(taken.keys));
+  DQLITE_TRY(review_held_files(taken));
   for (const std::string& key : taken.keys) {
     if (!held_.covers(key)) DQLITE_TRY(read_key(key));
     notice_changes();  // so that the kernel's queue does not overflow
@@ -299,7 +320,7 @@ Status Recorder::read_key(const std::string& key) {
   const std::optional<Tree::Found>& found = *examined;
   const bool is_directory = found && S_ISDIR(found->info.st_mode);
   if (!is_directory && tree_.selection().is_beside_excluded_database(key)) {
-    batch_[key] = std::nullopt;
+    states_.note_read(key, std::nullopt);
     return Status::ok();
   }
   if (found && (is_directory || !databases_.covers(key))) {
@@ -307,23 +328,25 @@ Status Recorder::read_key(const std::string& key) {
     if (is_held) return Status::ok();
   }
   if (databases_.covers(key) && !is_directory) {
-    if (main_file_of(key) != key) batch_[key] = std::nullopt;
+    // The pages include the commits of the side files, so those files leave the store. `fix_moment` reads the main file.
+    if (main_file_of(key) != key) states_.note_read(key, std::nullopt);
     return Status::ok();
   }
 
   if (found && S_ISREG(found->info.st_mode)) return read_file(key, found->place);
   if (found && S_ISLNK(found->info.st_mode)) return read_link(key, *found);
 
-  // The node's key may be in the store, but its deletion must not be published.
+  // The node's key may be in the store. If its deletion were published, other machines would delete their own keys.
   if (tree_.secrets().contains(key)) return Status::ok();
 
-  batch_[key] = is_directory ? std::optional(attributes_of(found->info)) : std::nullopt;
+  states_.note_read(key, is_directory ? std::optional(attributes_of(found->info)) : std::nullopt);
   return Status::ok();
 }
 
 Status Recorder::read_link(const std::string& key, const Tree::Found& found) {
-  // A directory that was moved to another disk keeps its stored files.
   links_.note_symbolic_link(key);
+
+  // A directory may have been moved to another disk and replaced by a link. Storing that link would delete all its stored files.
   DQLITE_TRY_VALUE(const std::optional<Entry> stored, store_.find(key));
   if (stored && stored->is_directory() && links_.leads_outside(key)) {
     hold_back(key, Cause::kOutsideLink, Scope::kTree);
@@ -331,12 +354,12 @@ Status Recorder::read_link(const std::string& key, const Tree::Found& found) {
   }
 
   Result<std::string> target = found.place.read_link();
-  batch_[key] = std::nullopt;
+  states_.note_read(key, std::nullopt);
   if (target.status().code() == Code::kNotFound) return Status::ok();
 
   Entry entry = attributes_of(found.info);
   DQLITE_TRY_VALUE(entry.target, std::move(target));
-  batch_[key] = std::move(entry);
+  states_.note_read(key, std::move(entry));
   return Status::ok();
 }
 
@@ -344,7 +367,7 @@ Status Recorder::read_file(const std::string& key, const Place& place) {
   FileInfo info{};
   const Result<Descriptor> file = place.open_file(info);
   if (file.status().code() == Code::kNotFound) {
-    batch_[key] = std::nullopt;
+    states_.note_read(key, std::nullopt);
     return Status::ok();
   }
 
@@ -364,7 +387,7 @@ Status Recorder::read_file(const std::string& key, const Place& place) {
     return stored;
   };
 
-  // The file may have changed since it was examined.
+  // The file may have outgrown the limit or become unreadable since it was examined, so both are checked again.
   const auto size = static_cast<uint64_t>(info.st_size);
   const uint64_t wanted = size > writer_.limits().file_bytes ? 0 : size;
   const Result<uint64_t> read =
@@ -377,14 +400,14 @@ Status Recorder::read_file(const std::string& key, const Place& place) {
   }
   DQLITE_TRY(read);
 
-  // Linking or renaming a file changes only its ctime.
+  // Linking or renaming a file changes only its ctime, and must not count as a write through a hard link.
   const bool was_rewritten =
       !likely.empty() && entry.chunks != likely && mtime_ns_of(info) == ctime_ns_of(info);
   if (was_rewritten || watch_.is_being_written(key)) links_.note_write(key, info);
 
   open_files_.note_read(key);
   entry.size = *read;
-  batch_[key] = std::move(entry);
+  states_.note_read(key, std::move(entry));
   return Status::ok();
 }
 
@@ -392,37 +415,42 @@ Status Recorder::read_file(const std::string& key, const Place& place) {
 Result<Entry> Recorder::last_content(const std::string& key, ino_t inode) {
   if (std::optional<Entry> ahead = uploads_.content_of(key, inode)) return std::move(*ahead);
 
-  const auto read = batch_.find(key);
-  DQLITE_TRY_VALUE(const std::optional<Entry> last,
-                   read != batch_.end() && read->second ? Result(read->second) : store_.find(key));
+  const std::optional<Entry>& read = states_.at(key).entry;
+  DQLITE_TRY_VALUE(const std::optional<Entry> last, read ? Result(read) : store_.find(key));
   return last && !last->is_paged() ? *last : Entry();
 }
 
 Status Recorder::publish() {
-  // All that was read would look deleted.
+  // If a selected directory was unmounted or removed during the round, its files were not found, and the batch has their deletions.
+  // Failing here keeps the stored files.
   DQLITE_TRY(tree_.check_in_place());
   must_publish_ = true;
   DQLITE_TRY(writer_.write_spooled_pages([this] { notice_changes(); }));
 
+  // The batch is a copy, so that a failed publication changes no state.
+  const std::vector<std::string> keys = states_.keys_in(FileStates::kInBatch);
+  Batch batch;
+  for (const std::string& key : keys) batch[key] = states_.at(key).entry;
+
   held_.set_links(links_.data_links());
-  DQLITE_TRY_VALUE(Marks marks, held_.prepare_marks(batch_));
+  DQLITE_TRY_VALUE(Marks marks, held_.prepare_marks(batch));
   marks.insert(other_marks_.begin(), other_marks_.end());
   const Position before = writer_.head().position;
-  DQLITE_TRY(writer_.publish(batch_, marks));
+  DQLITE_TRY(writer_.publish(batch, marks));
   has_marks_ = !marks.empty();
   const bool is_new = !has_published_ || writer_.head().position != before;
   if (!has_published_) DQLITE_TRY(RunRecord(applied_).remove_clean_stop());
   has_published_ = true;
   must_publish_ = false;
 
+  for (const std::string& key : keys) handle(key, Event::kPublished, changes_);
   std::erase_if(unstable_since_, [this](const auto& each) { return !held_.covers(each.first); });
   writer_.release_chunks();
   uploads_.note_published();
-  const Batch published = std::exchange(batch_, {});
-  may_have_garbage_ |= !published.empty() || uploads_.keys().empty();
+  may_have_garbage_ |= !batch.empty() || !states_.has_any({FileState::kUploading});
 
   // Without this record, the files would later be moved aside instead of being deleted.
-  if (is_new) (void)record_applied(published);
+  if (is_new) (void)record_applied(batch);
   // The next publication retries. Without this record, a restart would move the held files aside.
   (void)held_.save();
   return Status::ok();
@@ -450,33 +478,28 @@ Result<Form> Recorder::maybe_follow(const std::string& key, Use use) {
 
   has_new_database_ = true;
   unstable_key_ = main;
-  batch_.erase(main);
-  for (const std::string& member : database_files_of(main)) {
-    uploads_.abandon(member);
-    held_.release(member);
-    read_again(member);
-  }
-  return form;
-}
 
-void Recorder::stop_following(const std::string& key, std::set<std::string>& changed_keys) {
-  databases_.stop_following(key);
-  batch_.erase(key);
-  for (const std::string& member : database_files_of(key)) changed_keys.insert(member);
+  // The holds of these files end, because their causes apply only to ordinary files.
+  for (const std::string& member : database_files_of(main)) handle(member, Event::kReleased, changes_);
+  handle(main, Event::kFollowBegan, changes_);
+  return form;
 }
 
 // --- files that are held back ---
 
 void Recorder::hold_back(const std::string& key, Cause cause, Scope scope) {
-  held_.hold(key, cause, scope);
-  open_files_.note_unread(key);
-  for (const std::string& each : databases_.keys_below(main_file_of(key))) {
-    if (held_.covers(each)) databases_.stop_following(each);
-  }
-  if (cause != Cause::kLargeOpenFile) uploads_.abandon(key);
+  Event event = Event::kHoldFile;
+  if (cause == Cause::kLargeOpenFile) event = Event::kHoldUpload;
+  if (cause == Cause::kUnstable) event = Event::kHoldUnstable;
+  if (scope == Scope::kTree) event = Event::kHoldTree;
 
-  for (const std::string& each : keys_below(batch_, main_file_of(key))) {
-    if (held_.covers(each)) batch_.erase(each);
+  handle(key, event, changes_);
+  held_.note_held(key, cause);
+  open_files_.note_unread(key);
+
+  // Otherwise the store could get a new WAL beside an old main file, or a part of a directory.
+  for (const std::string& each : states_.keys_below(main_file_of(key))) {
+    if (held_.covers(each)) handle(each, Event::kCovered, changes_);
   }
 }
 
@@ -516,45 +539,46 @@ Result<bool> Recorder::maybe_hold_back(const std::string& key, const Tree::Found
     if (is_read) return false;
   }
 
-  uploads_.begin(key, found.info.st_ino);
   hold_back(key, Cause::kLargeOpenFile, Scope::kFile);
+  uploads_.begin(key, found.info.st_ino);
   return true;
 }
 
-// Releases the files that can be stored again, and adds them and their side files to the changed `keys`.
-Status Recorder::review_held_files(std::set<std::string>& keys) {
-  if (held_.holds().empty()) return Status::ok();
+// Releases the files that can be stored again, and adds them and their side files to `taken`.
+Status Recorder::review_held_files(Changes& taken) {
+  if (!states_.has_any(FileStates::kFileHolds)) return Status::ok();
 
   std::set<std::string> affected;
-  for (const std::string& key : keys) {
+  for (const std::string& key : taken.keys) {
     for (const std::string& member : database_files_of(key)) {
-      const auto hold = held_.holds().find(member);
-      if (hold != held_.holds().end() && !hold->second.is_directory) affected.insert(member);
+      if (states_.is_in(member, FileStates::kFileHolds)) affected.insert(member);
     }
   }
 
   for (const std::string& key : affected) {
     const std::optional<Tree::Found> found = tree_.is_tracked(key) ? tree_.find(key) : std::nullopt;
     if (found && S_ISREG(found->info.st_mode) && !databases_.covers(key)) {
-      const bool is_unstable =
-          held_.holds().at(key).cause == Cause::kUnstable && due_retries_.erase(key) == 0;
-      if (is_unstable && !has_program_ended_ && may_have_writer(found->place)) continue;
+      const bool awaits_review = states_.at(key).state == FileState::kUnstable;
+      if (awaits_review && !has_program_ended_ && may_have_writer(found->place)) continue;
 
+      handle(key, Event::kRetried, taken);
       DQLITE_TRY_VALUE(const bool is_held, maybe_hold_back(key, *found));
       if (is_held) continue;
     }
 
     uploads_.end(key);
-    held_.release(key);
-    for (const std::string& member : database_files_of(key)) keys.insert(member);
+    handle(key, Event::kReleased, taken);
   }
   return Status::ok();
 }
 
 // Takes the keys of the databases and large files of which a round has had no consistent read.
 void Recorder::hold_back_unstable_files(std::set<std::string> keys) {
+  // These databases delay responses instead, by rule 18 of the README.
   keys.erase(databases_.settings().program_database);
   std::erase_if(keys, [this](const std::string& key) { return databases_.is_at_commit(key); });
+
+  // A round that begins to follow a database has not tried its pages yet, so it must not restart the time of that database.
   if (!has_new_database_)
     std::erase_if(unstable_since_,
                   [&](const auto& each) { return !keys.contains(each.first) && !held_.covers(each.first); });
@@ -565,7 +589,7 @@ void Recorder::hold_back_unstable_files(std::set<std::string> keys) {
     if (is_first || now < since->second + databases_.settings().read_timeout) continue;
 
     if (databases_.make_ordinary(key)) {
-      stop_following(key, changes_.keys);
+      handle(key, Event::kFollowEnded, changes_);
     } else {
       hold_back(key, Cause::kUnstable, Scope::kFile);
     }
@@ -576,14 +600,14 @@ void Recorder::hold_back_unstable_files(std::set<std::string> keys) {
 
 void Recorder::review(Deadline now) {
   (void)databases_.compare_some(now);  // the next review retries
-  for (const auto& [key, hold] : held_.holds()) {
-    // A large database may have become readable without an event, the cluster may allow its form now, or the store may have room.
-    if (hold.cause == Cause::kUnstable) due_retries_.insert(key);
-    const bool may_take_pages = hold.cause == Cause::kLargeOpenFile || hold.cause == Cause::kTooLarge;
-    if (hold.cause == Cause::kUnstable ||
-        (may_take_pages && base::has_sqlite_header(tree_.path_of(main_file_of(key)))))
-      read_again(key);
-    if (hold.cause != Cause::kUnreadable && hold.cause != Cause::kCopyOfKey) continue;
+  for (const std::string& key : states_.keys_in(FileStates::kHolds)) {
+    handle(key, Event::kReviewed, changes_);
+
+    // No event tells that the cluster allows pages now, that the store has room, or that a file has become readable.
+    const Cause cause = states_.at(key).hold.cause;
+    const bool may_take_pages = cause == Cause::kLargeOpenFile || cause == Cause::kTooLarge;
+    if (may_take_pages && base::has_sqlite_header(tree_.path_of(main_file_of(key)))) read_again(key);
+    if (cause != Cause::kUnreadable && cause != Cause::kCopyOfKey) continue;
 
     const std::optional<Tree::Found> found = tree_.find(key);
     if (!found || !why_unstorable(tree_, *found, writer_.limits())) read_again(key);
@@ -606,10 +630,9 @@ Result<std::set<std::string>> Recorder::secrets_with_stored_copies() {
 Status Recorder::erase_secrets() {
   DQLITE_TRY_VALUE(const std::set<std::string> keys, secrets_with_stored_copies());
   for (const std::string& key : keys) {
-    batch_.erase(key);
+    handle(key, Event::kErased, changes_);
     DQLITE_TRY(applied_.set(key, std::nullopt));
     DQLITE_TRY(writer_.erase(key));
-    read_again(key);
   }
   return Status::ok();
 }
@@ -627,7 +650,7 @@ Result<bool> Recorder::do_background_work() {
 
 std::vector<std::string> Recorder::delayed_paths() const {
   std::vector<std::string> paths;
-  for (const std::string& key : uploads_.keys()) {
+  for (const std::string& key : states_.keys_in({FileState::kUploading})) {
     if (watch_.is_being_written(key)) paths.push_back(tree_.path_of(key));
   }
   return paths;

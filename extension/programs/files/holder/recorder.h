@@ -4,6 +4,8 @@
 // state at its beginning. Otherwise the next round reads what has changed. A directory that was not watched yet may have changed
 // unseen, so a round that has scanned one counts only if nothing at all has changed. Databases that are stored page by page need not
 // stay unchanged, because their WAL keeps the commit of that beginning.
+//
+// FileStates decides what becomes of each file. This class examines the disk, reports events to that table, and carries out its actions.
 #pragma once
 
 #include <map>
@@ -12,6 +14,7 @@
 
 #include "codec/base/clock.h"
 #include "extension/programs/files/holder/change_watch.h"
+#include "extension/programs/files/holder/file_states.h"
 #include "extension/programs/files/holder/followed_databases.h"
 #include "extension/programs/files/holder/held_back.h"
 #include "extension/programs/files/holder/link_survey.h"
@@ -39,7 +42,8 @@ class Recorder {
   // Takes the queued events.
   void notice_changes() { databases_.keep_up(); }
   [[nodiscard]] bool has_changes() const {
-    return !changes_.empty() || !batch_.empty() || must_publish_ || databases_.has_changes();
+    return !changes_.empty() || states_.has_any(FileStates::kInBatch) || must_publish_ ||
+           databases_.has_changes();
   }
   // Returns when all changes before the call are published, except those that are held back. Returns kTimeout if files are still
   // changing at `deadline`. After a failure, the next call continues.
@@ -72,8 +76,10 @@ class Recorder {
   [[nodiscard]] const FollowedDatabases& databases() const { return databases_; }
 
  private:
-  using Scope = HeldBack::Scope;
+  using Event = FileStates::Event;
+  enum class Scope : uint8_t { kFile, kTree };
 
+  void handle(const std::string& key, Event event, Changes& to_read);
   void drain();
   void poll();
   Status load_last_run();
@@ -94,11 +100,9 @@ class Recorder {
   Status record_applied(const Batch& published);
 
   Result<FollowedDatabases::Form> maybe_follow(const std::string& key, FollowedDatabases::Use use);
-  void stop_following(const std::string& key, std::set<std::string>& changed_keys);
-
   void hold_back(const std::string& key, Cause cause, Scope scope);
   Result<bool> maybe_hold_back(const std::string& key, const Tree::Found& found);
-  Status review_held_files(std::set<std::string>& keys);
+  Status review_held_files(Changes& taken);
   void hold_back_unstable_files(std::set<std::string> keys);
 
   Tree& tree_;
@@ -107,25 +111,26 @@ class Recorder {
   ChangeWatch& watch_;
   AppliedState& applied_;
 
-  HeldBack held_{tree_, store_, applied_};
+  FileStates states_;
+  Changes changes_;  // those that no round has taken yet
+  HeldBack held_{tree_, store_, applied_, states_};
   LinkSurvey links_{tree_};
   FollowedDatabases databases_{tree_, store_, writer_, watch_, [this] { drain(); }};
   OpenFiles open_files_;
-  Uploads uploads_{tree_, writer_};
+  Uploads uploads_{tree_, writer_, states_};
   std::set<std::string> mapped_;
   std::set<std::string> small_mapped_;  // those that each flush reads
   Marks other_marks_;
   bool has_marks_ = false;
-  Changes changes_;
-  Batch batch_;
-  bool must_publish_ = true;
+  bool must_publish_ =
+      true;  // true if the store may lack this run or the current marks, even if no file has changed
   bool has_published_ = false;
   bool has_program_ended_ = false;
   bool has_new_database_ = false;  // true if this round has begun to follow one
-  // By key: since when a large file has given no consistent read. A file that is held back for that reason keeps its time.
+  // By key: since when a large file has given no consistent read. The time outlasts the hold and the release of the file, so that a
+  // failed retry holds it back again at once.
   std::map<std::string, Deadline> unstable_since_;
-  std::set<std::string> due_retries_;  // the keys of such files that get another round
-  std::string unstable_key_;           // the last that has changed while it was read
+  std::string unstable_key_;  // the last that has changed while it was read
   bool may_have_garbage_ = true;
 };
 

@@ -10,18 +10,19 @@ constexpr uint64_t kAheadBytesAtOnce = 2 << 20;
 }  // namespace
 
 void Uploads::begin(const std::string& key, ino_t inode) {
-  GrowingFile& growing = growing_[key];
+  FileStates::Upload& growing = states_.upload_of(key);
   if (growing.inode != inode) growing = {inode};
 }
 
 void Uploads::end(const std::string& key) {
-  if (auto ended = growing_.extract(key)) ended_[ended.mapped().inode] = std::move(ended.mapped().chunks);
+  const FileStates::File& file = states_.at(key);
+  if (file.state == FileState::kUploading) ended_[file.upload.inode] = file.upload.chunks;
 }
 
 std::optional<Entry> Uploads::content_of(const std::string& key, ino_t inode) const {
   Entry entry;
-  if (const auto growing = growing_.find(key); growing != growing_.end() && growing->second.inode == inode)
-    entry.chunks = growing->second.chunks;
+  if (const FileStates::Upload& growing = states_.at(key).upload; growing.inode == inode)
+    entry.chunks = growing.chunks;
   if (const auto ended = ended_.find(inode); ended != ended_.end() && entry.chunks.empty())
     entry.chunks = ended->second;
 
@@ -30,8 +31,8 @@ std::optional<Entry> Uploads::content_of(const std::string& key, ino_t inode) co
 }
 
 Result<bool> Uploads::write_some() {
-  for (auto& [key, growing] : growing_) {
-    Result<bool> has_written = write_ahead(key, growing);
+  for (const std::string& key : states_.keys_in({FileState::kUploading})) {
+    Result<bool> has_written = write_ahead(key, states_.upload_of(key));
     if (has_written.status().code() != Code::kNotFound && (!has_written.is_ok() || *has_written))
       return has_written;
   }
@@ -39,7 +40,7 @@ Result<bool> Uploads::write_some() {
 }
 
 // Returns false if the file has not grown enough.
-Result<bool> Uploads::write_ahead(const std::string& key, GrowingFile& growing) {
+Result<bool> Uploads::write_ahead(const std::string& key, FileStates::Upload& growing) {
   FileInfo info{};
   DQLITE_TRY_VALUE(const Place place, tree_.locate(key));
   DQLITE_TRY_VALUE(const Descriptor file, place.open_file(info));
@@ -59,8 +60,8 @@ Result<bool> Uploads::write_ahead(const std::string& key, GrowingFile& growing) 
 
 void Uploads::note_published() {
   ended_.clear();
-  for (const auto& [key, growing] : growing_) {
-    for (const ChunkRef& chunk : growing.chunks) writer_.keep_chunk(chunk);
+  for (const std::string& key : states_.keys_in({FileState::kUploading})) {
+    for (const ChunkRef& chunk : states_.at(key).upload.chunks) writer_.keep_chunk(chunk);
   }
 }
 

@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "extension/programs/files/holder/file_states.h"
 #include "extension/programs/files/holder/store_writer.h"
 #include "extension/programs/files/tree/tree.h"
 
@@ -14,16 +15,14 @@ namespace dqlite::launcher::files {
 
 class Uploads {
  public:
-  Uploads(const Tree& tree, StoreWriter& writer) : tree_(tree), writer_(writer) {}
+  Uploads(const Tree& tree, StoreWriter& writer, FileStates& states)
+      : tree_(tree), writer_(writer), states_(states) {}
 
-  [[nodiscard]] bool contains(const std::string& key) const { return growing_.contains(key); }
-  [[nodiscard]] std::vector<std::string> keys() const { return keys_below(growing_, ""); }
-
-  // Does nothing if that file is known.
+  // Called when the key is in kUploading. Keeps its chunks only if it still names the same file.
   void begin(const std::string& key, ino_t inode);
-  // Keeps its chunks until the next publication, by its inode, because the file may have a new name that is read first.
+  // Called before the key is released. Keeps its chunks until the next publication, by its inode, because the file may have a new name
+  // that is read first.
   void end(const std::string& key);
-  void abandon(const std::string& key) { growing_.erase(key); }
 
   // Returns the size and the chunks that were written ahead for a file, if there are any.
   [[nodiscard]] std::optional<Entry> content_of(const std::string& key, ino_t inode) const;
@@ -33,16 +32,11 @@ class Uploads {
   void note_published();
 
  private:
-  struct GrowingFile {
-    ino_t inode = 0;
-    std::vector<ChunkRef> chunks{};
-  };
-
-  Result<bool> write_ahead(const std::string& key, GrowingFile& growing);
+  Result<bool> write_ahead(const std::string& key, FileStates::Upload& growing);
 
   const Tree& tree_;
   StoreWriter& writer_;
-  std::map<std::string, GrowingFile> growing_;  // by key
+  FileStates& states_;
   std::map<ino_t, std::vector<ChunkRef>> ended_;
 };
 

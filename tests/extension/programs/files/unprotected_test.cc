@@ -67,6 +67,23 @@ TEST(FilesUnprotected, a_path_that_cannot_be_stored_is_named_and_keeps_its_store
   CHECK(holder->unprotected().empty());
 }
 
+TEST(FilesUnprotected, a_side_file_is_stored_after_an_unreadable_directory_has_replaced_its_held_main_file) {
+  for (const auto& [path, content] : old_database) write_file(first.files / path, content);
+  holder->hold();
+  fs::permissions(first.files / "db", fs::perms::none);
+  write_file(first.files / "db-wal", "new frames");
+  must_work(holder->flush());
+
+  fs::remove(first.files / "db");
+  ::mkdir((first.files / "db").c_str(), 0);
+  must_work(holder->flush());
+  CHECK(first.stored_files() == old_database);
+
+  fs::permissions(first.files / "db", fs::perms::owner_all);
+  must_work(holder->flush());
+  CHECK(first.stored_files() == Files({{"db-wal", "new frames"}}));
+}
+
 TEST(FilesUnprotected, an_unreadable_empty_mount_point_is_no_deletion) {
   fs::create_directory(first.files / "uploads");
   write_file(first.files / "uploads/photo", "stored");
