@@ -849,8 +849,8 @@ mutation("files: an emptied directory is an edit", FILES + "store/decisions.cc",
 mutation("files: silence counts as an empty directory", FILES + "store/decisions.cc", "if (!is_complete) return Source::kSilence;", "")
 mutation("files: an empty last holder provides the first content", FILES + "store/decisions.cc", "last->second.filled_roots == 0", "false")
 mutation("files: an unprotected path is not named", FILES + "holder/recorder.cc", "held_.add_to(list, now);", "")
-mutation("files: holding a file back publishes its deletion", FILES + "holder/recorder.cc", "keys = states_.keys_in(FileStates::kInBatch);",
-         "keys = states_.keys_in({FileState::kRead, FileState::kPagedRead, FileState::kHeldFile});")
+mutation("files: holding a file back publishes its deletion", FILES + "holder/file_states.cc", "  counts_[next.state]++;",
+         "  counts_[next.state]++;\n  if (next.state == kHeldFile) batch_[key].reset();")
 mutation("files: a released tree forgets the side files of its name", FILES + "holder/recorder.cc", "action >= Action::kReadWithSideFiles",
          "action == Action::kReadWithSideFiles")
 mutation("files: a WAL is stored without its main file", FILES + "holder/held_back.cc", "if (!has_held_member) return false;", "return false;")

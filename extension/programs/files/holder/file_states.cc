@@ -71,6 +71,7 @@ FileStates::Transition FileStates::handle(const std::string& key, Event event) {
   if (next.state == before) return next;
 
   if (before != kIdle) counts_[before]--;
+  if (!kInBatch.contains(next.state)) batch_.erase(key);
   if (next.state == kIdle) {
     files_.erase(key);
     return next;
@@ -79,7 +80,6 @@ FileStates::Transition FileStates::handle(const std::string& key, Event event) {
   counts_[next.state]++;
   File& file = files_[key];
   file.state = next.state;
-  if (!kInBatch.contains(file.state)) file.entry.reset();
   if (!kHolds.contains(file.state)) file.hold = {};
   if (file.state != kUploading) file.upload = {};
   return next;
@@ -87,7 +87,7 @@ FileStates::Transition FileStates::handle(const std::string& key, Event event) {
 
 void FileStates::note_read(const std::string& key, std::optional<Entry> entry) {
   const Transition next = handle(key, Event::kEntryRead);
-  if (kInBatch.contains(next.state)) files_.at(key).entry = std::move(entry);
+  if (kInBatch.contains(next.state)) batch_[key] = std::move(entry);
 }
 
 const FileStates::File& FileStates::at(const std::string& key) const {

@@ -88,9 +88,8 @@ class FileStates {
   // Outside its states, each part has its default value.
   struct File {
     FileState state = kIdle;
-    std::optional<Entry> entry{};  // in kInBatch; unset for a deletion
-    Hold hold{};                   // in kHolds
-    Upload upload{};               // in kUploading
+    Hold hold{};      // in kHolds
+    Upload upload{};  // in kUploading
   };
 
   static Transition transition(FileState state, Event event);
@@ -99,6 +98,8 @@ class FileStates {
   Transition handle(const std::string& key, Event event);
   // Handles kEntryRead, which has no action, and keeps the entry unless the file is held back.
   void note_read(const std::string& key, std::optional<Entry> entry);
+  // The caller may remove the entries that the store has already.
+  Batch& batch() { return batch_; }
   // For these two, the key must be in a state that has such a part.
   Hold& hold_of(const std::string& key) { return files_.at(key).hold; }
   Upload& upload_of(const std::string& key) { return files_.at(key).upload; }
@@ -115,6 +116,8 @@ class FileStates {
  private:
   // By key. Idle files are left out, so that the cost of a round does not depend on the number of stored files.
   std::map<std::string, File> files_;
+  // The entries of the keys in kInBatch. They are not in `files_`, because a publication would have to copy up to 500,000 of them.
+  Batch batch_;
   std::map<FileState, size_t> counts_;  // of `files_`, because `has_any` is called for each key that is read
 };
 

@@ -415,8 +415,9 @@ Status Recorder::read_file(const std::string& key, const Place& place) {
 Result<Entry> Recorder::last_content(const std::string& key, ino_t inode) {
   if (std::optional<Entry> ahead = uploads_.content_of(key, inode)) return std::move(*ahead);
 
-  const std::optional<Entry>& read = states_.at(key).entry;
-  DQLITE_TRY_VALUE(const std::optional<Entry> last, read ? Result(read) : store_.find(key));
+  const auto read = states_.batch().find(key);
+  const bool was_read = read != states_.batch().end() && read->second;
+  DQLITE_TRY_VALUE(const std::optional<Entry> last, was_read ? Result(read->second) : store_.find(key));
   return last && !last->is_paged() ? *last : Entry();
 }
 
@@ -427,11 +428,7 @@ Status Recorder::publish() {
   must_publish_ = true;
   DQLITE_TRY(writer_.write_spooled_pages([this] { notice_changes(); }));
 
-  // The batch is a copy, so that a failed publication changes no state.
-  const std::vector<std::string> keys = states_.keys_in(FileStates::kInBatch);
-  Batch batch;
-  for (const std::string& key : keys) batch[key] = states_.at(key).entry;
-
+  Batch& batch = states_.batch();
   held_.set_links(links_.data_links());
   DQLITE_TRY_VALUE(Marks marks, held_.prepare_marks(batch));
   marks.insert(other_marks_.begin(), other_marks_.end());
@@ -443,14 +440,15 @@ Status Recorder::publish() {
   has_published_ = true;
   must_publish_ = false;
 
-  for (const std::string& key : keys) handle(key, Event::kPublished, changes_);
+  may_have_garbage_ |= !batch.empty() || !states_.has_any({FileState::kUploading});
+  // Without this record, the files would later be moved aside instead of being deleted.
+  if (is_new) (void)record_applied(batch);
+
+  for (const std::string& key : states_.keys_in(FileStates::kInBatch))
+    handle(key, Event::kPublished, changes_);
   std::erase_if(unstable_since_, [this](const auto& each) { return !held_.covers(each.first); });
   writer_.release_chunks();
   uploads_.note_published();
-  may_have_garbage_ |= !batch.empty() || !states_.has_any({FileState::kUploading});
-
-  // Without this record, the files would later be moved aside instead of being deleted.
-  if (is_new) (void)record_applied(batch);
   // The next publication retries. Without this record, a restart would move the held files aside.
   (void)held_.save();
   return Status::ok();

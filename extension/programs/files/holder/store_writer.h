@@ -13,9 +13,6 @@
 
 namespace dqlite::launcher::files {
 
-// By key. The entry is unset for a deletion.
-using Batch = std::map<std::string, std::optional<Entry>>;
-
 // Fails if the store would grow beyond a limit.
 Status check_totals(const Limits& limits, const Head& next, const Head& before);
 

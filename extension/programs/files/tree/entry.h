@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -66,5 +67,8 @@ struct Entry {
 
   bool operator==(const Entry&) const = default;
 };
+
+// The entries of one publication, by key. An entry is unset for a deletion.
+using Batch = std::map<std::string, std::optional<Entry>>;
 
 }  // namespace dqlite::launcher::files

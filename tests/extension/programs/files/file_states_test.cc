@@ -150,7 +150,7 @@ TEST(FilesStates, a_file_has_only_the_data_of_its_state_and_an_idle_file_is_not_
       return set.contains(cell.from) && set.contains(cell.to);
     };
     const size_t count = cell.to == kIdle ? 0 : 1;
-    return file.state == cell.to && file.entry.has_value() == stays_in(FileStates::kInBatch) &&
+    return file.state == cell.to && states.batch().contains("./a") == stays_in(FileStates::kInBatch) &&
            file.hold.was_mapped == stays_in(FileStates::kHolds) &&
            (file.upload.inode == 1) == stays_in({kUploading}) && states.keys_below("./").size() == count &&
            states.keys_in({cell.to}).size() == count &&
