@@ -310,7 +310,10 @@ TEST(Wire, an_unknown_action_or_role_is_refused) {
 TEST(Wire, N5_a_cut_body_is_refused_at_every_length) {
   for (const Sample& sample : all_samples()) {
     CHECK(sample.decode(sample.body).is_ok());
-    for (size_t length = 0; length < sample.body.size(); length++)
+
+    // A hello without its feature level is read, so that its sender is told to upgrade.
+    const size_t shortest = sample.body.size() - (sample.may_grow ? sizeof(uint32_t) : 0);
+    for (size_t length = 0; length < shortest; length++)
       CHECK(!sample.decode(ByteView(sample.body).first(length)));
   }
 }

@@ -108,6 +108,7 @@ class MemberFixture : public Utest {
     net::Hello hello;
     hello.node_id = id;
     hello.instance = 1000 + id;
+    hello.peer_record = member->core().peer_record_for(id);
     hello.feature_level = kSupportedFeatureLevel;
     WORKS(handshake.judge_hello(hello));
   }

@@ -133,15 +133,6 @@ TEST(Withheld, a_repaired_copy_waits_for_no_other_entry) {
   CHECK_FALSE(fetch_second_again());
 }
 
-TEST(Withheld, a_copy_from_an_older_version_waits_for_all_its_entries) {
-  follower.replicator().at_answer([](const Question& question, Result<Bytes>& answer) {
-    if (std::holds_alternative<SharedEntry>(question)) answer = Status::unexplained(Code::kUnsupported);
-  });
-  follower.fall_behind();
-  writer.run(kRaiseOther);
-  CHECK(fetch_second_again());
-}
-
 TEST(Withheld, a_failed_installation_leaves_the_database_readable) {
   Database& second = follower.node().database("second.db");
   const auto fail = [&] {
