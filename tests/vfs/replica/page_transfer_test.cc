@@ -116,7 +116,7 @@ void check_same_databases(TestNode& sender, TestNode& receiver) {
 size_t staged_file_count(Files& files, const TestNode& node) {
   const std::vector<std::string> names = *files.list(node.directory() + "/dqlite-node");
   return static_cast<size_t>(
-      std::ranges::count_if(names, [](const std::string& name) { return name.starts_with("incoming"); }));
+      std::ranges::count_if(names, [](const std::string& name) { return name.starts_with("incoming-"); }));
 }
 
 }  // namespace
