@@ -42,9 +42,8 @@ inline std::set<std::string> read_paged_list(const std::string& directory, const
 
 // Returns the name of each such file, with the name of its store.
 inline std::map<std::string, std::string> paged_databases(const std::string& directory) {
-  int ignored = 0;
   std::map<std::string, std::string> stores;
-  for (const std::string& file : base::names_in(directory + base::kFilesStateDirectory, ignored)) {
+  for (const std::string& file : base::names_in(directory + base::kFilesStateDirectory)) {
     if (!file.ends_with(kPagedListEnding)) continue;
 
     const std::string lock = file.substr(0, file.rfind('.'));

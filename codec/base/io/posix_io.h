@@ -32,6 +32,11 @@ Transferred write_at(int descriptor, uint64_t offset, std::span<const uint8_t> b
 
 // Returns the names in a directory except "." and "..", in no order. `error`: an errno, or 0.
 std::vector<std::string> names_in(const std::string& directory, int& error);
+// For callers to which an unreadable directory counts as empty.
+inline std::vector<std::string> names_in(const std::string& directory) {
+  int ignored = 0;
+  return names_in(directory, ignored);
+}
 
 // Finds how much this process may still take of the file system that `path` is on; a quota may allow less.
 // That is a huge number if the file system reports no size, as ramfs and many FUSE file systems do. Returns 0, or -1 with errno.

@@ -90,10 +90,9 @@ bool has_files_launcher(const std::string& directory, const std::string& lock) {
 }
 
 std::vector<codec::FilesStatus> read_files_status(const std::string& directory) {
-  int ignored = 0;
   const std::string state = directory + base::kFilesStateDirectory + "/";
   std::vector<codec::FilesStatus> all;
-  for (const std::string& name : base::names_in(state, ignored)) {
+  for (const std::string& name : base::names_in(state)) {
     if (!name.ends_with(base::kStatusEnding)) continue;
 
     // The rest of a longer status may follow.

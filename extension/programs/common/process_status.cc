@@ -42,8 +42,7 @@ std::optional<ProcessStatus> read_process_status(const std::string& pid) {
 }
 
 std::vector<std::string> visible_pids() {
-  int ignored = 0;
-  std::vector<std::string> names = base::names_in("/proc", ignored);
+  std::vector<std::string> names = base::names_in("/proc");
   std::erase_if(names, [](const std::string& name) { return std::isdigit(name[0]) == 0; });
   return names;
 }

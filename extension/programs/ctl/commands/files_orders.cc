@@ -147,8 +147,7 @@ Status check_not_stale(files::Store& store, const std::function<bool(const std::
 }
 
 Status check_backup_not_stale(const std::string& directory) {
-  int ignored = 0;
-  for (const std::string& name : base::names_in(directory, ignored)) {
+  for (const std::string& name : base::names_in(directory)) {
     if (!codec::is_file_store(name)) continue;
 
     DQLITE_TRY_VALUE(

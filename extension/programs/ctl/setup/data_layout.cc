@@ -86,8 +86,7 @@ std::optional<Account> account_in(const Layout& layout) {
 std::vector<std::string> unreplicated_names(const RunOptions& options) {
   const ServiceData data(options);
   const Words databases = data.databases();
-  int ignored = 0;
-  Words names = base::names_in(data.directory(), ignored);
+  Words names = base::names_in(data.directory());
   std::erase_if(names, [&](const std::string& name) {
     const std::string path = data.directory() + "/" + name;
     const auto is_part_of = [&](const std::string& database) {

@@ -40,8 +40,7 @@ void read_descriptors(const std::string& directory, const std::map<uint64_t, bas
                       LocalProcess& process) {
   constexpr std::string_view kSocketPrefix = "socket:[";
   const std::string descriptors = directory + "/fd/";
-  int ignored = 0;
-  for (const std::string& number : base::names_in(descriptors, ignored)) {
+  for (const std::string& number : base::names_in(descriptors)) {
     const std::string target = link_target(descriptors + number);
     if (target.starts_with('/')) process.files.emplace(target, number);
     if (!target.starts_with(kSocketPrefix)) continue;

@@ -98,8 +98,7 @@ std::vector<std::string> ServiceData::databases() const {
 }
 
 bool ServiceData::has_cluster_data() const {
-  int ignored = 0;
-  return std::ranges::any_of(base::names_in(base::node_directory_in(node_directory()), ignored),
+  return std::ranges::any_of(base::names_in(base::node_directory_in(node_directory())),
                              [](const std::string& name) { return name.starts_with(base::kDatabasePrefix); });
 }
 

@@ -18,9 +18,8 @@ namespace {
 std::vector<std::string> descendants_of(pid_t ancestor) {
   std::vector<std::string> processes{"/proc/" + std::to_string(ancestor)};
   for (size_t i = 0; i < processes.size(); i++) {
-    int ignored = 0;
     const std::string tasks = processes[i] + "/task/";
-    for (const std::string& task : base::names_in(tasks, ignored)) {
+    for (const std::string& task : base::names_in(tasks)) {
       const std::string children = base::read_text_file(tasks + task + "/children").value_or("");
       for (const std::string& child : base::parts_of(children, " \n")) processes.push_back("/proc/" + child);
     }
@@ -72,9 +71,8 @@ int flags_of(const std::string& process, const std::string& descriptor) {
 bool is_only_appended(const FileInfo& file, pid_t ancestor) {
   bool has_writer = false;
   for (const std::string& process : descendants_of(ancestor)) {
-    int ignored = 0;
     const std::string directory = process + "/fd/";
-    for (const std::string& descriptor : base::names_in(directory, ignored)) {
+    for (const std::string& descriptor : base::names_in(directory)) {
       FileInfo open{};
       if (::stat((directory + descriptor).c_str(), &open) != 0 || open.st_ino != file.st_ino ||
           open.st_dev != file.st_dev)

@@ -18,9 +18,8 @@ constexpr const char* kUnreachedEnding = ".unreached";
 }  // namespace
 
 std::string store_of_unreached_database(const std::string& node_directory, const std::string& database) {
-  int ignored = 0;
   const std::string state = node_directory + base::kFilesStateDirectory + "/";
-  for (const std::string& name : base::names_in(state, ignored)) {
+  for (const std::string& name : base::names_in(state)) {
     if (name.ends_with(kUnreachedEnding) &&
         base::read_note(state + name) == codec::without_links(database).string())
       return codec::file_store_name(name.substr(0, name.rfind('.')));

@@ -80,8 +80,7 @@ bool has_drop_in(const Setup& setup) {
 }
 
 std::vector<Setup> installed_setups() {
-  int ignored = 0;
-  std::vector<std::string> names = base::names_in(kUnitDirectory, ignored);
+  std::vector<std::string> names = base::names_in(kUnitDirectory);
   std::ranges::sort(names);
 
   std::vector<Setup> setups;
