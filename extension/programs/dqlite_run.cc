@@ -50,6 +50,7 @@ namespace {
 using namespace dqlite;
 using launcher::node_directory_of;
 using launcher::Options;
+using launcher::print_warning;
 using launcher::files::Paging;
 
 constexpr int kUsage = 2;
@@ -147,10 +148,6 @@ Status preload(std::filesystem::path library) {
   return Status::ok();
 }
 
-void warn(const std::string& message) {
-  launcher::print_problem(LOG_WARNING, "warning: " + message);
-}
-
 // Fails if the program would write to a plain file, unless that is allowed.
 Status admit(const Reachability& found) {
   const bool writes_plain_file = found.reach == kUnreachable || found.reach == kPrivileged;
@@ -160,7 +157,7 @@ Status admit(const Reachability& found) {
                 ". The program was not started; --allow-unreplicated starts it with a plain file" +
                 (found.reach == kUnreachable ? ". " + launcher::paged_advice() : "")};
   }
-  if (found.reach != kReachable && found.reach != kUnknown) warn(launcher::explanation_of(found));
+  if (found.reach != kReachable && found.reach != kUnknown) print_warning(launcher::explanation_of(found));
   return Status::ok();
 }
 
@@ -170,7 +167,7 @@ bool must_host_for_secrets() {
 
   const Status found = launcher::open_system_sqlite().status();
   if (!found.is_ok())
-    warn("only processes that inherit the secret variables can run the node: " + found.message());
+    print_warning("only processes that inherit the secret variables can run the node: " + found.message());
   return found.is_ok();
 }
 
@@ -211,7 +208,7 @@ Status start_node_processes(const Options& options, const std::string& extension
   }
 
   if (const Status found = launcher::open_system_sqlite().status(); !found.is_ok()) {
-    warn("the last transactions are archived only if the program calls exit(): " + found.message());
+    print_warning("the last transactions are archived only if the program calls exit(): " + found.message());
     return Status::ok();
   }
   return launcher::start_supervisor(task, [&] { return launcher::restore_first(directory, extension); });
@@ -331,7 +328,7 @@ void export_settings(const Options& options, const std::string& extension) {
   if (!options.node_directory.empty()) ::setenv("DQLITE_NODE_DIRECTORY", options.node_directory.c_str(), 1);
   ::setenv("DQLITE_EXTENSION", extension.c_str(), 1);
   base::provide_scratch_directory(base::node_directory_in(node_directory_of(options)));
-  for (const std::string& warning : launcher::export_archive_variables()) warn(warning);
+  for (const std::string& warning : launcher::export_archive_variables()) print_warning(warning);
 }
 
 int check(const Options& options) {
@@ -378,14 +375,14 @@ int check(const Options& options) {
     const Result<std::vector<std::string>> warnings = launcher::files::check_directories(
         *options.files, {node_directory_of(options), paged_database, options.accepted_losses});
     if (!warnings.is_ok()) return fail(refused, warnings.status().message());
-    for (const std::string& warning : *warnings) warn(warning);
+    for (const std::string& warning : *warnings) print_warning(warning);
   }
   if (!options.single) return code;
 
   // Only the check of a unit is known to run with the privileges of the later launcher.
   const Status permitted = launcher::check_forward_permission(options.single->forward);
   if (!permitted.is_ok() && options.unit) return fail(refused, permitted.message());
-  if (!permitted.is_ok()) warn(permitted.message());
+  if (!permitted.is_ok()) print_warning(permitted.message());
   std::cout << base::one_line(launcher::describe(*options.single)) << "\n";
   return code;
 }
@@ -397,7 +394,7 @@ int run(const std::vector<std::string>& words) {
   if (options->wants_version) return std::cout << "dqlite-run " DQLITE_VERSION "\n", 0;
   if (const Status readable = codec::check_environment(environ); !readable.is_ok())
     return fail(kUsage, readable.message());
-  for (const std::string& warning : options->warnings) warn(warning);
+  for (const std::string& warning : options->warnings) print_warning(warning);
   if (options->checks) return check(*options);
 
   const Result<std::string> found = launcher::find_library("dqlite.so");

@@ -20,7 +20,7 @@ namespace {
 std::atomic<bool> has_import_ended{false};
 
 void warn_of_import(const std::string& cause) {
-  print_problem(LOG_WARNING, "warning: --import did not finish: " + cause);
+  print_warning("--import did not finish: " + cause);
 }
 
 [[noreturn]] void import_in_child(pid_t parent, const std::string& database, const std::string& extension) {

@@ -30,6 +30,10 @@ void print_problem(int priority, const std::string& message) {
   std::cerr << std::string(journal_prefix(priority)) + "dqlite-run: " + base::one_line(message) + "\n";
 }
 
+void print_warning(const std::string& message) {
+  print_problem(LOG_WARNING, "warning: " + message);
+}
+
 void drop_messages_that_would_block() {
   may_block = false;
 }
@@ -54,6 +58,5 @@ Status node_not_restarted() {
 
 // The extension looks this up by name (vfs/os/launcher.h). In a program, dqlite-preload.so defines it.
 extern "C" [[gnu::visibility("default")]] void dqlite_run_report(const char* message) {
-  if (dqlite::launcher::prints_warnings)
-    dqlite::launcher::print_problem(LOG_WARNING, std::string("warning: ") + message);
+  if (dqlite::launcher::prints_warnings) dqlite::launcher::print_warning(message);
 }

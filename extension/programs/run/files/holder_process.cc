@@ -202,8 +202,8 @@ class Holder {
     const Status recorded =
         stop.is_ok() ? RunRecord(session_.applied()).set_clean_stop(*stop) : stop.status();
     if (!recorded.is_ok())
-      print_problem(LOG_WARNING, "warning: edits of the files before the next run will be moved aside: " +
-                                     recorded.message() + "; edit them while the program runs");
+      print_warning("edits of the files before the next run will be moved aside: " + recorded.message() +
+                    "; edit them while the program runs");
     return Status::ok();
   }
 
@@ -214,9 +214,8 @@ class Holder {
     std::vector<std::string> paths;
     for (const auto& [key, each] : list.by_key()) paths.push_back(each.path);
     if (!paths.empty())
-      print_problem(LOG_WARNING,
-                    "warning: the run has ended, and unprotected data is left behind on this machine: " +
-                        base::name_list(paths, kMaxNamedPaths));
+      print_warning("the run has ended, and unprotected data is left behind on this machine: " +
+                    base::name_list(paths, kMaxNamedPaths));
   }
 
   void set_problem(const std::string& problem) {
@@ -248,9 +247,8 @@ class Holder {
     (void)answer_probes(session_.tree(), session_.store());  // the next check retries
     warn_of_rollback_journals();
     if (std::exchange(overflows_, watch_.overflows()) != watch_.overflows())
-      print_problem(
-          LOG_WARNING,
-          "warning: the queue of inotify has overflowed, so all files are read again; raise the sysctl fs.inotify.max_queued_events");
+      print_warning(
+          "the queue of inotify has overflowed, so all files are read again; raise the sysctl fs.inotify.max_queued_events");
 
     (void)session_.list_paged_databases();  // the next check retries
     status_.set_head(writer_.head());
@@ -287,7 +285,7 @@ class Holder {
     for (const std::string& key : recorder_.databases().with_rollback_journal()) {
       // The launcher's start has said so of the program's own database.
       if (slow_databases_.insert(key).second && key != session_.program_database_key())
-        print_problem(LOG_WARNING, "warning: " + rollback_journal_text(session_.tree().path_of(key)));
+        print_warning(rollback_journal_text(session_.tree().path_of(key)));
     }
   }
 

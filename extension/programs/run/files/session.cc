@@ -31,7 +31,7 @@ void warn_unless_repeated(const std::string& message) {
   static std::map<std::string, Deadline> printed_at;
   const Deadline now = Clock::now();
   std::erase_if(printed_at, [now](const auto& each) { return now > each.second + std::chrono::seconds(5); });
-  if (printed_at.insert_or_assign(message, now).second) print_problem(LOG_WARNING, "warning: " + message);
+  if (printed_at.insert_or_assign(message, now).second) print_warning(message);
 }
 
 // Removes the reserved names from `facts`, and returns them.
@@ -220,10 +220,10 @@ Result<Plan> Session::update_files(Comparison comparison, const std::set<std::st
 
   const MirrorReport& report = mirror.report();
   if (const size_t count = report.moved_aside.size(); count != 0) {
-    print_problem(LOG_WARNING, "warning: moved " + std::to_string(count) + (count == 1 ? " file" : " files") +
-                                   " to " + report.aside_directory +
-                                   ": the cluster has not stored this machine's edits or last changes of " +
-                                   paths_text(report.moved_aside) + kEditRemedy);
+    print_warning("moved " + std::to_string(count) + (count == 1 ? " file" : " files") + " to " +
+                  report.aside_directory +
+                  ": the cluster has not stored this machine's edits or last changes of " +
+                  paths_text(report.moved_aside) + kEditRemedy);
   }
   if (!report.why_not_kept.empty())
     warn_unless_repeated("deleted files are not kept: " + report.why_not_kept);

@@ -197,7 +197,7 @@ Status Session::enable_pages() {
   };
   const Status before = std::exchange(enabled_, attempt().in("cannot store a database page by page"));
   if (task_.paging != Paging::kRequired && !enabled_.is_ok() && enabled_.code() != before.code())
-    print_problem(LOG_WARNING, "warning: " + enabled_.message());
+    print_warning(enabled_.message());
 
   const Deadline now = Clock::now();
   const auto pause = std::max<Clock::duration>(kEnablePause, kEnablePauseFactor * (now - began));

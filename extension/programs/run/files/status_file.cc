@@ -51,8 +51,7 @@ void StatusFile::set_unprotected(const UnprotectedList& list) {
     if (risks_.unprotected.size() == codec::FilesRisks::kMaxPaths) return;
 
     risks_.unprotected.push_back(each);
-    if (!printed.contains({each.path, each.cause}))
-      print_problem(LOG_WARNING, "warning: " + codec::unprotected_path_text(each));
+    if (!printed.contains({each.path, each.cause})) print_warning(codec::unprotected_path_text(each));
   }
 }
 

@@ -53,10 +53,9 @@ void PortForwarder::follow(const codec::LockAnswer& answer, uint64_t claim, bool
   if (pid_ == 0) start_relay();
   router_.follow(answer, claim, is_waiting);
   if (router_.is_program_unreachable() && !std::exchange(has_warned_of_loopback_, true)) {
-    print_problem(
-        LOG_WARNING,
-        "warning: the host of --forward-to is ignored: other members cannot reach a loopback address; replace both options with " +
-            mapped_option(rules[0], rules[0].listen.port, rules[0].program.port));
+    print_warning(
+        "the host of --forward-to is ignored: other members cannot reach a loopback address; replace both options with " +
+        mapped_option(rules[0], rules[0].listen.port, rules[0].program.port));
   }
 
   // If this command is lost, the next one replaces it.
@@ -129,8 +128,8 @@ bool PortForwarder::handle_exit(pid_t child, int status) {
   std::string end = "has failed";
   if (WIFSIGNALED(status)) end = "was killed by signal " + std::to_string(WTERMSIG(status));
   if (!drain_until_ || status != 0)
-    print_problem(LOG_WARNING, "warning: the relay process of --forward " + end +
-                                   ": its connections are lost; it is restarted when it is needed");
+    print_warning("the relay process of --forward " + end +
+                  ": its connections are lost; it is restarted when it is needed");
   forget_relay();
   return true;
 }
@@ -140,7 +139,7 @@ void PortForwarder::start_relay() {
   const Result<Forked> forked = fork_with_socket();
   if (!forked.is_ok()) {
     if (!std::exchange(has_warned_of_fork_, true))
-      print_problem(LOG_WARNING, "warning: --forward is delayed: " + forked.status().message());
+      print_warning("--forward is delayed: " + forked.status().message());
     return;
   }
 

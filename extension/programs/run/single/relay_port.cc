@@ -154,7 +154,7 @@ void RelayPort::report_target() {
   if (failure && !route_.is_program_stopping) {
     const bool is_new = target_problem_.empty();
     target_problem_ = explain_forward_failure(rule_, route_.target, *failure);
-    if (is_new) print_problem(LOG_WARNING, "warning: " + target_problem_);
+    if (is_new) print_warning(target_problem_);
     return;
   }
 
@@ -190,7 +190,7 @@ void RelayPort::listen_on(const base::Address& address) {
   if (++listen_failures_ < kListenFailuresBeforeWarning) return;
 
   listen_problem_ = "cannot listen on " + address.text() + " for --forward: " + opened.message();
-  if (!std::exchange(has_warned_of_port_, true)) print_problem(LOG_WARNING, "warning: " + listen_problem_);
+  if (!std::exchange(has_warned_of_port_, true)) print_warning(listen_problem_);
 }
 
 Status RelayPort::open_listener() {

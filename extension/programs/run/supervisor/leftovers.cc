@@ -14,11 +14,10 @@ namespace {
 constexpr std::chrono::seconds kKilledExitTimeout{1};
 
 void warn_of_leftover(pid_t process, bool is_killed) {
-  print_problem(LOG_WARNING, "warning: process " + std::to_string(std::abs(process)) + " is still running " +
-                                 std::to_string(kLeftoverTimeout.count()) +
-                                 " s after the program has exited: " +
-                                 (is_killed ? "it is killed" : "the node stops without it") +
-                                 "; if a script starts the server, use exec there");
+  print_warning("process " + std::to_string(std::abs(process)) + " is still running " +
+                std::to_string(kLeftoverTimeout.count()) + " s after the program has exited: " +
+                (is_killed ? "it is killed" : "the node stops without it") +
+                "; if a script starts the server, use exec there");
 }
 
 }  // namespace

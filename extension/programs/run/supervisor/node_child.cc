@@ -21,9 +21,7 @@ void outlast_program(WatchedProgram program) {
   if (program.dies_with_supervisor) {
     ::kill(-program.pid, SIGKILL);
   } else {
-    print_problem(
-        LOG_WARNING,
-        "warning: the node is no longer supervised: its supervisor was killed; restart the service");
+    print_warning("the node is no longer supervised: its supervisor was killed; restart the service");
   }
 
   while (!orphan.has_ended(::getpid())) {

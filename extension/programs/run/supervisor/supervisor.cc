@@ -99,9 +99,8 @@ void export_launcher_node() {
 void warn_if_hidden_behind_shell() {
   if (!is_hidden_behind_shell(own_lineage())) return;
 
-  print_problem(
-      LOG_WARNING,
-      "warning: SIGTERM will not reach dqlite-run: this container's shell does not forward it, so a stop "
+  print_warning(
+      "SIGTERM will not reach dqlite-run: this container's shell does not forward it, so a stop "
       "kills the node before its handover and its last upload to an archive; write 'exec dqlite-run ...', "
       "or CMD [\"dqlite-run\", ...] with brackets");
 }

@@ -96,7 +96,7 @@ void UnitProgram::run_stop_commands() {
   for (const UnitDescription::Command& command : unit_.stop) {
     const Status stopped = run_command(
         command, [] { return false; }, stop_deadline());
-    if (!stopped.is_ok()) return print_problem(LOG_WARNING, "warning: " + stopped.in("ExecStop=").message());
+    if (!stopped.is_ok()) return print_warning(stopped.in("ExecStop=").message());
   }
 }
 
