@@ -151,7 +151,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   contents[(flags & kHasJournal) != 0 ? kJournal : kWal] = take(input, wal_bytes);
   write_files(path, contents, flags);
 
-  const Descriptor index(::open((path + kEndings[kIndex]).c_str(), O_RDONLY));
+  const launcher::Descriptor index(::open((path + kEndings[kIndex]).c_str(), O_RDONLY));
   struct flock lock {};
   lock.l_type = (flags & kIsIndexHeld) != 0 ? F_RDLCK : F_UNLCK;
   lock.l_start = kIndexHolderByte;
@@ -159,7 +159,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   if (::fcntl(index.get(), F_OFD_SETLK, &lock) != 0) std::abort();
 
   const auto place = [&path] {
-    return Place{Descriptor(::open(kScratch.path.c_str(), O_RDONLY)), "db", path};
+    return Place{launcher::Descriptor(::open(kScratch.path.c_str(), O_RDONLY)), "db", path};
   };
   DatabaseReader reader({.locate = place, .drain = [] {}, .max_bytes = kMaxBytes}, place().birth().inode, {});
   follow(reader);

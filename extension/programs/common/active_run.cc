@@ -31,14 +31,14 @@ struct flock byte_lock(int16_t type, off_t byte) {
   return lock;
 }
 
-bool set_byte_lock(int file, int16_t type, off_t byte) {
+bool set_byte_lock(const Descriptor& file, int16_t type, off_t byte) {
   struct flock lock = byte_lock(type, byte);
-  return ::fcntl(file, F_OFD_SETLK, &lock) == 0;
+  return ::fcntl(file.get(), F_OFD_SETLK, &lock) == 0;
 }
 
-bool is_byte_locked(int file, off_t byte) {
+bool is_byte_locked(const Descriptor& file, off_t byte) {
   struct flock lock = byte_lock(F_WRLCK, byte);
-  return ::fcntl(file, F_OFD_GETLK, &lock) == 0 && lock.l_type != F_UNLCK;
+  return ::fcntl(file.get(), F_OFD_GETLK, &lock) == 0 && lock.l_type != F_UNLCK;
 }
 
 }  // namespace
@@ -63,7 +63,8 @@ Result<ActiveRun> ActiveRun::announce(const RunDetails& details) {
 
   const std::string text = std::to_string(details.fence.epoch) + " " + std::to_string(details.fence.claim) +
                            (details.has_files ? " 1\n" : " 0\n");
-  int error = run.file_ < 0 ? errno : base::write_at(run.file_, 0, Bytes(text.begin(), text.end())).error;
+  int error =
+      run.file_.is_open() ? base::write_at(run.file_.get(), 0, Bytes(text.begin(), text.end())).error : errno;
   if (error == 0 &&
       !(set_byte_lock(run.file_, F_WRLCK, kExpiryByte) && set_byte_lock(run.file_, F_WRLCK, kRunByte)))
     error = errno;
@@ -75,19 +76,12 @@ std::optional<ActiveRun> ActiveRun::find(const std::string& directory, const std
   ActiveRun run({directory, lock},
                 ::open(run_path(directory, lock).c_str(), O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
   std::array<char, 64> text{};
-  if (!run.is_active() || ::pread(run.file_, text.data(), text.size() - 1, 0) <= 0) return std::nullopt;
+  if (!run.is_active() || ::pread(run.file_.get(), text.data(), text.size() - 1, 0) <= 0) return std::nullopt;
 
   RunDetails& details = run.details_;
   std::istringstream(text.data()) >> details.fence.epoch >> details.fence.claim >> details.has_files;
   if (!details.fence.is_set()) return std::nullopt;
   return run;
-}
-
-ActiveRun::ActiveRun(ActiveRun&& other) noexcept
-    : details_(std::move(other.details_)), file_(std::exchange(other.file_, -1)) {}
-
-ActiveRun::~ActiveRun() {
-  if (file_ >= 0) ::close(file_);
 }
 
 void ActiveRun::end() const {

@@ -9,6 +9,7 @@
 
 #include "codec/base/status.h"
 #include "codec/fence.h"
+#include "extension/programs/common/descriptor.h"
 
 namespace dqlite::launcher {
 
@@ -30,10 +31,6 @@ class ActiveRun {
   // Returns nothing unless a run is active.
   static std::optional<ActiveRun> find(const std::string& directory, const std::string& lock);
 
-  ActiveRun(ActiveRun&& other) noexcept;
-  ActiveRun& operator=(ActiveRun&&) = delete;
-  ~ActiveRun();
-
   [[nodiscard]] const RunDetails& details() const { return details_; }
 
   // For the result of `announce`. After `end`, followers stop their programs, and after `expire` they kill them.
@@ -50,7 +47,7 @@ class ActiveRun {
   ActiveRun(RunDetails details, int file) : details_(std::move(details)), file_(file) {}
 
   RunDetails details_;
-  int file_;
+  Descriptor file_;
 };
 
 }  // namespace dqlite::launcher

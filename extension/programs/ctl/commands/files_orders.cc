@@ -38,7 +38,7 @@ Result<std::optional<files::SqlDatabase>> open_local_store(Target& target, const
 
 Status write_order(const std::string& path, const std::string& text) {
   ::unlink(path.c_str());
-  const files::Descriptor file(base::create_node_file(path, O_WRONLY));
+  const launcher::Descriptor file(base::create_node_file(path, O_WRONLY));
   if (!file.is_open()) return files::failed_to("create", path);
 
   errno = base::write_at(file.get(), 0, Bytes(text.begin(), text.end())).error;

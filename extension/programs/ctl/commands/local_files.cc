@@ -48,7 +48,7 @@ Result<std::vector<KeptFile>> find_kept_files(const Location& location) {
     const std::string prefix = std::move(pending.back());
     pending.pop_back();
 
-    const Result<launcher::files::Descriptor> directory = node.open_directory(prefix);
+    const Result<launcher::Descriptor> directory = node.open_directory(prefix);
     if (directory.status().code() == Code::kNotFound) continue;
     DQLITE_TRY(directory);
     DQLITE_TRY_VALUE(const auto names,

@@ -75,10 +75,6 @@ Status failed_to(const char* action, const std::string& path) {
   return base::file_failure(action, path, error, remedy);
 }
 
-Descriptor::~Descriptor() {
-  if (number_ >= 0) ::close(number_);
-}
-
 int64_t mtime_ns_of(const FileInfo& file) {
   return nanoseconds_of(file.st_mtim);
 }

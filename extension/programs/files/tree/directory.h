@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "codec/base/status.h"
+#include "extension/programs/common/descriptor.h"
 #include "extension/programs/files/tree/entry.h"
 
 namespace dqlite::launcher::files {
@@ -28,23 +29,6 @@ Status failed_to(const char* action, const std::string& path);
 inline bool is_unreadable(const Status& failure) {
   return failure.code() == Code::kRefused || failure.code() == Code::kIo;
 }
-
-class Descriptor {
- public:
-  explicit Descriptor(int number = -1) : number_(number) {}
-  ~Descriptor();
-  Descriptor(Descriptor&& other) noexcept : number_(std::exchange(other.number_, -1)) {}
-  Descriptor& operator=(Descriptor&& other) noexcept {
-    std::swap(number_, other.number_);
-    return *this;
-  }
-
-  [[nodiscard]] int get() const { return number_; }
-  [[nodiscard]] bool is_open() const { return number_ >= 0; }
-
- private:
-  int number_;
-};
 
 using FileInfo = struct stat;
 

@@ -130,48 +130,37 @@ OutgoingSocket::OutgoingSocket(const base::SocketAddress& target, Deadline now,
     : socket_(::socket(target.family(), SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0)),
       began_at_(now),
       target_(target) {
-  if (socket_ < 0) {
+  if (!socket_.is_open()) {
     error_ = errno;
     return;
   }
 
   // The kernel may choose the program's port as the source port, which must not keep the program from listening.
-  set_socket_option(socket_, SOL_SOCKET, SO_REUSEADDR, 1);
-  configure_relayed_socket(socket_);
+  set_socket_option(descriptor(), SOL_SOCKET, SO_REUSEADDR, 1);
+  configure_relayed_socket(descriptor());
   if (source) {
-    set_socket_option(socket_, IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, 1);
-    if (::bind(socket_, source->get(), source->length) != 0) error_ = errno;
+    set_socket_option(descriptor(), IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, 1);
+    if (::bind(descriptor(), source->get(), source->length) != 0) error_ = errno;
   }
-  if (error_ == 0 && ::connect(socket_, target.get(), target.length) != 0 && errno != EINPROGRESS)
+  if (error_ == 0 && ::connect(descriptor(), target.get(), target.length) != 0 && errno != EINPROGRESS)
     error_ = errno;
-  if (error_ == 0) source_ = base::SocketAddress::local_end(socket_);
+  if (error_ == 0) source_ = base::SocketAddress::local_end(descriptor());
 
   // On the program's machine, such a socket would be its own peer, and return each request as the response.
   if (error_ == 0 && source_ == target) error_ = ECONNREFUSED;
-  if (error_ != 0) ::close(std::exchange(socket_, -1));
-}
-
-OutgoingSocket::OutgoingSocket(OutgoingSocket&& other) noexcept
-    : socket_(std::exchange(other.socket_, -1)),
-      error_(other.error_),
-      began_at_(other.began_at_),
-      source_(other.source_),
-      target_(other.target_) {}
-
-OutgoingSocket::~OutgoingSocket() {
-  if (socket_ >= 0) ::close(socket_);
+  if (error_ != 0) socket_ = Descriptor();
 }
 
 int OutgoingSocket::connect_result(Deadline now) const {
   if (error_ != 0) return error_;
 
-  const int events = ready_events_of(socket_);
+  const int events = ready_events_of(descriptor());
   if (events == POLLOUT) return 0;
   if (events == 0) return now < began_at_ + kRelayConnectTimeout ? EINPROGRESS : ETIMEDOUT;
 
   int error = 0;
   socklen_t size = sizeof error;
-  ::getsockopt(socket_, SOL_SOCKET, SO_ERROR, &error, &size);
+  ::getsockopt(descriptor(), SOL_SOCKET, SO_ERROR, &error, &size);
   return error != 0 ? error : ECONNRESET;
 }
 

@@ -9,6 +9,7 @@
 
 #include "codec/base/clock.h"
 #include "codec/base/net/socket_address.h"
+#include "extension/programs/common/descriptor.h"
 #include "extension/programs/common/forward_route.h"
 
 namespace dqlite::launcher {
@@ -42,12 +43,9 @@ class OutgoingSocket {
   OutgoingSocket(const base::SocketAddress& target, Deadline now,
                  const std::optional<base::SocketAddress>& source = {});
   // An attempt that has failed with this error.
-  OutgoingSocket(int error, Deadline now) : socket_(-1), error_(error), began_at_(now) {}
-  ~OutgoingSocket();
-  OutgoingSocket(OutgoingSocket&& other) noexcept;
-  OutgoingSocket& operator=(OutgoingSocket&&) = delete;
+  OutgoingSocket(int error, Deadline now) : error_(error), began_at_(now) {}
 
-  [[nodiscard]] int descriptor() const { return socket_; }
+  [[nodiscard]] int descriptor() const { return socket_.get(); }
   [[nodiscard]] Deadline began_at() const { return began_at_; }
   [[nodiscard]] const base::SocketAddress& source() const { return source_; }
   [[nodiscard]] const base::SocketAddress& target() const { return target_; }
@@ -55,7 +53,7 @@ class OutgoingSocket {
   [[nodiscard]] int connect_result(Deadline now) const;
 
  private:
-  int socket_;
+  Descriptor socket_;
   int error_ = 0;  // of an attempt that has failed at once
   Deadline began_at_;
   base::SocketAddress source_;

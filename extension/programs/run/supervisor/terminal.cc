@@ -47,7 +47,7 @@ bool is_piped(int stream) {
 }  // namespace
 
 Terminal::Terminal(pid_t program, bool is_child_of_shell) : program_(program), descriptor_(open_terminal()) {
-  if (descriptor_ < 0) return;
+  if (!descriptor_.is_open()) return;
 
   const pid_t supervisor = ::getpid();
   const pid_t caller_group = ::getpgrp();
@@ -65,12 +65,8 @@ Terminal::Terminal(pid_t program, bool is_child_of_shell) : program_(program), d
   offer_to_program();
 }
 
-Terminal::~Terminal() {
-  if (descriptor_ >= 0) ::close(descriptor_);
-}
-
 Foreground Terminal::foreground() const {
-  const pid_t group = ::tcgetpgrp(descriptor_);
+  const pid_t group = ::tcgetpgrp(descriptor());
   if (group < 0) return Foreground::kNone;
   if (group == ::getpgrp()) return Foreground::kCaller;
   return group == program_ ? Foreground::kProgram : Foreground::kOtherJob;
@@ -81,12 +77,12 @@ void Terminal::offer_to_program() const {
 }
 
 void Terminal::give_to_program() const {
-  ::tcsetpgrp(descriptor_, program_);
+  ::tcsetpgrp(descriptor(), program_);
 }
 
 void Terminal::return_to_caller() {
   is_exclusive_ = false;
-  if (foreground() == Foreground::kProgram) ::tcsetpgrp(descriptor_, ::getpgrp());
+  if (foreground() == Foreground::kProgram) ::tcsetpgrp(descriptor(), ::getpgrp());
 }
 
 void Terminal::end_relay() const {

@@ -9,6 +9,7 @@
 
 #include <sys/types.h>
 
+#include "extension/programs/common/descriptor.h"
 #include "extension/programs/run/supervisor/rules.h"
 
 namespace dqlite::launcher {
@@ -17,11 +18,8 @@ class Terminal {
  public:
   // Must be called while this process has its original standard streams.
   Terminal(pid_t program, bool is_child_of_shell);
-  ~Terminal();
-  Terminal(const Terminal&) = delete;
-  Terminal& operator=(const Terminal&) = delete;
 
-  [[nodiscard]] int descriptor() const { return descriptor_; }
+  [[nodiscard]] int descriptor() const { return descriptor_.get(); }
   [[nodiscard]] bool is_relay(pid_t process) const { return relay_ > 0 && process == relay_; }
   [[nodiscard]] Foreground foreground() const;
 
@@ -35,7 +33,7 @@ class Terminal {
 
  private:
   const pid_t program_;
-  const int descriptor_;
+  const Descriptor descriptor_;
   bool is_exclusive_ = false;
   pid_t relay_ = 0;
 };
