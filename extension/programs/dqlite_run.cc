@@ -25,6 +25,7 @@
 #include "codec/options/parameters.h"
 #include "codec/options/path_values.h"
 #include "codec/options/settings.h"
+#include "extension/programs/common/child_process.h"
 #include "extension/programs/common/installed_files.h"
 #include "extension/programs/common/parameter_options.h"
 #include "extension/programs/files/local/unprotected.h"

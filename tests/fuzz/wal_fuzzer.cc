@@ -12,6 +12,7 @@
 #include <filesystem>
 #include <fstream>
 
+#include "codec/page.h"
 #include "extension/programs/files/holder/database_reader.h"
 #include "extension/programs/files/tree/local_content.h"
 
@@ -123,7 +124,7 @@ void follow(DatabaseReader& reader) {
   if (reader.state() != DatabaseReader::State::kAtCommit) return;
 
   const DatabaseSize size = reader.size();
-  if (!is_page_size(size.page_size) || size.bytes() > kMaxBytes || reader.unread_pages() > size.pages)
+  if (!codec::is_page_size(size.page_size) || size.bytes() > kMaxBytes || reader.unread_pages() > size.pages)
     std::abort();
   const auto check = [&size](uint32_t number, ByteView page) {
     if (number == 0 || number > size.pages || page.size() != size.page_size) std::abort();

@@ -8,6 +8,14 @@
 
 namespace dqlite::launcher {
 
+std::vector<char*> pointers_to(const std::vector<std::string>& words) {
+  std::vector<char*> pointers;
+  pointers.reserve(words.size() + 1);
+  for (const std::string& word : words) pointers.push_back(const_cast<char*>(word.c_str()));
+  pointers.push_back(nullptr);
+  return pointers;
+}
+
 int await_child(pid_t child) {
   int outcome = kUnknownOutcome;
   while (::waitpid(child, &outcome, 0) < 0 && errno == EINTR) continue;

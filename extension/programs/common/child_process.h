@@ -7,12 +7,16 @@
 
 #include <functional>
 #include <optional>
+#include <string>
+#include <vector>
 
 namespace dqlite::launcher {
 
 // An outcome that is neither an exit nor a stop.
 constexpr int kUnknownOutcome = -1;
 
+// Returns `words` as exec() takes them.
+std::vector<char*> pointers_to(const std::vector<std::string>& words);
 // Waits until a child has exited, even if a signal arrives, and returns its outcome.
 int await_child(pid_t child);
 // Sends SIGKILL, and waits for the exit.

@@ -11,6 +11,7 @@
 #include "codec/base/text/utf8.h"
 #include "extension/application_sqlite.h"
 #include "extension/open_plan.h"
+#include "extension/programs/common/child_process.h"
 #include "extension/programs/common/installed_files.h"
 #include "extension/programs/run/supervisor/rules.h"
 
@@ -39,14 +40,6 @@ bool names_shell_or_script(const std::string& word) {
 
 const OpenPlanner* loaded_planner() {
   return planner;
-}
-
-std::vector<char*> pointers_to(const std::vector<std::string>& words) {
-  std::vector<char*> pointers;
-  pointers.reserve(words.size() + 1);
-  for (const std::string& word : words) pointers.push_back(const_cast<char*>(word.c_str()));
-  pointers.push_back(nullptr);
-  return pointers;
 }
 
 std::optional<Reachability> examine_command(const std::vector<std::string>& command, bool accepts_library) {

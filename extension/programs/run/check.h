@@ -13,9 +13,6 @@ extern "C" {
 
 namespace dqlite::launcher {
 
-// Returns `words` as exec() takes them.
-std::vector<char*> pointers_to(const std::vector<std::string>& words);
-
 // Examines the file that a command runs; of a script, the interpreter. Unset if there is no such file.
 // `accepts_library`: the file need not be executable.
 std::optional<Reachability> examine_command(const std::vector<std::string>& command, bool accepts_library);

@@ -52,9 +52,7 @@ struct BackgroundOpen {
 
 // Returns a descriptor that is readable after a signal that ends the node. An ignored signal, as under nohup, stays ignored.
 int watch_ending_signals() {
-  sigset_t ends;
-  sigemptyset(&ends);
-  sigaddset(&ends, SIGTERM);
+  sigset_t ends = signal_set({SIGTERM});
   for (const int signal : {SIGINT, SIGQUIT, SIGHUP}) {
     struct sigaction action {};
     if (::sigaction(signal, nullptr, &action) == 0 && action.sa_handler != SIG_IGN) sigaddset(&ends, signal);

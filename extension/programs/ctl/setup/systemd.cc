@@ -27,10 +27,7 @@ constexpr const char* kProgramDirectories[] = {"/usr/local/sbin/", "/usr/local/b
 
 // Returns 0 or an errno.
 int spawn_in_own_group(const std::vector<std::string>& command, int output, pid_t& child) {
-  std::vector<char*> words;
-  words.reserve(command.size() + 1);
-  for (const std::string& word : command) words.push_back(const_cast<char*>(word.c_str()));
-  words.push_back(nullptr);
+  const std::vector<char*> words = launcher::pointers_to(command);
 
   posix_spawn_file_actions_t actions;
   ::posix_spawn_file_actions_init(&actions);

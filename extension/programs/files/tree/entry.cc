@@ -1,16 +1,12 @@
 #include "extension/programs/files/tree/entry.h"
 
 #include <algorithm>
-#include <bit>
 
 #include "codec/checksum.h"
 #include "codec/fields.h"
+#include "codec/page.h"
 
 namespace dqlite::launcher::files {
-
-bool is_page_size(uint32_t bytes) {
-  return bytes >= 512 && bytes <= 65536 && std::has_single_bit(bytes);
-}
 
 uint64_t page_checksum(uint64_t number, ByteView page) {
   return std::max<uint64_t>(codec::checksum(page, number), 1);
@@ -18,7 +14,7 @@ uint64_t page_checksum(uint64_t number, ByteView page) {
 
 bool Entry::is_valid() const {
   if (pages)
-    return is_page_size(pages->page_size) && size != 0 && size % pages->page_size == 0 &&
+    return codec::is_page_size(pages->page_size) && size != 0 && size % pages->page_size == 0 &&
            page_count() <= UINT32_MAX;
   if (is_file()) return chunks.size() == size / kChunkBytes + (size % kChunkBytes == 0 ? 0 : 1);
   if (is_link()) return !target.empty() && target.find('\0') == std::string::npos;

@@ -37,7 +37,6 @@ struct Pages {
   bool operator==(const Pages&) const = default;
 };
 
-bool is_page_size(uint32_t bytes);
 // Pages are counted from 1. Never returns 0.
 uint64_t page_checksum(uint64_t number, ByteView page);
 

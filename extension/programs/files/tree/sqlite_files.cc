@@ -10,6 +10,7 @@
 
 #include "codec/base/io/posix_io.h"
 #include "codec/big_endian.h"
+#include "codec/page.h"
 
 namespace dqlite::launcher::files {
 namespace {
@@ -95,7 +96,7 @@ std::optional<WalHeader> read_wal_header(const Descriptor& file) {
                          (magic & 1) != 0};
   const bool is_valid =
       (magic & ~1U) == kWalMagic && get_big_endian(&bytes[4]) == kWalVersion &&
-      is_page_size(header.page_size) &&
+      codec::is_page_size(header.page_size) &&
       continue_checksum(0, ByteView(bytes).first(24), header.is_big_endian) == header.checksum;
   return is_valid ? std::optional(header) : std::nullopt;
 }
@@ -152,7 +153,7 @@ std::optional<MainHeader> read_main_header(const Descriptor& main) {
     return std::nullopt;
 
   const uint32_t page_size = page_size_from(get_big_endian(&bytes[16]) >> 16);
-  if (!is_page_size(page_size)) return std::nullopt;
+  if (!codec::is_page_size(page_size)) return std::nullopt;
 
   const uint64_t file_bytes = size_of(main);
   const bool is_count_valid = get_big_endian(&bytes[24]) == get_big_endian(&bytes[92]);
@@ -204,7 +205,7 @@ Result<Descriptor> open_side_file(const Place& main, const char* ending) {
 std::optional<HotJournal> HotJournal::open(const Place& main) {
   Result<Descriptor> file = open_side_file(main, "-journal");
   const std::optional<JournalHeader> header = file.is_ok() ? read_journal_header(*file, 0) : std::nullopt;
-  if (!header || !is_page_size(header->size.page_size) || header->size.pages == 0) return std::nullopt;
+  if (!header || !codec::is_page_size(header->size.page_size) || header->size.pages == 0) return std::nullopt;
   if (header->sector_bytes < 32 || header->sector_bytes > 65536 || !std::has_single_bit(header->sector_bytes))
     return std::nullopt;
 
@@ -340,7 +341,7 @@ std::optional<WalCommit> WalIndex::last_commit() const {
       get_pair(&bytes[32]),
       get_native<uint32_t>(&bytes[16]),
       {page_size_from(get_native<uint16_t>(&bytes[14])), get_native<uint32_t>(&bytes[20])}};
-  if (commit.frames != 0 && (!is_page_size(commit.size.page_size) || commit.size.pages == 0))
+  if (commit.frames != 0 && (!codec::is_page_size(commit.size.page_size) || commit.size.pages == 0))
     return std::nullopt;
   return commit;
 }
