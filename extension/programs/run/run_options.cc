@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <cstring>
 #include <filesystem>
-#include <sstream>
 #include <string_view>
 
 #include "codec/base/io/database_path.h"
@@ -137,12 +136,9 @@ void choose_log(const codec::Settings& inherited, Options& options) {
 }
 
 // Returns addresses without the scheme and the path of a URL, and with commas between them.
-std::string tidy_addresses(std::string typed) {
-  std::ranges::replace_if(
-      typed, [](char c) { return c == ',' || c == ';'; }, ' ');
-  std::istringstream words(typed);
+std::string tidy_addresses(const std::string& typed) {
   std::string list;
-  for (std::string word; words >> word;) {
+  for (std::string word : base::parts_of(typed, ",; \t\n\v\f\r")) {
     if (const size_t scheme = word.find("://"); scheme != word.npos)
       word.erase(0, scheme + std::strlen("://"));
     base::append_item(list, word.substr(0, word.find('/')), ",");

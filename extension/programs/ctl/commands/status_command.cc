@@ -245,8 +245,8 @@ std::string own_options(const Invocation& invocation) {
   std::string options;
   for (const char* name : {"database", "node", "tls"}) {
     if (invocation.line.values.contains(name))
-      options +=
-          std::string(options.empty() ? "--" : " --") + name + " " + shell_word(invocation.option(name));
+      base::append_item(options, launcher::option_text(name) + " " + shell_word(invocation.option(name)),
+                        " ");
   }
   return options;
 }

@@ -10,6 +10,7 @@
 #include "codec/base/io/database_path.h"
 #include "codec/base/io/node_names.h"
 #include "codec/base/io/scratch_directory.h"
+#include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
 #include "codec/file_store.h"
 #include "codec/node/paged_databases.h"
@@ -200,10 +201,8 @@ Result<HealthReport> Target::health(int limit_ms) {
 
 Result<Table> Target::locks() {
   std::string columns;
-  for (const char* name : extension::kLockColumns) {
-    if (!columns.empty()) columns += ", ";
-    columns.append("json_extract(value, '$.").append(name).append("') AS ").append(name);
-  }
+  for (const char* name : extension::kLockColumns)
+    base::append_item(columns, std::string("json_extract(value, '$.") + name + "') AS " + name);
 
   const std::string node = location_.is_local() ? location_.directory.string() : remote_name("");
   const std::string timeout_ms = std::to_string(std::max(wait_ms(), kShortestContactMs));

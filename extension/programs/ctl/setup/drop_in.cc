@@ -4,6 +4,8 @@
 #include <csignal>
 #include <filesystem>
 
+#include "codec/base/text/lists.h"
+
 namespace dqlite::ctl {
 namespace {
 
@@ -206,8 +208,7 @@ UnitSettings DropIn::record() const {
   if (is_single()) names.insert(names.end(), std::begin(kLifeCycleOfRun), std::end(kLifeCycleOfRun));
   std::string values;
   for (const std::string_view name : names)
-    values.append(values.empty() ? "" : " ")
-        .append(quote_unit_word(std::string(name) + "=" + service_.setting(name)));
+    base::append_item(values, quote_unit_word(std::string(name) + "=" + service_.setting(name)), " ");
   record.push_back({"Settings", values});
   return record;
 }

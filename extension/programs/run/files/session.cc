@@ -183,9 +183,7 @@ Status Session::await_current() const {
 }
 
 std::string Session::paths_text(const std::vector<std::string>& keys) const {
-  std::vector<std::string> paths(keys.size());
-  std::ranges::transform(keys, paths.begin(), std::bind_front(&Tree::path_of, &*tree_));
-  return base::name_list(paths, kMaxLoggedPaths);
+  return base::name_list(keys, kMaxLoggedPaths, std::bind_front(&Tree::path_of, &*tree_));
 }
 
 void Session::announce(const Plan& plan) const {
