@@ -53,9 +53,8 @@ Result<Table> query_archive(Target& target, Target::Database which, const std::s
   parameters.insert(parameters.begin(), {archive, database});
   std::atomic<int> percent{-1};
   Result<Table> result = [&] {
-    const Progress progress(
-        activity, [&target] { target.interrupt(); },
-        [&percent] { return percent < 0 ? "" : std::to_string(percent) + " %"; });
+    const Progress progress(activity, target.interrupter(),
+                            [&percent] { return percent < 0 ? "" : std::to_string(percent) + " %"; });
     return target.connection().query_with_progress(sql, parameters, percent);
   }();
   // A user may have named the archive itself like that, so only one in which nothing is found is suspect.
@@ -129,7 +128,7 @@ Status order_archive(const Invocation& invocation, const std::string& function, 
     return {Code::kInvalid, "'archive " + invocation.arguments[0] +
                                 "' needs a running node; give --database, and not --archive"};
   DQLITE_TRY(invocation.target.query_any_database("SELECT 1"));
-  const Progress progress(activity, [&invocation] { invocation.target.interrupt(); });
+  const Progress progress(activity, invocation.target.interrupter());
 
   // The upload may take any time, so only the first answer has the timeout. The order itself reports any other failure.
   const Result<Table> silent = invocation.target.call("archive_probe", "store");

@@ -63,9 +63,8 @@ Status back_up_all(const Invocation& invocation) {
   DQLITE_TRY(check_not_stopped());
   const std::string sql =
       "SELECT dqlite_backup_all(?" + stale_argument(staleness_of(invocation)) + ") AS json";
-  const Result<Table> json = with_progress(
-      "writing " + one_line(path), [&target] { target.interrupt(); },
-      [&] { return target.connection().query(sql, {path}); });
+  const Result<Table> json = with_progress("writing " + one_line(path), target.interrupter(),
+                                           [&] { return target.connection().query(sql, {path}); });
   DQLITE_TRY(json);
   DQLITE_TRY_VALUE(const Table result,
                    target.connection().query(
@@ -132,9 +131,9 @@ Status write_backup(Target& target, const std::string& path, Staleness staleness
       with_progress(activity, {}, [&target] { return target.open_database(Target::Database::kOnly); }));
   DQLITE_TRY(check_not_stopped());
   {
-    const Progress progress(
-        activity, [&target] { target.interrupt(); },
-        [&] { return size_text(spool != nullptr ? spool->size_bytes() : size_of_file(path + ".part")); });
+    const Progress progress(activity, target.interrupter(), [&] {
+      return size_text(spool != nullptr ? spool->size_bytes() : size_of_file(path + ".part"));
+    });
     std::string call = "SELECT dqlite_backup(?, ?";
     if (spool != nullptr) call = "SELECT dqlite_ctl_backup(?, ?, " + std::to_string(spool->descriptor());
     call += stale_argument(staleness) + ")";

@@ -120,7 +120,7 @@ struct LeftPaths {
 // Must precede the switchover, because the holder's warnings end with its run. Returns no warnings after an error.
 LeftPaths find_left_paths(const Invocation& invocation) {
   Target& target = invocation.target;
-  const Progress quietly("", [&target] { target.interrupt(); });
+  const Progress quietly("", target.interrupter());
   const HealthReport health = known_health(target);
   // The request for the locks may wait for a leader, so it is made only if it can matter.
   const auto leaves_paths = [](const MemberHealth& member) {
@@ -210,7 +210,7 @@ Status poll_until_ready(Target& target, Deadline deadline) {
   constexpr std::chrono::seconds kCopyInterval{1};
   SharedText copy;
   const Progress progress(
-      "waiting for the node", [&target] { target.interrupt(); }, [&copy] { return copy.get(); }, "",
+      "waiting for the node", target.interrupter(), [&copy] { return copy.get(); }, "",
       Progress::Output::kAlsoLogs);
 
   Deadline next_copy_check = Clock::now();
@@ -269,8 +269,7 @@ static Result<Table> order_switchover(const Invocation& invocation, const std::s
       "dqlite-ctl: still waiting; if 'dqlite-ctl status' shows that the program is stopping, you can kill it by repeating this command with --force";
   Target& target = invocation.target;
   const bool is_forced = invocation.line.flags.contains("force");
-  const Progress quietly(
-      "", [&target] { target.interrupt(); }, {}, is_forced ? "" : kHint);
+  const Progress quietly("", target.interrupter(), {}, is_forced ? "" : kHint);
 
   std::vector<std::string> arguments{lock};
   if (is_forced) arguments.emplace_back("'force'");
@@ -346,13 +345,10 @@ Status set_role(const Invocation& invocation) {
 }
 
 Status found_cluster(const Invocation& invocation) {
-  Status ready = invocation.target.reach_node();
-  if (ready) {
-    ready = invocation.confirm(
-        "Prefer this machine's files, and continue without any missing machines? If one of them has data, "
-        "it continues as a second cluster.");
-  }
-  if (!ready) return ready;
+  DQLITE_TRY(invocation.target.reach_node());
+  DQLITE_TRY(invocation.confirm(
+      "Prefer this machine's files, and continue without any missing machines? If one of them has data, "
+      "it continues as a second cluster."));
   const Result<Table> result = change_cluster(invocation.target, "dqlite_found", "leader");
   if (result)
     invocation.report(*result, "the cluster is running; the leader is " + result->at(0, "leader").text);
@@ -363,15 +359,12 @@ Status recover_cluster(const Invocation& invocation) {
   DQLITE_TRY(invocation.target.reach_node());
   if (!invocation.line.flags.contains("yes")) {
     const Progress quietly("",
-                           [&invocation] { invocation.target.interrupt(); });  // the plan reads all databases
+                           invocation.target.interrupter());  // the plan reads all databases
     DQLITE_TRY_VALUE(const Table plan, change_cluster(invocation.target, "dqlite_recover", "plan"));
     if (codec::is_refused_recovery(plan.at(0, "plan").text)) return {Code::kRefused, plan.at(0, "plan").text};
     std::cerr << one_line(in_command_words(plan.at(0, "plan").text, "")) << "\n";
   }
-  if (Status confirmed = invocation.confirm("Make this node a new cluster, and give up the other members?");
-      !confirmed) {
-    return confirmed;
-  }
+  DQLITE_TRY(invocation.confirm("Make this node a new cluster, and give up the other members?"));
   const Result<Table> result = change_cluster(invocation.target, "dqlite_recover", "result", {"'force'"});
   if (result)
     invocation.report(*result,

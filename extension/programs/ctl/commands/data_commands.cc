@@ -35,9 +35,9 @@ Status list_databases(const Invocation& invocation) {
 
 Status checkpoint(const Invocation& invocation) {
   DQLITE_TRY(invocation.target.reach_node());
-  const Result<Table> result = with_progress(
-      "waiting for the checkpoint", [&] { invocation.target.interrupt(); },
-      [&] { return invocation.target.call("dqlite_checkpoint", "json", {}, Duration::kLong); });
+  const Result<Table> result =
+      with_progress("waiting for the checkpoint", invocation.target.interrupter(),
+                    [&] { return invocation.target.call("dqlite_checkpoint", "json", {}, Duration::kLong); });
   DQLITE_TRY(result);
   std::cout << (invocation.wants_json() ? result->at(0, "json").text : "the checkpoint is complete") << "\n";
   return Status::ok();
@@ -46,9 +46,8 @@ Status checkpoint(const Invocation& invocation) {
 Status drop_database(const Invocation& invocation) {
   Target& target = invocation.target;
   const std::string& name = invocation.arguments[0];
-  Status ready = target.reach_node();
-  if (ready) ready = invocation.confirm("Delete " + name + " with all its data, on every member?");
-  if (!ready) return ready;
+  DQLITE_TRY(target.reach_node());
+  DQLITE_TRY(invocation.confirm("Delete " + name + " with all its data, on every member?"));
   const Result<Table> result = with_progress("dropping " + one_line(name), {}, [&] {
     return target.call("dqlite_drop", "index", {base::sql_literal(name)});
   });

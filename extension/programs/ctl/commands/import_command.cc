@@ -65,9 +65,9 @@ Status import_files(const Invocation& invocation) {
   DQLITE_TRY(target.check_not_paged());
 
   SqlConnection& connection = target.connection();
-  const Result<Table> result = with_progress(
-      "", [&target] { target.interrupt(); },
-      [&] { return connection.query("SELECT dqlite_ctl_import(?, ?, ?) AS json", parameters); });
+  const Result<Table> result = with_progress("", target.interrupter(), [&] {
+    return connection.query("SELECT dqlite_ctl_import(?, ?, ?) AS json", parameters);
+  });
   DQLITE_TRY(result);
 
   const std::string json = result->at(0, "json").text;

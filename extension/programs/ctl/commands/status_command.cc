@@ -149,8 +149,8 @@ void print_feature_level(const HealthReport& health) {
 
 // Returns no rows if the node does not answer. The members are shown in any case.
 Table known_locks(Target& target) {
-  const Result<Table> locks = with_progress(
-      "asking the leader", [&target] { target.interrupt(); }, [&target] { return target.locks(); });
+  const Result<Table> locks =
+      with_progress("asking the leader", target.interrupter(), [&target] { return target.locks(); });
   return locks ? *locks : Table{};
 }
 
@@ -253,8 +253,8 @@ std::string own_options(const Invocation& invocation) {
 
 Status show_status(const Invocation& invocation) {
   Target& target = invocation.target;
-  const Result<HealthReport> health = with_progress(
-      "asking the members", [&target] { target.interrupt(); }, [&target] { return target.health(); });
+  const Result<HealthReport> health =
+      with_progress("asking the members", target.interrupter(), [&target] { return target.health(); });
   DQLITE_TRY(health);
   const Table locks = known_locks(target);
   DQLITE_TRY(check_not_stopped());

@@ -12,10 +12,6 @@ namespace {
 
 constexpr std::string_view kHexDigits = "0123456789ABCDEF";
 
-void append_hex(std::string& text, unsigned char byte) {
-  text += {kHexDigits[byte >> 4], kHexDigits[byte & 15]};
-}
-
 Cell cell_of(const launcher::SqlRow& row, int column) {
   const int type = row.type(column);
   if (type == SQLITE_NULL) return {};
@@ -28,7 +24,7 @@ Cell cell_of(const launcher::SqlRow& row, int column) {
     return {type == SQLITE_TEXT ? Cell::Type::kText : Cell::Type::kNumber, value};
 
   Cell cell{Cell::Type::kText};
-  for (const char byte : value) append_hex(cell.text, static_cast<unsigned char>(byte));
+  for (const unsigned char byte : value) cell.text += {kHexDigits[byte >> 4], kHexDigits[byte & 15]};
   return cell;
 }
 

@@ -415,8 +415,7 @@ Result<Table> Target::query_any_database(const std::string& sql, const std::stri
     const Status opened = open_chosen(false);
     const auto run = [&] {
       const Progress::Output output = detail ? Progress::Output::kAlsoLogs : Progress::Output::kTerminalOnly;
-      const Progress progress(
-          activity, [this] { interrupt(); }, detail, "", output);
+      const Progress progress(activity, interrupter(), detail, "", output);
       return query(location_.is_local() ? sql : kIgnoreSchema + sql, duration);
     };
     Result<Table> result = opened ? run() : opened;

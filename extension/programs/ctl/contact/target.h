@@ -114,6 +114,10 @@ class Target {
     memory_.interrupt();
     if (database_) database_->interrupt();
   }
+  // Returns a function that calls `interrupt`, for a Progress.
+  std::function<void()> interrupter() {
+    return [this] { interrupt(); };
+  }
 
  private:
   Target(Location location, std::optional<int> timeout_ms, bool may_host, SqlConnection memory)

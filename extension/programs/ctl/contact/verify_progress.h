@@ -14,7 +14,7 @@ class VerifyProgress {
  public:
   explicit VerifyProgress(const Target& target) : target_(target) {}
 
-  // Returns an empty text if the node is too old to tell.
+  // Returns an empty text until the node has reported its progress.
   std::string operator()() {
     constexpr std::chrono::seconds kInterval{1};
     if (Clock::now() < next_check_) return text_;

@@ -271,17 +271,15 @@ ServiceReport check_units(const Setup& setup) {
 }
 
 std::string changed_units_warning(const Setup& setup) {
-  if (const std::string name = missing_choice(setup.options); !name.empty()) {
-    return setup.service + " will not start again, because its setup has no choice for --" + name +
-           "; run on this machine: sudo dqlite-ctl setup " + shell_word(setup.service);
-  }
+  const std::string remedy = "; run on this machine: sudo dqlite-ctl setup " + shell_word(setup.service);
+  if (const std::string name = missing_choice(setup.options); !name.empty())
+    return setup.service + " will not start again, because its setup has no choice for --" + name + remedy;
 
   for (const std::string& unit : setup.units()) {
     const Result<Service> service = load_service(unit);
     const std::optional<std::string> drop_in = base::read_text_file(drop_in_path(unit));
     if (!service.is_ok() || !drop_in) continue;
 
-    const std::string remedy = "; run on this machine: sudo dqlite-ctl setup " + shell_word(setup.service);
     if (!service->overriding_file.empty())
       return service->overriding_file + " overrides the commands of the setup" + remedy;
     if (!has_record(*drop_in)) return drop_in_path(unit) + " was written by a version before 0.29" + remedy;
