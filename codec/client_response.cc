@@ -1,7 +1,5 @@
 #include "codec/client_response.h"
 
-#include <algorithm>
-
 namespace dqlite::codec {
 namespace {
 

@@ -15,7 +15,6 @@
 #include <system_error>
 #include <vector>
 
-#include "codec/base/io/database_path.h"
 #include "codec/base/io/node_names.h"
 #include "codec/base/io/scratch_directory.h"
 #include "codec/base/io/standard_streams.h"

@@ -5,7 +5,6 @@
 #include <unistd.h>
 
 #include <new>
-#include <system_error>
 #include <thread>
 
 #include "codec/base/threads/memory_retry.h"

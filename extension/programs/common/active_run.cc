@@ -7,7 +7,6 @@
 #include <cerrno>
 #include <cstdlib>
 #include <sstream>
-#include <utility>
 
 #include "codec/base/io/file_error.h"
 #include "codec/base/io/node_files.h"

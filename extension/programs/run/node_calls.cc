@@ -9,7 +9,6 @@
 #include "codec/base/text/key_text.h"
 #include "codec/base/text/quoting.h"
 #include "codec/options/parameters.h"
-#include "codec/options/path_values.h"
 #include "codec/options/settings.h"
 #include "extension/programs/common/installed_files.h"
 #include "extension/programs/common/sqlite_client.h"

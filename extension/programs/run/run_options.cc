@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <cstring>
 #include <filesystem>
-#include <string_view>
 
 #include "codec/base/io/database_path.h"
 #include "codec/base/text/lists.h"

@@ -5,7 +5,6 @@
 #include <filesystem>
 #include <iostream>
 
-#include "codec/base/io/database_path.h"
 #include "codec/file_store.h"
 #include "extension/programs/ctl/commands/files_orders.h"
 #include "extension/programs/ctl/subcommand.h"

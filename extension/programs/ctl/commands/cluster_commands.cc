@@ -4,7 +4,6 @@
 // outcome.
 #include <algorithm>
 #include <cctype>
-#include <cerrno>
 #include <iostream>
 #include <thread>
 

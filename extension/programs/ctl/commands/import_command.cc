@@ -1,11 +1,9 @@
 // The subcommand that replicates existing files, and the warning that advises it.
-#include <cerrno>
 #include <filesystem>
 #include <iostream>
 
 #include "codec/base/io/database_path.h"
 #include "codec/base/text/quoting.h"
-#include "codec/options/path_values.h"
 #include "extension/node/advice/advice.h"
 #include "extension/programs/ctl/subcommand.h"
 #include "extension/programs/ctl/terminal/terminal.h"

@@ -1,6 +1,5 @@
 // The subcommand that shows the members of a cluster, their problems, and the locks of `dqlite-run --single`.
 #include <algorithm>
-#include <cerrno>
 #include <iostream>
 
 #include "codec/base/io/node_names.h"

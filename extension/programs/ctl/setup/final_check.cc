@@ -10,7 +10,6 @@
 #include "extension/programs/ctl/setup/systemd.h"
 #include "extension/programs/ctl/terminal/table.h"
 #include "extension/programs/ctl/terminal/terminal.h"
-#include "extension/programs/ctl/terminal/wording.h"
 
 namespace dqlite::ctl {
 namespace {

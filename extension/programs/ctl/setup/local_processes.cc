@@ -20,7 +20,6 @@
 #include "extension/programs/common/child_process.h"
 #include "extension/programs/common/kernel_sockets.h"
 #include "extension/programs/common/process_status.h"
-#include "extension/programs/ctl/terminal/wording.h"
 
 extern "C" {
 #include "extension/programs/common/binaries/reachability.h"

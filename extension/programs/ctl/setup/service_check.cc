@@ -17,7 +17,6 @@
 #include "extension/programs/common/active_run.h"
 #include "extension/programs/ctl/setup/drop_in.h"
 #include "extension/programs/ctl/setup/local_processes.h"
-#include "extension/programs/ctl/setup/record/setup_files.h"
 #include "extension/programs/ctl/setup/service_data.h"
 #include "extension/programs/ctl/setup/setup_choices.h"
 #include "extension/programs/ctl/setup/systemd.h"

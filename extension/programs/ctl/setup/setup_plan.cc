@@ -10,7 +10,7 @@
 #include "codec/base/text/key_text.h"
 #include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
-#include "codec/options/path_values.h"
+#include "codec/options/settings.h"
 #include "extension/programs/common/installed_files.h"
 #include "extension/programs/ctl/setup/drop_in.h"
 #include "extension/programs/ctl/setup/listed_machines.h"
@@ -20,7 +20,6 @@
 #include "extension/programs/ctl/setup/takeover.h"
 #include "extension/programs/ctl/setup/trial.h"
 #include "extension/programs/ctl/terminal/terminal.h"
-#include "extension/programs/ctl/terminal/wording.h"
 
 extern "C" {
 #include "extension/programs/common/binaries/program_file.h"

@@ -16,7 +16,6 @@
 #include "extension/programs/common/child_process.h"
 #include "extension/programs/ctl/setup/record/unit_texts.h"
 #include "extension/programs/ctl/terminal/table.h"
-#include "extension/programs/ctl/terminal/wording.h"
 
 namespace dqlite::ctl {
 namespace {

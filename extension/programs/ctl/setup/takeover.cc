@@ -2,8 +2,6 @@
 
 #include <unistd.h>
 
-#include <algorithm>
-
 #include "codec/base/io/database_path.h"
 #include "codec/base/io/node_names.h"
 #include "codec/base/io/small_file.h"
@@ -14,7 +12,6 @@
 #include "codec/options/settings.h"
 #include "extension/programs/common/command_line.h"
 #include "extension/programs/ctl/setup/trial.h"
-#include "extension/programs/ctl/terminal/wording.h"
 
 namespace dqlite::ctl {
 namespace {

@@ -17,7 +17,6 @@
 #include "extension/programs/ctl/setup/record/setup_files.h"
 #include "extension/programs/ctl/setup/systemd.h"
 #include "extension/programs/ctl/terminal/table.h"
-#include "extension/programs/ctl/terminal/wording.h"
 #include "extension/programs/run/single/single_options.h"
 
 namespace dqlite::ctl {

@@ -1,7 +1,5 @@
 #include "extension/programs/files/holder/open_files.h"
 
-#include <algorithm>
-
 #include "codec/checksum.h"
 
 namespace dqlite::launcher::files {

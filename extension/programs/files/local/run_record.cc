@@ -1,7 +1,5 @@
 #include "extension/programs/files/local/run_record.h"
 
-#include <algorithm>
-
 #include "codec/checksum.h"
 #include "codec/fields.h"
 

@@ -1,6 +1,5 @@
 #include "extension/programs/files/waiter/planner.h"
 
-#include <fcntl.h>
 #include <unistd.h>
 
 #include <algorithm>

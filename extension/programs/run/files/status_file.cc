@@ -2,12 +2,9 @@
 
 #include <fcntl.h>
 
-#include <algorithm>
-
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
 #include "codec/base/io/posix_io.h"
-#include "codec/base/io/small_file.h"
 #include "codec/fields.h"
 #include "codec/unprotected_path_text.h"
 #include "extension/archive/settings/utc_time.h"

@@ -6,7 +6,7 @@
 #include <charconv>
 #include <cstring>
 
-#include "codec/options/path_values.h"
+#include "codec/options/settings.h"
 #include "extension/programs/common/kernel_sockets.h"
 
 namespace dqlite::launcher {

@@ -74,12 +74,6 @@ sigset_t signal_set(std::initializer_list<int> signals) {
   return set;
 }
 
-sigset_t all_signals() {
-  sigset_t set;
-  sigfillset(&set);
-  return set;
-}
-
 void deliver_pending(int signal) {
   const sigset_t only = signal_set({signal});
   ::sigprocmask(SIG_UNBLOCK, &only, nullptr);
@@ -92,7 +86,8 @@ void die_with_parent(pid_t parent) {
 }
 
 BlockedSignals::BlockedSignals() {
-  const sigset_t all = all_signals();
+  sigset_t all;
+  sigfillset(&all);
   ::sigprocmask(SIG_BLOCK, &all, &first_mask_);
   first_child_action_ = std::signal(SIGCHLD, SIG_DFL);  // while it is ignored, no exit status is kept
   descriptor_ = ::signalfd(-1, &all, SFD_CLOEXEC | SFD_NONBLOCK);

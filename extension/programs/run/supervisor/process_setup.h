@@ -22,7 +22,6 @@ void close_descriptors_as_exec_would();
 rlim_t raise_descriptor_limit();
 
 sigset_t signal_set(std::initializer_list<int> signals);
-sigset_t all_signals();
 // Lets a blocked signal that is pending take effect, and blocks it again.
 void deliver_pending(int signal);
 // Makes Linux kill this process when `parent` exits.

@@ -14,7 +14,6 @@
 #include "extension/programs/common/own_address.h"
 #include "extension/programs/common/parameter_options.h"
 #include "extension/programs/ctl/setup/record/token.h"
-#include "extension/programs/ctl/terminal/wording.h"
 #include "extension/programs/run/single/single_options.h"
 
 namespace dqlite::ctl {
