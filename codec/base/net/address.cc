@@ -39,6 +39,10 @@ bool Address::is_wildcard() const {
   return host.empty() || (numeric && numeric->is_wildcard());
 }
 
+bool Address::overlaps(const Address& other) const {
+  return port == other.port && (is_wildcard() || other.is_wildcard() || host == other.host);
+}
+
 bool Address::is_loopback() const {
   const std::optional<SocketAddress> numeric = numeric_socket_address(*this);
   return host == "localhost" || (numeric && numeric->is_loopback());

@@ -25,6 +25,8 @@ struct Address {
   [[nodiscard]] bool is_wildcard() const;
   // True for localhost and the numeric loopback addresses.
   [[nodiscard]] bool is_loopback() const;
+  // True if a listener on this address takes the port from one on `other`.
+  [[nodiscard]] bool overlaps(const Address& other) const;
   // The text that `parse_address` reads.
   [[nodiscard]] std::string text() const;
   bool operator==(const Address&) const = default;

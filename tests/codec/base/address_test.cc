@@ -21,6 +21,15 @@ void refuses(const char* text) {
 }
 ;
 
+TEST(Address, listeners_overlap_on_one_port_of_one_host_or_of_a_wildcard) {
+  const Address listener{"10.0.0.1", 80};
+  CHECK(listener.overlaps({"10.0.0.1", 80}));
+  CHECK(listener.overlaps({"0.0.0.0", 80}));
+  CHECK((Address{"", 80}.overlaps(listener)));
+  CHECK_FALSE(listener.overlaps({"10.0.0.2", 80}));
+  CHECK_FALSE(listener.overlaps({"10.0.0.1", 81}));
+}
+
 TEST(Address, names_and_numbers_are_read_and_written_back) {
   reads("127.0.0.1:9001", "127.0.0.1", 9001);
   reads("node-1.example.org:1", "node-1.example.org", 1);

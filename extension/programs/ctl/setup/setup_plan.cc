@@ -48,13 +48,6 @@ std::string why_program_unreachable(const Service& service) {
   return found.reach == kUnreachable ? std::string(found.file) + " " + found.explanation : "";
 }
 
-bool overlaps(const base::Address& one, const base::Address& other) {
-  const auto is_any = [](const base::Address& address) {
-    return address.host.empty() || address.is_wildcard();
-  };
-  return one.port == other.port && (is_any(one) || is_any(other) || one.host == other.host);
-}
-
 bool has_options_for_pages(const RunOptions& options) {
   return options.has("single") && options.is_on("files") && options.is_on("forward") &&
          missing_choice(options).empty();
@@ -328,7 +321,7 @@ Status Planner::check_data(const ServiceData& data) const {
 Status Planner::check_ports() {
   for (const LocalProcess& process : processes_) {
     for (const launcher::ForwardRule& rule : setup_.options.forward_rules()) {
-      const auto takes_port = [&](const base::Address& listener) { return overlaps(listener, rule.listen); };
+      const auto takes_port = [&](const base::Address& listener) { return listener.overlaps(rule.listen); };
       if (std::ranges::none_of(process.listeners, takes_port) || process.belongs_to(setup_.service)) continue;
       return refusal(process.description() + " listens on " + rule.listen.text() +
                      ", which --forward needs; stop it, or choose another port");

@@ -41,10 +41,6 @@ std::string suggest_forward(std::string_view typed) {
   return options;
 }
 
-bool do_addresses_overlap(const base::Address& one, const base::Address& other) {
-  return one.port == other.port && (one.is_wildcard() || other.is_wildcard() || one.host == other.host);
-}
-
 // True if the relay of `rule` would take the port of the program of `other`.
 bool takes_program_port(const ForwardRule& rule, const ForwardRule& other) {
   if (!rule.is_mapped() || !other.is_mapped() || rule.listen.port != other.program.port) return false;
@@ -89,7 +85,7 @@ Result<ForwardRule> read_forward_rule(const CommandLine& line, const std::string
             (port == "8080" ? "8000:" : "8080:") + port + ", or let them take turns with --forward " + port);
   }
   for (const ForwardRule& other : earlier) {
-    if (do_addresses_overlap(rule->listen, other.listen) || takes_program_port(*rule, other) ||
+    if (rule->listen.overlaps(other.listen) || takes_program_port(*rule, other) ||
         takes_program_port(other, *rule)) {
       return Status(
           Code::kInvalid,
