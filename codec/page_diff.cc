@@ -199,9 +199,8 @@ Result<Bytes> decode_difference(ByteView bytes, ByteView previous, uint32_t page
   for (size_t offset = 0; offset < page_size; offset += stretch) {
     const bool last = offset + stretch == page_size;
     const ByteView block = reader.raw(last ? reader.remaining() : reader.u16());
-    Status status = decode_stretch(bytes, block, previous.subspan(offset, stretch),
-                                   std::span<uint8_t>(page).subspan(offset, stretch));
-    if (!status) return status;
+    DQLITE_TRY(decode_stretch(bytes, block, previous.subspan(offset, stretch),
+                              std::span<uint8_t>(page).subspan(offset, stretch)));
   }
   return page;
 }

@@ -344,11 +344,8 @@ Status restore(const Invocation& invocation) {
   const Status usable = backup ? check_page_sizes(*backup, target.connection()) : backup.status();
   if (!usable) return usable.in("cannot restore " + path);
   const std::string& name = target.location().database;
-  if (Status confirmed = invocation.confirm("Replace all data of " + name + " with " + path + " (" +
-                                            size_text(size_of_file(path)) + "), on every member?");
-      !confirmed) {
-    return confirmed;
-  }
+  DQLITE_TRY(invocation.confirm("Replace all data of " + name + " with " + path + " (" +
+                                size_text(size_of_file(path)) + "), on every member?"));
   DQLITE_TRY(copy_with_progress(*backup, target.connection()));
   invocation.report(file_result(path), "restored " + name + " from " + path);
   return Status::ok();

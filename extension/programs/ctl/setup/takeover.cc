@@ -10,6 +10,7 @@
 #include "codec/key_choice.h"
 #include "codec/options/parameters.h"
 #include "codec/options/settings.h"
+#include "extension/programs/common/child_process.h"
 #include "extension/programs/common/command_line.h"
 #include "extension/programs/ctl/setup/trial.h"
 
@@ -19,9 +20,7 @@ namespace {
 using Words = RunOptions::Words;
 
 Words options_in_variables(const Words& environment) {
-  std::vector<const char*> pointers;
-  for (const std::string& variable : environment) pointers.push_back(variable.c_str());
-  pointers.push_back(nullptr);
+  const std::vector<char*> pointers = launcher::pointers_to(environment);
 
   Words words;
   for (const auto& [name, value] : codec::settings_in(pointers.data())) {

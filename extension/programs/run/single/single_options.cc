@@ -277,9 +277,7 @@ Result<std::optional<SingleOptions>> read_single_options(const CommandLine& line
   if (line.values.contains("forward") && !options.is_forward_off) {
     DQLITE_TRY_VALUE(options.forward, read_forward(line));
   }
-  if (line.values.contains("forward_to")) {
-    DQLITE_TRY(apply_forward_to(line, options.forward));
-  }
+  if (line.values.contains("forward_to")) DQLITE_TRY(apply_forward_to(line, options.forward));
   DQLITE_TRY(apply_forward_as_remote(line, options.forward));
   DQLITE_TRY(read_health_options(line, options));
   DQLITE_TRY(read_files_options(line, options));
