@@ -341,8 +341,7 @@ int check(const Options& options) {
                                  ": it is not a program or a regular file, or its interpreter is missing" +
                                  options.advice_on_program);
     }
-    const bool is_usable =
-        found->reach == kReachable || found->reach == kOtherProcessor || found->reach == kIfRegistered;
+    const bool is_usable = found->reach == kReachable || found->reach == kOtherProcessor;
     paging = launcher::paging_of(options, found->reach);
     code = is_usable || paging != Paging::kOff ? 0 : 1;
 

@@ -59,14 +59,6 @@ class LinkedProgramTest(SingleTest):
         self.assertEqual("2\n", self.attempt("register", OPEN, WRITE).stdout)
         self.assertTrue(self.has_node("n1"))
 
-    def test_a_library_without_the_check_of_opens_causes_a_warning(self):
-        program = self.directory / self.link()
-        program.write_bytes(program.read_bytes().replace(b"has not been called", b"HAS NOT BEEN CALLED"))
-        self.assertIn("links an older", self.output(RUN, "--check", "--", program))
-        done = self.attempt("register", OPEN, WRITE)
-        self.assertEqual("1\n", done.stdout)
-        self.assertIn("replicated only if it calls dqlite_register()", done.stderr)
-
     def test_a_replaced_program_cannot_commit_although_it_has_cleared_its_environment(self):
         program = self.link()
 

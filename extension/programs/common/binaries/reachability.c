@@ -61,13 +61,8 @@ static int has_text_of_library(const struct ElfFile* elf, const char* rest) {
   return contains_text(&elf->image, text);
 }
 
-/* Every version of libsqlite-quorum.a has this message (packaging/link/register.c), and dqlite.so lacks it. */
+/* libsqlite-quorum.a has this message (packaging/link/unregistered_open.cc), and dqlite.so lacks it. */
 static int links_library(const struct ElfFile* elf) {
-  return has_text_of_library(elf, "_register failed: %s");
-}
-
-/* The first version of that library lacks packaging/link/unregistered_open.cc. */
-static int refuses_unregistered_open(const struct ElfFile* elf) {
   return has_text_of_library(elf, "_register() has not been called");
 }
 
@@ -128,10 +123,6 @@ static void with_own_sqlite(struct Reachability* found, struct ElfFile* elf) {
     conclude(found, kUncertain,
              "contains %s and also a SQLite that was translated to Go; only the first can be reached, so make the program use "
              "the driver mattn/go-sqlite3", sqlite);
-  } else if (is_static(elf) && !refuses_unregistered_open(elf)) {
-    conclude(found, kIfRegistered,
-             "links an older libsqlite-quorum.a, so its database is replicated only if it calls dqlite_register() before the "
-             "open; link the current version, which checks that");
   } else if (relies_on_link) {
     conclude(found, kReachable, "can be reached: it links libsqlite-quorum.a, and must call dqlite_register() before the open");
   } else {

@@ -16,8 +16,7 @@ enum Reach {
   kReachable,      /* also if the file contains no SQLite; the program is started */
   kUnknown,        /* the file cannot be examined; the program is started */
   kOtherProcessor, /* reachable on its own processor; the program is started with a warning */
-  kIfRegistered, /* reachable if it calls dqlite_register(), which nothing checks; it is started with a warning */
-  kUncertain,  /* the program is started with a warning */
+  kUncertain,      /* the program is started with a warning */
   kPrivileged, /* the dynamic linker ignores the preloaded library for this user; the program is not started */
   kUnreachable, /* the program is not started */
 };
