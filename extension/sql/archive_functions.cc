@@ -12,6 +12,7 @@
 
 #include "codec/base/io/node_names.h"
 #include "codec/base/io/scratch_directory.h"
+#include "codec/base/text/conversions.h"
 #include "codec/base/text/lists.h"
 #include "codec/command.h"
 #include "codec/file_store.h"
@@ -51,8 +52,8 @@ Result<OpenedArchive> open_location(const std::string& location, std::string_vie
   DQLITE_TRY_VALUE(std::unique_ptr<archive::ObjectStore> objects, archive::ObjectStore::open(location));
   const size_t half = own_cluster.size() / 2;
   return OpenedArchive{std::move(objects),
-                       {archive::whole_number(own_cluster.substr(0, half), 16).value_or(0),
-                        archive::whole_number(own_cluster.substr(half), 16).value_or(0)}};
+                       {base::whole_number(own_cluster.substr(0, half), 16).value_or(0),
+                        base::whole_number(own_cluster.substr(half), 16).value_or(0)}};
 }
 
 Result<OpenedArchive> open_given_archive(const std::string& typed) {

@@ -8,19 +8,10 @@
 #include <filesystem>
 
 #include "codec/base/io/file_error.h"
+#include "codec/base/text/conversions.h"
 #include "codec/command.h"
 
 namespace dqlite::extension {
-namespace {
-
-std::string with_replaced(std::string text, const std::string& from, const std::string& to) {
-  for (size_t at = text.find(from); at != std::string::npos; at = text.find(from, at + to.size()))
-    text.replace(at, from.size(), to);
-  return text;
-}
-
-}  // namespace
-
 BackupDirectory::~BackupDirectory() {
   std::error_code ignored;
   try {
@@ -78,7 +69,8 @@ Status BackupDirectory::add(const std::string& name, const std::function<Status(
   }
   vfs::BackupFile file(vfs::posix_files(), folder.path + "/" + relative.filename().string());
   const Status written = write(file);
-  return written ? written : Status(written.code(), with_replaced(written.message(), folder.path, shown));
+  return written ? written
+                 : Status(written.code(), base::with_replaced(written.message(), folder.path, shown));
 }
 
 // After the rename the directory is never removed, because an interrupted removal would look like a complete backup.

@@ -1,12 +1,12 @@
 #include "raft/log/segment.h"
 
 #include <algorithm>
-#include <charconv>
 #include <cstdio>
 #include <cstring>
 #include <string>
 
 #include "codec/base/io/node_names.h"
+#include "codec/base/text/conversions.h"
 #include "codec/checksum.h"
 
 namespace dqlite::raft {
@@ -71,11 +71,6 @@ Status fill(File& file, const SegmentHeader& header) {
     DQLITE_TRY(file.sync());
   }
   return Status::ok();
-}
-
-bool parse_number(std::string_view text, uint64_t& value) {
-  auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
-  return error == std::errc() && end == text.data() + text.size();
 }
 
 }  // namespace
@@ -147,13 +142,13 @@ std::optional<SegmentName> parse_segment_name(const std::string& name) {
   std::string_view rest(name);
   if (!rest.starts_with(base::kSegmentPrefix)) return std::nullopt;
   rest.remove_prefix(std::string_view(base::kSegmentPrefix).size());
-  size_t dash = rest.find('-');
-  SegmentName parsed;
-  if (dash == std::string_view::npos || !parse_number(rest.substr(0, dash), parsed.sequence) ||
-      !parse_number(rest.substr(dash + 1), parsed.first) || parsed.sequence == 0) {
-    return std::nullopt;
-  }
-  return parsed;
+  const size_t dash = rest.find('-');
+  if (dash == std::string_view::npos) return std::nullopt;
+
+  const std::optional<uint64_t> sequence = base::whole_number(rest.substr(0, dash));
+  const std::optional<uint64_t> first = base::whole_number(rest.substr(dash + 1));
+  if (!sequence || *sequence == 0 || !first) return std::nullopt;
+  return SegmentName{.sequence = *sequence, .first = *first};
 }
 
 std::string spare_name(uint64_t number) {

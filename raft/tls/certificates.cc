@@ -9,6 +9,8 @@
 #include <span>
 #include <string_view>
 
+#include "codec/base/text/conversions.h"
+
 namespace dqlite::raft::tls {
 namespace {
 
@@ -131,10 +133,7 @@ std::string fingerprint_of(const EVP_PKEY* key) {
   const bool is_hashed = size > 0 && SHA256(encoded, static_cast<size_t>(size), digest.data()) != nullptr;
   OPENSSL_free(encoded);
   if (!is_hashed) return "";
-  std::string text;
-  for (const uint8_t byte : std::span(digest).first(kFingerprintDigits / 2))
-    text += {"0123456789abcdef"[byte >> 4], "0123456789abcdef"[byte & 15]};
-  return text;
+  return base::hex_of_bytes(std::span(digest).first(kFingerprintDigits / 2));
 }
 
 Certificate make_cluster_certificate(const Key& cluster_key, const Key& signer) {

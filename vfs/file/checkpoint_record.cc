@@ -1,11 +1,11 @@
 #include "vfs/file/checkpoint_record.h"
 
 #include <algorithm>
-#include <charconv>
 #include <initializer_list>
 #include <string_view>
 
 #include "codec/base/io/node_names.h"
+#include "codec/base/text/conversions.h"
 #include "codec/checksum.h"
 #include "codec/fields.h"
 #include "codec/page.h"
@@ -49,11 +49,7 @@ Status damaged(const std::string& what) {
 std::optional<uint64_t> database_of(std::string_view name, std::string_view suffix) {
   constexpr std::string_view kPrefix = base::kDatabasePrefix;
   if (!name.starts_with(kPrefix) || !name.ends_with(suffix)) return std::nullopt;
-  uint64_t id = 0;
-  const char* end = name.data() + name.size() - suffix.size();
-  auto [stop, error] = std::from_chars(name.data() + kPrefix.size(), end, id);
-  if (error != std::errc() || stop != end) return std::nullopt;
-  return id;
+  return base::whole_number(name.substr(kPrefix.size(), name.size() - kPrefix.size() - suffix.size()));
 }
 
 // Returns the databases that have a file with one of these suffixes, ascending.

@@ -1,12 +1,12 @@
 #include "vfs/replica/dropped_copies.h"
 
 #include <algorithm>
-#include <charconv>
 #include <string_view>
 #include <vector>
 
 #include "codec/base/io/node_names.h"
 #include "codec/base/log/log_queue.h"
+#include "codec/base/text/conversions.h"
 #include "codec/base/text/quoting.h"
 #include "codec/fields.h"
 #include "vfs/database/backup.h"
@@ -20,26 +20,13 @@ constexpr std::chrono::seconds kDroppedCopiesTimeout{2};
 constexpr std::string_view kDropMarkPrefix = "inferred-drop-";
 constexpr std::string_view kIncompleteSuffix = ".incomplete";
 
-std::string with_replaced(std::string text, std::string_view from, std::string_view to) {
-  for (size_t at = 0; (at = text.find(from, at)) != text.npos; at += to.size())
-    text.replace(at, from.size(), to);
-  return text;
-}
-
-// Returns 0 unless `text` is a number.
-uint64_t parse_dropped_id(std::string_view text) {
-  uint64_t id = 0;
-  const char* end = text.data() + text.size();
-  return std::from_chars(text.data(), end, id).ptr == end ? id : 0;
-}
-
 }  // namespace
 
 Status DroppedCopies::load() {
   DQLITE_TRY_VALUE(const std::vector<std::string> entries, files_.list(node_directory_));
   for (const std::string_view entry : entries) {
     if (!entry.starts_with(kDropMarkPrefix)) continue;
-    const uint64_t id = parse_dropped_id(entry.substr(kDropMarkPrefix.size()));
+    const uint64_t id = base::whole_number(entry.substr(kDropMarkPrefix.size())).value_or(0);
     {
       const MutexLock lock(mutex_);
       marked_.insert(id);
@@ -118,8 +105,9 @@ bool DroppedCopies::keep(Database& database, bool is_current) {
 
 // Creates a hard link if the file is current and intact, and otherwise copies the pages.
 Status DroppedCopies::write_copy(Database& database, bool is_current) {
-  const std::string complete = with_replaced(database.name(), "/", "%2F").substr(0, base::kLongestCopyStem) +
-                               "." + std::to_string(database.id());
+  const std::string complete =
+      base::with_replaced(database.name(), "/", "%2F").substr(0, base::kLongestCopyStem) + "." +
+      std::to_string(database.id());
   const std::string incomplete = complete + std::string(kIncompleteSuffix);
   std::string file_name = is_current ? complete : incomplete;
   if (files_.path_info(path_of(file_name))) return files_.sync_directory(directory());
@@ -153,14 +141,16 @@ void DroppedCopies::note(const std::string& file_name) {
   std::string_view stem = file_name;
   if (stem.ends_with(kIncompleteSuffix)) stem.remove_suffix(kIncompleteSuffix.size());
   const size_t dot = stem.rfind('.');
-  const uint64_t id = dot == std::string_view::npos ? 0 : parse_dropped_id(stem.substr(dot + 1));
+  const uint64_t id =
+      dot == std::string_view::npos ? 0 : base::whole_number(stem.substr(dot + 1)).value_or(0);
   const Result<FileInfo> info = files_.path_info(path_of(file_name));
   if (id == 0 || !info) return;
   const Clock::duration age =
       std::chrono::system_clock::now().time_since_epoch() - std::chrono::nanoseconds(info->changed_ns);
   const MutexLock lock(mutex_);
-  copies_.emplace(Clock::now() + kRetention - std::max(age, Clock::duration::zero()),
-                  Copy{file_name, with_replaced(file_name.substr(0, dot), "%2F", "/"), id, info->size_bytes});
+  copies_.emplace(
+      Clock::now() + kRetention - std::max(age, Clock::duration::zero()),
+      Copy{file_name, base::with_replaced(file_name.substr(0, dot), "%2F", "/"), id, info->size_bytes});
 }
 
 void DroppedCopies::expire(Deadline now) {

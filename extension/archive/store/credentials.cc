@@ -5,6 +5,7 @@
 #include <map>
 #include <utility>
 
+#include "codec/base/text/conversions.h"
 #include "codec/options/settings.h"
 #include "extension/archive/settings/utc_time.h"
 #include "extension/archive/store/aws_environment.h"
@@ -35,7 +36,7 @@ std::string take_json_string(std::string_view& json) {
     const bool is_escape = json[i] == '\\' && i + 1 < json.size();
     if (is_escape) i++;
     const bool is_code = is_escape && json[i] == 'u';
-    const uint64_t code = is_code ? whole_number(json.substr(i + 1, 4), 16).value_or(0) : 0;
+    const uint64_t code = is_code ? base::whole_number(json.substr(i + 1, 4), 16).value_or(0) : 0;
     text += is_code ? static_cast<char>(std::min<uint64_t>(code, 127)) : json[i];
     if (is_code) i += 4;
   }

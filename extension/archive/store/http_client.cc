@@ -20,6 +20,7 @@
 #include "codec/base/io/descriptor_table.h"
 #include "codec/base/io/descriptors.h"
 #include "codec/base/net/socket_stream.h"
+#include "codec/base/text/conversions.h"
 #include "codec/options/settings.h"
 #include "extension/archive/store/store.h"
 #include "extension/archive/store/whole_file.h"
@@ -124,7 +125,7 @@ bool ResponseParser::read_line(std::string_view line) {
     case State::kStatusLine:  // "HTTP/1.1 200 OK"
       if (line.size() < 12 || !line.starts_with("HTTP/1.") || line[8] != ' ') return false;
       keeps_connection_ = line[7] == '1';
-      response_.status = static_cast<int>(whole_number(line.substr(9, 3)).value_or(0));
+      response_.status = static_cast<int>(base::whole_number(line.substr(9, 3)).value_or(0));
       remaining_.reset();
       is_chunked_ = false;
       state_ = State::kHeaders;
@@ -134,7 +135,7 @@ bool ResponseParser::read_line(std::string_view line) {
       begin_body();
       return true;
     case State::kChunkSize:
-      remaining_ = whole_number(codec::trimmed(line.substr(0, line.find(';'))), 16);
+      remaining_ = base::whole_number(codec::trimmed(line.substr(0, line.find(';'))), 16);
       state_ = remaining_ == 0U ? State::kTrailers : State::kBody;
       return remaining_.has_value();
     case State::kChunkEnd:
@@ -159,7 +160,7 @@ bool ResponseParser::read_header(std::string_view line) {
   }
   if (name != "content-length") return true;
   const std::optional<uint64_t> earlier = remaining_;
-  remaining_ = whole_number(value);
+  remaining_ = base::whole_number(value);
   return remaining_ && (!earlier || earlier == remaining_);
 }
 

@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "codec/base/net/socket_address.h"
+#include "codec/base/text/conversions.h"
 #include "codec/base/text/utf8.h"
 #include "codec/options/settings.h"
 #include "extension/archive/store/store.h"
@@ -20,13 +21,6 @@ namespace dqlite::extension::archive {
 namespace {
 
 constexpr std::string_view kHostLabelLetters = "abcdefghijklmnopqrstuvwxyz0123456789-";
-
-std::string hex_of_bytes(ByteView bytes) {
-  const char* digits = "0123456789abcdef";
-  std::string text;
-  for (const uint8_t byte : bytes) text += {digits[byte >> 4], digits[byte & 15]};
-  return text;
-}
 
 // Returns the URL of the bucket `name` of an s3:// store.
 Result<Url> bucket_url(const Settings& settings, const std::string& name, const std::string& region) {
@@ -178,7 +172,7 @@ std::string signed_head(const Credentials& credentials, const Bucket& bucket, co
   tm parts{};
   char stamp[32] = "";
   std::strftime(stamp, sizeof(stamp), "%Y%m%dT%H%M%SZ", ::gmtime_r(&now, &parts));
-  const std::string body_hash = hex_of_bytes(raft::tls::sha256(request.body));
+  const std::string body_hash = base::hex_of_bytes(raft::tls::sha256(request.body));
   const bool is_put = request.method == "PUT";
   std::map<std::string, std::string> headers{
       {"content-md5", is_put ? raft::tls::md5_base64(request.body) : ""},
@@ -209,11 +203,11 @@ std::string signed_head(const Credentials& credentials, const Bucket& bucket, co
   for (std::string_view rest = scope; !rest.empty();)
     key = raft::tls::hmac_sha256(key, as_bytes(take_segment(rest)));
   const std::string signed_text = "AWS4-HMAC-SHA256\n" + std::string(stamp) + "\n" + scope + "\n" +
-                                  hex_of_bytes(raft::tls::sha256(as_bytes(canonical)));
+                                  base::hex_of_bytes(raft::tls::sha256(as_bytes(canonical)));
   if (is_put) head += "content-length: " + std::to_string(request.body.size()) + "\r\n";
   return head + "user-agent: dqlite\r\nauthorization: AWS4-HMAC-SHA256 Credential=" + credentials.id + "/" +
          scope + ", SignedHeaders=" + names +
-         ", Signature=" + hex_of_bytes(raft::tls::hmac_sha256(key, as_bytes(signed_text))) + "\r\n\r\n";
+         ", Signature=" + base::hex_of_bytes(raft::tls::hmac_sha256(key, as_bytes(signed_text))) + "\r\n\r\n";
 }
 
 std::map<std::string, std::string> xml_children(std::string_view xml, std::string_view parent) {
@@ -235,7 +229,7 @@ Result<ListingPage> parse_listing_page(std::string_view xml) {
                         if (path == "/ListBucketResult/IsTruncated") is_truncated = text;
                         if (path == "/ListBucketResult/NextContinuationToken") page.next_token = text;
                         if (path == "/ListBucketResult/Contents/Key") key = text;
-                        if (path == "/ListBucketResult/Contents/Size") size = whole_number(text);
+                        if (path == "/ListBucketResult/Contents/Size") size = base::whole_number(text);
                         if (path != "/ListBucketResult/Contents") return;
                         are_entries_whole = are_entries_whole && !key.empty() && size;
                         page.entries.push_back({std::exchange(key, {}), std::exchange(size, {}).value_or(0)});

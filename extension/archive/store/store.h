@@ -5,7 +5,6 @@
 // contains no secret.
 #pragma once
 
-#include <charconv>
 #include <cstdint>
 #include <functional>
 #include <optional>
@@ -49,14 +48,6 @@ inline std::string_view as_text(ByteView bytes) {
 
 inline ByteView as_bytes(std::string_view text) {
   return {reinterpret_cast<const uint8_t*>(text.data()), text.size()};
-}
-
-// Returns nothing unless the whole text is a number.
-inline std::optional<uint64_t> whole_number(std::string_view text, int base = 10) {
-  uint64_t number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number, base);
-  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
-  return number;
 }
 
 // True if an object may have this name. A listing skips all others.

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstdint>
 
+#include "codec/base/text/conversions.h"
 #include "codec/options/settings.h"
 #include "extension/archive/store/store.h"
 
@@ -15,7 +16,7 @@ namespace {
 bool is_in_network(const std::string& host, const std::string& network) {
   const size_t slash = network.find('/');
   const bool is_ipv6 = host.find(':') != std::string::npos;
-  const uint64_t bits = whole_number(network.substr(slash + 1)).value_or(UINT64_MAX);
+  const uint64_t bits = base::whole_number(network.substr(slash + 1)).value_or(UINT64_MAX);
   uint8_t address[16] = {};
   uint8_t first[16] = {};
   bool is_inside = bits <= (is_ipv6 ? 128U : 32U) &&
@@ -72,7 +73,7 @@ Result<base::Address> parse_proxy(std::string_view text, std::string& credential
   if (const size_t at = text.rfind('@'); at != std::string_view::npos) {
     for (size_t i = 0; i < at; i++) {
       const std::optional<uint64_t> escaped =
-          text[i] == '%' ? whole_number(text.substr(i + 1, 2), 16) : std::nullopt;
+          text[i] == '%' ? base::whole_number(text.substr(i + 1, 2), 16) : std::nullopt;
       credentials += escaped ? static_cast<char>(*escaped) : text[i];
       if (escaped) i += 2;
     }

@@ -1,8 +1,8 @@
 #include "extension/server/gateway/cluster_requests.h"
 
 #include <algorithm>
-#include <charconv>
 
+#include "codec/base/text/conversions.h"
 #include "codec/checksum.h"
 #include "extension/client/remote_node.h"
 #include "extension/server/admin/health_rows.h"
@@ -27,9 +27,7 @@ ClientRole role_for_clients(MemberRole role) {
 // Clients know failure domains as numbers, so a name is sent as its checksum.
 uint64_t number_of_domain(const std::string& domain) {
   if (domain.empty()) return 0;
-  uint64_t number = 0;
-  const auto [end, error] = std::from_chars(domain.data(), domain.data() + domain.size(), number);
-  if (error == std::errc() && end == domain.data() + domain.size()) return number;
+  if (const std::optional<uint64_t> number = base::whole_number(domain)) return *number;
   return codec::checksum({reinterpret_cast<const uint8_t*>(domain.data()), domain.size()}, 0);
 }
 

@@ -9,6 +9,7 @@
 #include <thread>
 
 #include "codec/archive_object.h"
+#include "codec/base/text/conversions.h"
 #include "extension/archive/store/store.h"
 #include "tests/lib/temporary_directory.h"
 
@@ -155,7 +156,7 @@ TEST(ArchiveObjectStore, an_encrypted_object_is_read_as_documented) {
       "15161718191a1b1c1d1e1f05000000abb5906866e4cf45fe50624917486dc1420fcbab315d";
   Bytes stored;
   for (size_t i = 0; i < hex.size(); i += 2)
-    stored.push_back(archive::whole_number(hex.substr(i, 2), 16).value_or(0));
+    stored.push_back(base::whole_number(hex.substr(i, 2), 16).value_or(0));
   codec::finish_archive_object("a/b", stored);
   CHECK(open()->store().put("a/b", stored, {}).is_ok());
   STRCMP_EQUAL("hello", read(first_key, "a/b").c_str());
