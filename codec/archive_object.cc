@@ -15,7 +15,7 @@ constexpr uint32_t kArchiveVersion = 1;
 constexpr size_t kArchiveChecksumBytes = 8;
 
 uint64_t archive_checksum(std::string_view name, ByteView bytes) {
-  return checksum(bytes, checksum({reinterpret_cast<const uint8_t*>(name.data()), name.size()}));
+  return checksum(bytes, checksum(as_bytes(name)));
 }
 
 }  // namespace

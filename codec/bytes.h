@@ -21,6 +21,14 @@ using ByteView = std::span<const uint8_t>;
 // Immutable bytes, shared between threads and queues without a copy.
 using SharedBytes = std::shared_ptr<const Bytes>;
 
+inline std::string_view as_text(ByteView bytes) {
+  return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
+}
+
+inline ByteView as_bytes(std::string_view text) {
+  return {reinterpret_cast<const uint8_t*>(text.data()), text.size()};
+}
+
 namespace codec {
 
 class Writer {
@@ -38,7 +46,7 @@ class Writer {
     u32(static_cast<uint32_t>(bytes.size()));
     raw(bytes);
   }
-  void text(std::string_view text) { blob({reinterpret_cast<const uint8_t*>(text.data()), text.size()}); }
+  void text(std::string_view text) { blob(as_bytes(text)); }
   [[nodiscard]] size_t size() const { return out_.size(); }
   // Overwrites four bytes that were written before, for a length or checksum that is known only at the end.
   // `offset` counts from the beginning of `out`, as `size()` does, and offset + 4 must not be above it.

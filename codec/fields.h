@@ -77,7 +77,7 @@ class FieldWriter : public codec::Writer {
   void write(const std::string& value) { text(value); }
   void write(const Bytes& value) { blob(value); }
   void write(const SharedBytes& value) { blob(value ? ByteView(*value) : ByteView()); }
-  void write(Magic magic) { raw({reinterpret_cast<const uint8_t*>(magic.text.data()), magic.text.size()}); }
+  void write(Magic magic) { raw(as_bytes(magic.text)); }
   void write(const Status& value) { (*this)(value.code(), value.message()); }
   void write(StatusCode<const Status> part) { write(part.status.code()); }
   void write(StatusText<const Status> part) { text(part.status.message()); }

@@ -60,7 +60,7 @@ Result<ByteView> read_blob(Reader& reader) {
 Status read_value(Reader& reader, Value& value) {
   if (value.type == ValueType::kText || value.type == ValueType::kIso8601) {
     DQLITE_TRY_VALUE(std::string_view text, read_text(reader));
-    value.bytes = {reinterpret_cast<const uint8_t*>(text.data()), text.size()};
+    value.bytes = as_bytes(text);
     return Status::ok();
   }
   if (value.type == ValueType::kBlob) {
@@ -109,7 +109,7 @@ Value real_value(double real) {
 }
 
 Value text_value(std::string_view text) {
-  return {.type = ValueType::kText, .bytes = {reinterpret_cast<const uint8_t*>(text.data()), text.size()}};
+  return {.type = ValueType::kText, .bytes = as_bytes(text)};
 }
 
 Value blob_value(ByteView bytes) {
@@ -117,7 +117,7 @@ Value blob_value(ByteView bytes) {
 }
 
 void write_text(Bytes& out, std::string_view text) {
-  Writer(out).raw({reinterpret_cast<const uint8_t*>(text.data()), text.size()});
+  Writer(out).raw(as_bytes(text));
   out.push_back(0);
   pad(out, text.size() + 1);
 }

@@ -208,7 +208,7 @@ Status cannot_write(const std::string& path, int error) {
 }  // namespace
 
 Result<PemFile> parse_pem(const std::string& path, ByteView bytes) {
-  const std::string_view text(reinterpret_cast<const char*>(bytes.data()), bytes.size());
+  const std::string_view text = as_text(bytes);
   DQLITE_TRY_VALUE(const size_t count, count_pem_blocks(path, text));
   PemFile file;
   if (count == 0) return file;

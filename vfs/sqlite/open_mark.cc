@@ -21,8 +21,7 @@ std::string marks_path(const std::string& directory) {
 
 // If two names share a byte, a deleted file may be restored without need, but none is dropped by mistake.
 off_t mark_offset(const std::string& name) {
-  return static_cast<off_t>(codec::checksum({reinterpret_cast<const uint8_t*>(name.data()), name.size()}) >>
-                            2);
+  return static_cast<off_t>(codec::checksum(as_bytes(name)) >> 2);
 }
 
 std::string note_path_of(const base::Path& database) {

@@ -42,14 +42,6 @@ class Store {
 
 // Conversions between texts, bytes and numbers that the stores share. Pure functions.
 
-inline std::string_view as_text(ByteView bytes) {
-  return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
-}
-
-inline ByteView as_bytes(std::string_view text) {
-  return {reinterpret_cast<const uint8_t*>(text.data()), text.size()};
-}
-
 // True if an object may have this name. A listing skips all others.
 inline bool is_object_name(std::string_view name) {
   return !name.empty() && !name.ends_with('/') &&

@@ -21,7 +21,7 @@ namespace {
 // Returns false at a line that is not `name=value`. A text that was emptied or cut off is malformed too, because the node
 // would otherwise start without its encryption.
 bool read_lines(const Bytes& bytes, std::map<std::string, std::string>& values) {
-  std::string_view text(reinterpret_cast<const char*>(bytes.data()), bytes.size());
+  std::string_view text = as_text(bytes);
   values.clear();
   while (!text.empty()) {
     const size_t equals = text.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789_");

@@ -11,10 +11,6 @@ uint64_t export_argument(const CommandCall& call, size_t column) {
   return number == nullptr ? 0 : static_cast<uint64_t>(*number);
 }
 
-std::string bytes_as_text(const Bytes& bytes) {
-  return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
-}
-
 Result<SqlRows> begin_node_export(LocalNode& node, const CommandCall& call) {
   vfs::Replication& replication = node.storage().replication();
   // As any read after a start, this waits until the node shows what it had acknowledged before.
@@ -23,14 +19,14 @@ Result<SqlRows> begin_node_export(LocalNode& node, const CommandCall& call) {
   DQLITE_TRY_VALUE(const vfs::ExportListing listing,
                    node.storage().exports().begin(call.deadline(), call.is_cancelled));
   return SqlRows{SqlRow{position_text(node.consensus().status().identity.cluster_id, listing.index),
-                        bytes_as_text(write_fields(listing))}};
+                        std::string(as_text(write_fields(listing)))}};
 }
 
 Result<SqlRows> read_node_export(LocalNode& node, const CommandCall& call) {
   DQLITE_TRY_VALUE(const Bytes pages,
                    node.storage().exports().read(export_argument(call, 0), export_argument(call, 1),
                                                  static_cast<uint32_t>(export_argument(call, 2))));
-  return one_value(bytes_as_text(pages));
+  return one_value(std::string(as_text(pages)));
 }
 
 Result<SqlRows> end_node_export(LocalNode& node, const CommandCall& call) {

@@ -28,7 +28,7 @@ ClientRole role_for_clients(MemberRole role) {
 uint64_t number_of_domain(const std::string& domain) {
   if (domain.empty()) return 0;
   if (const std::optional<uint64_t> number = base::whole_number(domain)) return *number;
-  return codec::checksum({reinterpret_cast<const uint8_t*>(domain.data()), domain.size()}, 0);
+  return codec::checksum(as_bytes(domain), 0);
 }
 
 ClientFailure unknown_format(uint64_t format) {

@@ -22,7 +22,7 @@ TEST_GROUP(ArchiveObjectStore) {
   const std::string file = directory.path() + "/settings";
   const std::string first_key = "key=" + std::string(64, '1') + "\n";
   const std::string second_key = "key=" + std::string(64, '2') + "\n";
-  const ByteView row = archive::as_bytes("the text of a row");
+  const ByteView row = as_bytes("the text of a row");
 
   void setup() override {
     std::filesystem::create_directory(root);
@@ -37,7 +37,7 @@ TEST_GROUP(ArchiveObjectStore) {
   // Returns the content, or the error.
   std::string read(const std::string& keys, const std::string& name) const {
     const Result<Bytes> content = open(keys)->read(name, {});
-    return content ? std::string(archive::as_text(*content)) : content.status().message();
+    return content ? std::string(as_text(*content)) : content.status().message();
   }
   std::string listed(const std::string& prefix = "", const std::string& after = "") const {
     std::set<std::string> names;
@@ -134,7 +134,7 @@ TEST(ArchiveObjectStore, an_encrypted_object_hides_its_text_and_cannot_be_forged
   const auto objects = open(first_key);
   CHECK(objects->write("a", row, {}).is_ok());
   const Bytes stored = *objects->store().get("a", {});
-  CHECK(archive::as_text(stored).find("text") == std::string::npos);
+  CHECK(as_text(stored).find("text") == std::string::npos);
   CHECK(objects->write("a", row, {}) && *objects->store().get("a", {}) != stored);
   // The forger corrects the checksum.
   const auto is_accepted = [&](const std::string& name, size_t offset, uint8_t change, size_t cut) {

@@ -89,14 +89,14 @@ TEST_GROUP(S3Response) {
       const size_t step = is_bytewise ? 1 : text.size();
       Status status;
       for (size_t i = 0; status && i < text.size(); i += step)
-        status = parser.feed(archive::as_bytes(text).subspan(i, step));
+        status = parser.feed(as_bytes(text).subspan(i, step));
       if (ends) parser.end_of_input();
       outcomes[is_bytewise] = !status ? status.message()
                               : !parser.is_complete()
                                   ? "incomplete"
                                   : std::to_string(parser.response().status) +
                                         (parser.keeps_connection() ? " kept " : " closed ") +
-                                        std::string(archive::as_text(parser.response().body));
+                                        std::string(as_text(parser.response().body));
     }
     STRCMP_EQUAL(outcomes[0].c_str(), outcomes[1].c_str());
     return outcomes[0];
