@@ -1,15 +1,11 @@
 #include "vfs/file/backup_file.h"
 
+#include "codec/base/io/database_path.h"
+
 namespace dqlite::vfs {
 namespace {
 
 constexpr uint64_t kBytesBetweenSyncs = 16 << 20;
-
-std::string directory_of(const std::string& path) {
-  const size_t slash = path.rfind('/');
-  if (slash == std::string::npos) return ".";
-  return slash == 0 ? "/" : path.substr(0, slash);
-}
 
 }  // namespace
 
@@ -76,7 +72,7 @@ Status BackupFile::finish(uint64_t size) {
 // Some file systems cannot sync a directory, and some directories may be written to but not opened. That is
 // no failure: the file itself is complete and synced.
 Status sync_backup_name(Files& files, const std::string& path) {
-  Status status = files.sync_directory(directory_of(path));
+  Status status = files.sync_directory(base::split_path(path).directory);
   const bool cannot = status.code() == Code::kUnsupported || status.code() == Code::kRefused;
   return cannot ? Status::ok() : status;
 }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "codec/base/io/database_path.h"
 #include "codec/base/io/node_names.h"
 
 namespace dqlite::vfs {
@@ -13,7 +14,7 @@ Status rename_if_there(Files& files, const std::string& from, const std::string&
 }
 
 Status sync_parent(Files& files, const std::string& path) {
-  return files.sync_directory(path.substr(0, std::max<size_t>(path.rfind('/'), 1)));
+  return files.sync_directory(base::split_path(path).directory);
 }
 
 }  // namespace
