@@ -104,7 +104,6 @@ class Founding {
 
   // `least`: the number of different machines that must be there. Those with role=standby count only if `counts_standbys`.
   void set_list(std::vector<std::string> addresses, size_t least, bool counts_standbys = true);
-  [[nodiscard]] const std::vector<std::string>& addresses() const { return addresses_; }
 
   // Sets this node's summary; null while it is unknown. At first the node has no files.
   void set_summary(SharedSummary summary) { summary_ = std::move(summary); }

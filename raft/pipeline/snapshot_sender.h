@@ -41,7 +41,6 @@ class SnapshotSender {
   void tick();
   // Called when leadership is lost.
   void cancel_all();
-  [[nodiscard]] bool is_sending() const { return !streams_.empty(); }
   // Entry after which the log is still needed; nothing: no member needs it.
   [[nodiscard]] std::optional<Index> pinned() const;
 

@@ -129,11 +129,6 @@ PinnedVersion Database::begin_file_read(ReadSnapshot& reader, uint64_t& index, u
   return version;
 }
 
-void Database::wait_for_checkpoint() {
-  MutexLock lock(mutex_);
-  while (readers_.checkpoint_target() != 0) checkpoint_ended_.wait(mutex_);
-}
-
 void Database::remove_reader(ReadSnapshot& reader) {
   MutexLock lock(mutex_);
   readers_.remove(reader);

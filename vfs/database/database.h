@@ -108,7 +108,6 @@ class Database : public std::enable_shared_from_this<Database> {
   // Pins the file without its frames, between two checkpoints and until `remove_reader`, to send it to another node.
   // If there are frames above it, (index, term) is lowered to the entry that the file holds.
   PinnedVersion begin_file_read(ReadSnapshot& reader, uint64_t& index, uint64_t& term);
-  void wait_for_checkpoint();  // that is running
   void remove_reader(ReadSnapshot& reader);
   DatabaseView committed();
   // Waits until the log entry `index` of this database is published. False: it is not by `deadline`.

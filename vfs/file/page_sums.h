@@ -26,7 +26,6 @@ class PageSums {
   PageSums() = default;
   explicit PageSums(std::vector<uint64_t> sums);
 
-  [[nodiscard]] uint32_t page_count() const { return static_cast<uint32_t>(sums_.size()); }
   // Returns 0 above the end, as for a page of zeros.
   [[nodiscard]] uint64_t of(uint32_t page_number) const {
     return page_number <= sums_.size() ? sums_[page_number - 1] : 0;

@@ -28,7 +28,6 @@ class Publisher final : public DatabaseObserver {
   Publisher(Database& database, HeldDescriptor descriptor, SharedMemory memory);
   ~Publisher() override;
 
-  [[nodiscard]] Database& database() { return database_; }
   [[nodiscard]] int descriptor() const { return descriptor_.number(); }
   [[nodiscard]] bool is_retired() const { return published_.is_retired != 0; }
 

@@ -36,7 +36,6 @@ class NodeServer final : private NodeShutdown::Servers {
                                                   const vfs::OpenParameters& parameters,
                                                   const StartCaller& caller, Resigner resigner);
 
-  [[nodiscard]] const std::string& directory() const { return node_.directory(); }
   [[nodiscard]] LocalNode& node() { return node_; }
   [[nodiscard]] Gateway& gateway() { return gateway_; }
 
