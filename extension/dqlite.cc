@@ -19,7 +19,6 @@
 #include "extension/server/process/node_registry.h"
 #include "extension/server/process/process_handlers.h"
 #include "extension/sql/archive_functions.h"
-#include "extension/sql/connection_node.h"
 #include "extension/sql/ctl_functions.h"
 #include "extension/sql/query_table.h"
 #include "extension/sql/sql_functions.h"

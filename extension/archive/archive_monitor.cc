@@ -1,7 +1,5 @@
 #include "extension/archive/archive_monitor.h"
 
-#include <algorithm>
-
 namespace dqlite::extension::archive {
 namespace {
 

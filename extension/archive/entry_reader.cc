@@ -1,6 +1,5 @@
 #include "extension/archive/entry_reader.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "codec/checksum.h"

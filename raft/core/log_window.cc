@@ -1,7 +1,6 @@
 #include "raft/core/log_window.h"
 
 #include <algorithm>
-#include <limits>
 
 namespace dqlite::raft {
 

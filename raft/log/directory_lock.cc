@@ -6,7 +6,6 @@
 
 #include <cerrno>
 #include <charconv>
-#include <cstring>
 
 #include "codec/base/io/descriptor_table.h"
 #include "codec/base/io/file_error.h"

@@ -11,7 +11,6 @@
 #include <cstdio>
 #include <cstring>
 #include <future>
-#include <memory>
 #include <system_error>
 #include <vector>
 

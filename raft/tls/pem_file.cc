@@ -13,7 +13,6 @@
 #include <string>
 #include <string_view>
 #include <utility>
-#include <vector>
 
 #include "codec/base/io/descriptor_table.h"
 #include "codec/base/io/file_error.h"

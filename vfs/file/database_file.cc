@@ -1,7 +1,6 @@
 #include "vfs/file/database_file.h"
 
 #include <algorithm>
-#include <cstring>
 #include <mutex>
 
 #include "codec/checksum.h"

@@ -1,6 +1,5 @@
 // Moves a database file to its next checkpoint, and repairs its pages.
 #include <algorithm>
-#include <cstring>
 #include <mutex>
 #include <new>
 #include <utility>

@@ -1,7 +1,6 @@
 // Opens a database file: recovers from an interrupted checkpoint, and finds out what other programs did to
 // the file.
 #include <algorithm>
-#include <cstring>
 #include <mutex>
 
 #include "codec/base/clock.h"

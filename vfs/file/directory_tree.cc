@@ -3,7 +3,6 @@
 #include <sys/stat.h>
 
 #include <algorithm>
-#include <string_view>
 
 #include "codec/base/io/database_path.h"
 #include "codec/base/io/node_names.h"

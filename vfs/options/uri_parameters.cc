@@ -1,7 +1,6 @@
 #include "vfs/options/uri_parameters.h"
 
 #include <algorithm>
-#include <array>
 #include <cstring>
 
 #include "codec/options/parameters.h"

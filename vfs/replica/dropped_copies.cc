@@ -10,7 +10,6 @@
 #include "codec/base/text/quoting.h"
 #include "codec/fields.h"
 #include "vfs/database/backup.h"
-#include "vfs/file/move_aside.h"
 
 namespace dqlite::vfs {
 namespace {

@@ -9,7 +9,6 @@
 #include "codec/page.h"
 #include "vfs/file/file_lock.h"
 #include "vfs/replica/database_directory.h"
-#include "vfs/replica/snapshot_header.h"
 #include "vfs/replica/stray_files.h"
 
 namespace dqlite::vfs {

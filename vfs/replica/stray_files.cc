@@ -18,7 +18,6 @@
 #include "codec/checksum.h"
 #include "codec/command.h"
 #include "vfs/file/file_header.h"
-#include "vfs/file/file_lock.h"
 #include "vfs/file/move_aside.h"
 
 namespace dqlite::vfs {

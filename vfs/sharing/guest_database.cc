@@ -5,7 +5,6 @@
 #include "codec/base/io/node_files.h"
 #include "vfs/access/database_identity.h"
 #include "vfs/database/dropped_error.h"
-#include "vfs/file/file_lock.h"
 
 namespace dqlite::vfs {
 namespace {

@@ -1,7 +1,6 @@
 #include "vfs/sharing/mapping.h"
 
 #include <algorithm>
-#include <cstring>
 #include <new>
 #include <utility>
 
@@ -9,7 +8,6 @@
 #include "codec/page.h"
 #include "vfs/access/database_identity.h"
 #include "vfs/database/dropped_error.h"
-#include "vfs/file/file_lock.h"
 #include "vfs/file/page_cache.h"
 
 namespace dqlite::vfs {

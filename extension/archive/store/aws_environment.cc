@@ -5,9 +5,9 @@
 #include <initializer_list>
 #include <utility>
 
+#include "codec/bytes.h"
 #include "codec/options/settings.h"
 #include "extension/archive/settings/variable_names.h"
-#include "extension/archive/store/store.h"
 #include "extension/archive/store/url.h"
 #include "extension/archive/store/whole_file.h"
 

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <chrono>
 #include <map>
-#include <utility>
 
 #include "codec/base/text/conversions.h"
 #include "codec/options/settings.h"

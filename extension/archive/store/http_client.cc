@@ -18,11 +18,10 @@
 
 #include "codec/base/clock.h"
 #include "codec/base/io/descriptor_table.h"
-#include "codec/base/io/descriptors.h"
 #include "codec/base/net/socket_stream.h"
 #include "codec/base/text/conversions.h"
+#include "codec/bytes.h"
 #include "codec/options/settings.h"
-#include "extension/archive/store/store.h"
 #include "extension/archive/store/whole_file.h"
 #include "extension/client/host_connector.h"
 #include "raft/tls/https_channel.h"

@@ -7,7 +7,6 @@
 
 #include "codec/base/text/conversions.h"
 #include "codec/options/settings.h"
-#include "extension/archive/store/store.h"
 
 namespace dqlite::extension::archive {
 namespace {

@@ -1,7 +1,5 @@
 #include "extension/node/start/node_start.h"
 
-#include <utility>
-
 #include "codec/base/log/event_log.h"
 #include "codec/base/log/log_queue.h"
 #include "codec/base/net/address.h"

@@ -1,9 +1,7 @@
 #include "extension/node/start/provisional_restore.h"
 
 #include <algorithm>
-#include <functional>
 #include <numeric>
-#include <optional>
 
 #include "codec/base/io/node_names.h"
 #include "codec/base/log/check_evidence.h"

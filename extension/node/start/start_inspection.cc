@@ -3,7 +3,6 @@
 #include <filesystem>
 #include <set>
 #include <system_error>
-#include <utility>
 
 #include "codec/base/io/node_files.h"
 #include "extension/node/start/archive_survey.h"

@@ -1,7 +1,6 @@
 #include "extension/server/admin/position_commands.h"
 
 #include <algorithm>
-#include <functional>
 #include <utility>
 
 #include "codec/base/clock.h"

@@ -7,12 +7,10 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <cstring>
 
 #include "codec/base/fork.h"
 #include "codec/base/io/file_error.h"
 #include "codec/base/io/node_files.h"
-#include "codec/base/io/posix_io.h"
 
 namespace dqlite::extension {
 namespace {

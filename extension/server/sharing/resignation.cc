@@ -5,7 +5,6 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <vector>
 
 #include "codec/base/fork.h"
 #include "codec/base/net/socket_address.h"
