@@ -388,11 +388,14 @@ int check(const Options& options) {
 
 int run(const std::vector<std::string>& words) {
   const Result<Options> options = launcher::read_options(words, codec::settings_in(environ));
-  if (!options) return fail(kUsage, options.status().message());
-  if (options->wants_help) return std::cout << kHelp << launcher::parameters_help(), 0;
-  if (options->wants_version) return std::cout << "dqlite-run " DQLITE_VERSION "\n", 0;
+  if (options.is_ok() && options->wants_help) return std::cout << kHelp << launcher::parameters_help(), 0;
+  if (options.is_ok() && options->wants_version) return std::cout << "dqlite-run " DQLITE_VERSION "\n", 0;
+
+  // A misread variable is reported first, because it may be the cause of the other failure.
   if (const Status readable = codec::check_environment(environ); !readable.is_ok())
     return fail(kUsage, readable.message());
+  if (!options) return fail(kUsage, options.status().message());
+
   for (const std::string& warning : options->warnings) print_warning(warning);
   if (options->checks) return check(*options);
 

@@ -56,6 +56,7 @@ class InvalidValuesTest(LaunchingTest):
             done = self.execute(RUN, "--database", "n1/app.db", *options, "--", "echo", "started", **variables)
             self.assertEqual((2, ""), (done.returncode, done.stdout), cause)
             self.assertIn(cause, done.stderr)
+        self.assertIn("begins with 'export'", self.execute(RUN, "--", "true", **{"export DQLITE_DATABASE": "n1/app.db"}).stderr)
 
     def test_a_short_duration_of_an_option_needs_a_unit(self) -> None:
         for option in "--timeout", "--commit-timeout", "--idle", "--grace", "--file-delay", "--remove-after":
