@@ -72,9 +72,10 @@ class ParityTest(ControllingTest):
     def test_cr_line_ends_are_refused_but_crlf_works(self):
         insert = "INSERT INTO t VALUES(1)"
         for place in self.places:
-            for script in (f"-- a\r{insert};\r", f"\ufeff-- it's\r-- b\r{insert}\n", f"{insert};\r{insert};\r", f"{insert} -- a\r, (2)"):
+            for script in (f"-- a\r{insert};\r", f"\ufeff-- it's\r-- b\r{insert}\n", f"{insert};\r{insert};\r", f"{insert} -- a\r, (2)",
+                           f"SELECT 1;\n{insert} -- a\r, (2);\r", f"{insert}; -- a\r{insert};\nSELECT 1"):
                 self.assertIn("CR line ends", self.ctl("sql", *place, input=script, code=2))
-            for script in ("\ufeff-- a\r\nSELECT\r\n1;\r\n", "SELECT 1;\r", "-- a;\r\r\nSELECT 1", "-- a\rb\nSELECT 1", "SELECT '--\ra;',\n1"):
+            for script in ("\ufeff-- a\r\nSELECT\r\n1;\r\n", "SELECT 1;\r", "-- a;\r\r\nSELECT 1", "SELECT 'a\rb' <> ''\n"):
                 self.assertIn("1\n", self.ctl("sql", *place, input=script))
         self.assertEqual([], self.host.rows())
 

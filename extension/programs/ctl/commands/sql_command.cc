@@ -17,9 +17,20 @@
 namespace dqlite::ctl {
 namespace {
 
-// SQLite ends a `--` comment only at a line feed, so a comment would silently hide the rest of such a script.
+// True if text follows a CR within what may be a `--` comment, which SQLite ends only at a line feed.
+bool may_hide_text(std::string_view sql) {
+  for (size_t begin = 0, end = 0; (begin = sql.find("--", end)) != std::string::npos;) {
+    end = sql.find('\n', begin);
+    if (codec::trimmed(sql.substr(begin, end - begin)).find('\r') != std::string::npos) return true;
+  }
+  return false;
+}
+
+// A comment would silently hide statements of such a script, or the WHERE of a DELETE.
 Status check_line_ends(std::string_view sql) {
-  if (sql.find('\r') == std::string::npos || sql.find('\n') != std::string::npos) return Status::ok();
+  const bool has_only_cr =
+      codec::trimmed(sql).find('\r') != std::string::npos && sql.find('\n') == std::string::npos;
+  if (!has_only_cr && !may_hide_text(sql)) return Status::ok();
   return {Code::kInvalid,
           "the script was not run: it has CR line ends (carriage returns); convert them to LF, as with: "
           "tr '\\r' '\\n', or write char(13) for that character in a text"};
@@ -43,7 +54,7 @@ Result<std::string> statements_of(const Invocation& invocation) {
         Code::kInvalid,
         "'" + one_line(sql.substr(0, sql.find_first_of(" \r\n"))) +
             "' is a command of the sqlite3 shell, not SQL; for the tables, run: SELECT name, sql FROM sqlite_schema");
-  DQLITE_TRY(check_line_ends(sql));
+  DQLITE_TRY(check_line_ends(*input));
 
   // Leading blank lines stay, because they count in line numbers.
   input->resize(static_cast<size_t>(sql.data() - input->data()) + sql.size());
