@@ -129,6 +129,9 @@ Status UriParameters::check_value(const parameter::Declaration& declared, const 
 
 // With only a warning, nothing would be archived. A word without a slash may be the application's, as in `archived=1`.
 Status UriParameters::check_unknown(const Parameter& unknown) const {
+  // Otherwise a `join` or `tls` that was pasted with an invisible space would be ignored.
+  DQLITE_TRY(codec::check_stray_characters(unknown.name).in("invalid name of a URI parameter"));
+
   const std::string_view archive = parameter::kArchive.name;
   const bool has_location = unknown.value.find('/') != std::string::npos;
   if (!has_location || codec::nearest_parameter(unknown.name) != archive || find(archive))

@@ -63,6 +63,12 @@ TEST(UriParameters, names_have_no_letter_case_and_no_spaces_around_them) {
   STRCMP_EQUAL("", file.parameters().find_mistake().message.c_str());
 }
 
+TEST(UriParameters, a_name_with_an_invisible_space_is_refused) {
+  for (const char* name : {"\u200bjoin", "tls\u00a0"})
+    STRCMP_CONTAINS("zero-width space",
+                    FileName({name, "x"}).parameters().values().status().message().c_str());
+}
+
 TEST(UriParameters, an_error_names_the_source_of_the_value) {
   UriParameters uri = FileName({"weight", "x"}).parameters();
   uri.add({{"weight", "1"}});
