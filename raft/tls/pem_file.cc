@@ -72,6 +72,7 @@ Result<size_t> count_pem_blocks(const std::string& path, std::string_view text) 
 
   size_t begins = 0;
   size_t ends = 0;
+  bool has_headers = false;
   for (size_t number = 1; !text.empty(); number++) {
     if (text.starts_with(kPemByteOrderMark)) text.remove_prefix(kPemByteOrderMark.size());
     // A file that is still being written may end within the first marker of a block.
@@ -80,6 +81,11 @@ Result<size_t> count_pem_blocks(const std::string& path, std::string_view text) 
     std::string_view line = text.substr(0, text.find('\n'));
     text.remove_prefix(std::min(line.size() + 1, text.size()));
     line = line.substr(0, line.find_last_not_of(" \t\r") + 1);
+
+    // OpenSSL takes a blank line for the end of headers, which only the old form of an encrypted key has.
+    if (line.starts_with("Proc-Type:")) has_headers = true;
+    if (line.empty() && begins > ends && !has_headers)
+      return Status(Code::kInvalid, path + " has blank lines within a PEM block; remove them");
 
     const size_t marker = std::min(line.find(kPemBegin), line.find(kPemEnd));
     if (marker == std::string_view::npos) continue;

@@ -61,6 +61,7 @@ TEST(PemFile, a_block_in_another_form_is_refused_with_the_cause) {
   refuses(with_line_ends("\r"), "CR alone");
   refuses("# ours\r" + with_line_ends("\r"), "CR alone");
   refuses(with_line_ends(" "), "a line of its own");
+  refuses(with_line_ends("\n\n"), "blank lines");
   refuses("KEY=" + block, "a line of its own");
   refuses(block.substr(0, block.size() - 1) + block, "a line of its own");
   STRCMP_CONTAINS("line 4 of file", parse(block + " " + block).status().message().c_str());
