@@ -44,6 +44,11 @@ class PatternTest(FilesTest):
             self.assertEqual(0, done.returncode, done.stderr)
             self.assertNotIn("may miss files", done.stderr)
 
+    def test_a_name_that_begins_like_a_list_of_existing_names_causes_a_warning(self):
+        (self.directory / "n1/logs").mkdir(parents=True)
+        for pattern in ("logs, cache", "logs cache"):
+            self.assertIn("not as a list", self.start(pattern, "--check").stderr)
+
     def test_a_path_outside_the_directories_causes_a_warning(self):
         done = self.start("/usr/lib/app", "--check")
         self.assertEqual(0, done.returncode, done.stderr)

@@ -62,6 +62,11 @@ const char* foreign_syntax_of(const std::string& pattern, bool is_full_path) {
   return nullptr;
 }
 
+bool is_in_a_root(const std::string& path, const std::vector<Root>& roots) {
+  return std::ranges::any_of(
+      roots, [&](const Root& root) { return ::access((root.path + "/" + path).c_str(), F_OK) == 0; });
+}
+
 }  // namespace
 
 Status check_pattern_syntax(const std::string& pattern, const std::vector<Root>& roots) {
@@ -75,13 +80,18 @@ Status check_pattern_syntax(const std::string& pattern, const std::vector<Root>&
               "A name such as '*.log' matches at any depth, and \\ makes the next character literal"};
 }
 
-// A leading slash also anchors a pattern, so "/tmp" and "/tmp/cache" may mean paths that the program has yet to create.
 std::string pattern_warning(const std::string& pattern, const std::vector<Root>& roots) {
+  // "logs, cache" is not refused, because it may be one name.
+  const std::string first_word = pattern.substr(0, pattern.find_first_of(", "));
+  if (!first_word.empty() && is_in_a_root(first_word, roots) && !is_in_a_root(pattern, roots))
+    return "--files-exclude " + base::shell_word(pattern) +
+           " may miss files: it is read as one pattern, not as a list; repeat the option for each name";
+
+  // A leading slash also anchors a pattern, so "/tmp" and "/tmp/cache" may mean paths that the program has yet to create.
   if (!has_form(pattern, {"/?*/?*"}) || without_root(pattern, roots) != pattern) return "";
 
   const std::string two_levels = pattern.substr(0, pattern.find('/', pattern.find('/', 1) + 1));
-  const auto has_it = [&](const Root& root) { return ::access((root.path + two_levels).c_str(), F_OK) == 0; };
-  if (::access(two_levels.c_str(), F_OK) != 0 || std::ranges::any_of(roots, has_it)) return "";
+  if (::access(two_levels.c_str(), F_OK) != 0 || is_in_a_root(two_levels, roots)) return "";
 
   return "--files-exclude " + base::shell_word(pattern) +
          " may miss files: it is not below a directory of --files; give a path within such a directory, such as "
