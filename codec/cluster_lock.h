@@ -53,8 +53,8 @@ struct RunReport {
     kFailing,
   };
 
-  bool is_known =
-      true;  // always true, because version 0.30.0 would otherwise take the launcher for an old one
+  // Always true, because version 0.30.0 would otherwise take the launcher for an old one.
+  bool is_known = true;
   Service service = Service::kUnknown;
   bool has_health_check = false;
   uint32_t failed_runs = 0;  // how many runs in a row, on any machine, have ended because they did not serve
@@ -155,8 +155,8 @@ struct LockView {
   // The connections that exiting launchers have lately reset without passing them on (extension/programs/run/single/relay_connection.h).
   // The list is sorted.
   std::vector<uint64_t> returned{};
-  bool knows_returned =
-      true;  // always true, because launchers of version 0.30.0 would otherwise send urgent data
+  // Always true, because launchers of version 0.30.0 would otherwise send urgent data.
+  bool knows_returned = true;
 
   [[nodiscard]] bool is_failing() const { return report.service == RunReport::Service::kFailing; }
   // True if the holder has been asked to stop its program, even if it has not reported that yet.

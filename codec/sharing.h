@@ -64,8 +64,8 @@ struct Hello {
   std::string cluster{};
   uint64_t member = 0;
   uint32_t sends_fence = 0;  // 1: the sender passes the fence of its process on
-  std::string
-      release{};  // the version of a guest's library, by which a later host can refuse it; empty before 0.31.0
+  // The version of a guest's library, by which a later host can refuse it; empty before 0.31.0.
+  std::string release{};
   static void fields(auto& m, auto& each) {
     each(m.oldest_version, m.newest_version, m.who, m.cluster, m.member, m.sends_fence, m.release);
   }

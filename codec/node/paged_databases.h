@@ -5,16 +5,13 @@
 // store exists, and never for a database that the node has already. Any thread; calls block on the disk.
 #pragma once
 
-#include <fcntl.h>
-
-#include <array>
 #include <map>
 #include <set>
 #include <string>
 
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
-#include "codec/base/io/posix_io.h"
+#include "codec/base/io/small_file.h"
 #include "codec/base/status.h"
 #include "codec/file_store.h"
 
@@ -25,14 +22,8 @@ inline constexpr const char* kPagedListEnding = ".paged";
 // Returns no names if the list cannot be read.
 inline std::set<std::string> read_paged_list(const std::string& directory, const std::string& lock) {
   const std::string path = files_state_path(directory, lock, kPagedListEnding);
-  const int file = base::open_file(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
-  if (file < 0) return {};
-
-  std::string text;
-  std::array<uint8_t, 4096> block{};
-  while (const size_t count = base::read_at(file, text.size(), block).bytes)
-    text.append(block.data(), block.data() + count);
-  base::close_file(file);
+  constexpr base::ReadRules kRules{.follows_link = false, .may_wait = false, .uses_reserve = true};
+  const std::string text = base::read_text_file(path, kRules).value_or("");
 
   std::set<std::string> names;
   for (size_t begin = 0, end = 0; (end = text.find('\0', begin)) != std::string::npos; begin = end + 1)

@@ -59,8 +59,8 @@ std::string mistake_by_type(const Declaration& declared, const std::string& type
       if (std::ssize(typed) <= declared.highest && typed.find('\n') == std::string::npos) return "";
       return "expected one line of at most " + std::to_string(declared.highest) + " bytes";
     case Type::kText:
-    case Type::
-        kKeyPath:  // with_absolute_path() checks the paths, because its messages do not repeat a secret
+    // with_absolute_path() checks these two types, because a message from here would repeat the value, which may be a secret.
+    case Type::kKeyPath:
     case Type::kArchiveLocation:
       break;
   }

@@ -48,8 +48,8 @@ constexpr int kNoDefault = -1;
 struct Declaration {
   std::string_view name;
   Type type;
-  std::string_view
-      forms{};  // for --help, unless the type or the range says it all; `|` separates alternatives
+  // For --help, unless the type or the range says it all; `|` separates alternatives.
+  std::string_view forms{};
   Measure measure = Measure::kCount;
   int lowest = 0;
   int highest = 0;
@@ -74,7 +74,7 @@ constexpr int kDayMs = 24 * kHourMs;
 // The formatter would give each field a line of its own.
 // clang-format off
 inline constexpr Declaration kListen{
-    .name = "listen", .type = Type::kAddress, .forms = "[HOST]:PORT", .scope = Scope::kMember, .storage = Storage::kCustom,
+    .name = "listen", .type = Type::kAddress, .forms = "HOST[:PORT]|:PORT", .scope = Scope::kMember, .storage = Storage::kCustom,
     .advice = ", such as 127.0.0.1:9001; if it is omitted, a new node uses no network, and an existing node keeps its address"};
 inline constexpr Declaration kAdvertise{
     .name = "advertise", .type = Type::kAddress, .forms = "HOST[:PORT]", .scope = Scope::kMember, .storage = Storage::kCustom,

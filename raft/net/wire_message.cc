@@ -26,8 +26,8 @@ void fields(Is<AppendResponse> auto& m, auto& each) {
 }
 void fields(Is<TimeoutNow> auto& /*m*/, auto& /*each*/) {}
 void fields(Is<SnapshotChunk> auto& m, auto& each) {
-  bool is_held =
-      false;  // 0.30.0 leaves out the data of a piece that the receiver has reported, and this node reports none
+  // 0.30.0 leaves out the data of a piece that the receiver has reported, and this node reports none.
+  bool is_held = false;
   each(m.stream, m.last, m.configuration, m.configuration_index, m.offset, m.total, is_held, m.data,
        m.data_checksum, m.total_checksum, m.done);
   each.appended(m.feature_level, kFirstFeatureLevel);

@@ -70,8 +70,8 @@ struct Published {
   std::atomic<uint64_t> high_water;
   std::atomic<uint64_t> is_retired;  // nothing more is published here
   std::atomic<uint64_t> own_until;   // the last frame that a thread of the host has proposed
-  std::atomic<bool>
-      takes_release;  // always true, because a guest of version 0.30.0 would otherwise keep its mappings
+  // Always true, because a guest of version 0.30.0 would otherwise keep its mappings.
+  std::atomic<bool> takes_release;
   std::atomic<bool> is_dropped;  // set before the state that is not served
   std::atomic<bool> is_cheap;    // the host can afford that guests keep their mappings without a connection
   std::atomic<bool> has_long_queue;  // of writers, at the time of the newest state

@@ -26,8 +26,7 @@ struct SqlValue {
   SqlValue(int64_t number) : value(number) {}                         // NOLINT: implicit on purpose
   SqlValue(uint64_t number) : value(static_cast<int64_t>(number)) {}  // NOLINT
   SqlValue(ByteView bytes) : value(bytes) {}                          // NOLINT
-  SqlValue(const std::string& text)                                   // NOLINT
-      : value(ByteView(reinterpret_cast<const uint8_t*>(text.data()), text.size())) {}
+  SqlValue(const std::string& text) : value(as_bytes(text)) {}        // NOLINT
 
   std::variant<int64_t, ByteView> value;
 };

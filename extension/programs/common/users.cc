@@ -7,11 +7,11 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <charconv>
 #include <cstdint>
 #include <map>
 #include <vector>
 
+#include "codec/base/text/conversions.h"
 #include "extension/programs/common/child_process.h"
 
 namespace dqlite::launcher {
@@ -28,9 +28,7 @@ const auto& cached(const Key& key, const LookUp& look_up) {
 constexpr uint32_t kUnknownId = UINT32_MAX;
 
 uint32_t numeric_id(const std::string& name) {
-  uint32_t id = 0;
-  const auto [end, error] = std::from_chars(name.data(), name.data() + name.size(), id);
-  return error == std::errc() && *end == '\0' ? id : kUnknownId;
+  return static_cast<uint32_t>(std::min<uint64_t>(base::whole_number(name).value_or(kUnknownId), kUnknownId));
 }
 
 // Only a trial tells what a filter allows.

@@ -156,8 +156,8 @@ Table known_locks(Target& target) {
 // One line of output, and the members that have reported it.
 struct Warning {
   std::string text;
-  bool names_machine =
-      false;  // true if the text has a command for the machine of the member that has reported it
+  // True if the text has a command for the machine of the member that has reported it.
+  bool names_machine = false;
   std::vector<std::string> members{};
 };
 

@@ -122,8 +122,8 @@ class Recorder {
   std::set<std::string> small_mapped_;  // those that each flush reads
   Marks other_marks_;
   bool has_marks_ = false;
-  bool must_publish_ =
-      true;  // true if the store may lack this run or the current marks, even if no file has changed
+  // True if the store may lack this run or the current marks, even if no file has changed.
+  bool must_publish_ = true;
   bool has_published_ = false;
   bool has_program_ended_ = false;
   bool has_new_database_ = false;  // true if this round has begun to follow one
