@@ -19,7 +19,7 @@
 #include "codec/base/text/lists.h"
 #include "codec/file_store.h"
 #include "codec/node/paged_databases.h"
-#include "codec/separate_node.h"
+#include "codec/node/separate_node.h"
 #include "extension/node/start/keyless_start.h"
 #include "extension/node/start/node_start.h"
 #include "extension/node/start/remembered_parameters.h"

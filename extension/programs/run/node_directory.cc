@@ -12,8 +12,8 @@
 #include "codec/base/io/standard_streams.h"
 #include "codec/base/text/quoting.h"
 #include "codec/cluster_lock.h"
+#include "codec/node/separate_node.h"
 #include "codec/options/path_values.h"
-#include "codec/separate_node.h"
 #include "extension/programs/common/node_place.h"
 
 namespace dqlite::launcher {
