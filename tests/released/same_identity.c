@@ -67,3 +67,8 @@ int open(const char* path, int flags, ...) {
   va_end(arguments);
   return real(path, flags, mode);
 }
+
+/* _FORTIFY_SOURCE calls this instead if the flags are not a constant. */
+int __open_2(const char* path, int flags) {
+  return open(path, flags, 0);
+}

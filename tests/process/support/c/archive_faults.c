@@ -157,6 +157,11 @@ int open(const char* path, int flags, ...) {
   return fails(flags & O_DIRECTORY ? kList : kRead, path) ? -1 : REAL(open)(path, flags, mode);
 }
 
+/* _FORTIFY_SOURCE calls this instead if the flags are not a constant. */
+int __open_2(const char* path, int flags) {
+  return open(path, flags, 0);
+}
+
 int renameat(int from_folder, const char* from, int folder, const char* name) {
   if (fails_in(kRename, folder, name) || REAL(renameat)(from_folder, from, folder, name) != 0) return -1;
   return fails_in(kAfterRename, folder, name) ? -1 : 0;
