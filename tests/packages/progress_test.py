@@ -27,7 +27,7 @@ esac
 class ProgressTest(InstalledTest):
     def setUp(self):
         super().setUp()
-        for name in ("packaging", "examples", "tests/lib"):
+        for name in ("packaging", "examples", "codec/options", "tests/lib"):
             shutil.copytree(REPOSITORY / name, self.directory / name, ignore=shutil.ignore_patterns("built"))
         for name in ("CMakeLists.txt", "LICENSE", "package.json", "pyproject.toml"):
             shutil.copy(REPOSITORY / name, self.directory)
