@@ -148,6 +148,7 @@ class InstallationTest(InstalledTest):
         """Returns the directory and the URL of a repository that has no script for a build, so that an attempt to build fails."""
         source = self.directory / "a clone"
         shutil.copytree(REPOSITORY / "packaging", source / "packaging", ignore=shutil.ignore_patterns("built", "from_source.sh"))
+        shutil.copytree(REPOSITORY / "codec/options", source / "codec/options")
         for name in ("CMakeLists.txt", "LICENSE", "package.json", "pyproject.toml"):
             shutil.copy(REPOSITORY / name, source)
         for command in (["init"], ["add", "."], ["commit", "--no-gpg-sign", "-m", "all"]):

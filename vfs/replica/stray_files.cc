@@ -63,7 +63,7 @@ std::string candidate_path(const std::string& path) {
 
 Status check_adoptable_name(const std::string& name) {
   constexpr size_t kLongestAdoptedName =
-      NAME_MAX - std::strlen(base::kCandidateSuffix) - std::string_view("-journal").size();
+      NAME_MAX - std::string_view(base::kCandidateSuffix).size() - std::string_view("-journal").size();
   if (name.size() <= kLongestAdoptedName) return Status::ok();
   return {Code::kRefused, "the name is too long; rename the file to at most " +
                               std::to_string(kLongestAdoptedName) + " bytes"};
@@ -103,7 +103,7 @@ Status StrayFiles::load_directory(const std::string& prefix) {
   for (const std::string& entry : entries) {
     const std::string name = prefix + entry;
     if (name.ends_with(base::kCandidateSuffix))
-      resume(name.substr(0, name.size() - std::strlen(base::kCandidateSuffix)));
+      resume(name.substr(0, name.size() - std::string_view(base::kCandidateSuffix).size()));
 
     const std::string former = base::name_before_move(name);
     if (former.empty() || catalog_.find_name(name) != nullptr) continue;

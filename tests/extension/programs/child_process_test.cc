@@ -29,7 +29,9 @@ TEST(ChildProcess, the_outcome_tells_an_exit_from_a_signal) {
 TEST(ChildProcess, a_killed_child_leaves_no_zombie) {
   const pid_t child = ::fork();
   CHECK(child >= 0);
-  while (child == 0) ::pause();
+  if (child == 0) {
+    for (;;) ::pause();
+  }
 
   launcher::kill_child(child);
   CHECK_FALSE(launcher::read_process_status(std::to_string(child)).has_value());

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "codec/base/text/quoting.h"
 #include "codec/file_store.h"
 
 namespace dqlite::ctl {
@@ -180,7 +181,7 @@ std::string settings_text(const UnitSettings& settings) {
 }
 
 std::string journal_command(const std::string& unit) {
-  return "sudo journalctl -u " + shell_word(unit);
+  return "sudo journalctl -u " + base::shell_word(unit);
 }
 
 }  // namespace dqlite::ctl
