@@ -4,7 +4,7 @@ import json
 import shutil
 
 from app_service import ALONE, DATABASE, PAIR, AppTest
-from machines import type_command
+from machines import call, type_command
 from static_program import WAL, static_server
 
 # Starts as root and works as www-data, like Apache.
@@ -88,7 +88,9 @@ class ChecksTest(AppTest):
     def test_a_further_machine_finds_its_address_although_it_may_bind_to_any(self):
         first, second = self.boot(2)
         for machine in self.machines:
-            machine.run("echo 1 >/proc/sys/net/ipv4/ip_nonlocal_bind")
+            # /proc/sys is read-only within the machine.
+            call("nsenter", f"--net=/run/netns/{machine.name}", "sh", "-c", "echo 1 >/proc/sys/net/ipv4/ip_nonlocal_bind")
+            self.assertEqual("1", machine.run("cat /proc/sys/net/ipv4/ip_nonlocal_bind"))
             self.install(machine)
         second.run("dqlite-ctl setup --token --yes", first.run(f"dqlite-ctl setup {PAIR} --yes"))
         self.wait_for_runs(second, 3)
