@@ -73,6 +73,7 @@ Result<size_t> count_pem_blocks(const std::string& path, std::string_view text) 
   size_t begins = 0;
   size_t ends = 0;
   bool has_headers = false;
+  bool has_blank_line = false;
   for (size_t number = 1; !text.empty(); number++) {
     if (text.starts_with(kPemByteOrderMark)) text.remove_prefix(kPemByteOrderMark.size());
     // A file that is still being written may end within the first marker of a block.
@@ -84,8 +85,7 @@ Result<size_t> count_pem_blocks(const std::string& path, std::string_view text) 
 
     // OpenSSL takes a blank line for the end of headers, which only the old form of an encrypted key has.
     if (line.starts_with("Proc-Type:")) has_headers = true;
-    if (line.empty() && begins > ends && !has_headers)
-      return Status(Code::kInvalid, path + " has blank lines within a PEM block; remove them");
+    if (line.empty() && begins > ends && !has_headers) has_blank_line = true;
 
     const size_t marker = std::min(line.find(kPemBegin), line.find(kPemEnd));
     if (marker == std::string_view::npos) continue;
@@ -104,6 +104,8 @@ Result<size_t> count_pem_blocks(const std::string& path, std::string_view text) 
   }
 
   if (begins != ends) return damaged_pem(path);
+  if (has_blank_line)
+    return Status(Code::kInvalid, path + " has blank lines within a PEM block; remove them");
   return begins;
 }
 
