@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "codec/base/net/socket_address.h"
+#include "codec/base/text/conversions.h"
 #include "codec/base/text/lists.h"
 
 namespace dqlite::base {
@@ -21,14 +22,10 @@ bool is_host_character(char c) {
 }
 
 bool parse_port(std::string_view text, uint16_t& port) {
-  if (text.empty() || text.size() > 5) return false;
-  uint32_t value = 0;
-  for (char c : text) {
-    if (c < '0' || c > '9') return false;
-    value = value * 10 + static_cast<uint32_t>(c - '0');
-  }
-  if (value > 65535) return false;
-  port = static_cast<uint16_t>(value);
+  const std::optional<uint64_t> number = whole_number(text);
+  if (!number || text.size() > 5 || *number > UINT16_MAX) return false;
+
+  port = static_cast<uint16_t>(*number);
   return true;
 }
 
