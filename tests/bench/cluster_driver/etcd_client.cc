@@ -3,6 +3,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include <array>
 #include <string_view>
 
 #include "tests/bench/cluster_driver/client.h"
