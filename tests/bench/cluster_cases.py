@@ -30,6 +30,9 @@ FORM_INSERT = "INSERT INTO orders(customer, product) VALUES($1, $2)"
 PAGE = ("SELECT n, body FROM accounts WHERE id = $1; SELECT n, body FROM customers WHERE id = $1;"
         " SELECT n, body FROM products WHERE id = $2; SELECT id, n, body FROM products WHERE id >= $1 ORDER BY id LIMIT 20;"
         " SELECT o.id, p.body FROM orders o JOIN products p ON p.id = o.product WHERE o.customer = $1 ORDER BY o.id DESC LIMIT 10")
+# A writer updates the row that it has read. If it read only tables that never change, it would have no conflicts.
+ATOMIC_WRITES = f"{FORM_READS}; {FORM_INSERT}; UPDATE accounts SET n = n + 1 WHERE id = $1"
+ATOMIC_WORK = Work(f"BEGIN; {ATOMIC_WRITES}; COMMIT", ("SELECT count(*) FROM orders", "SELECT sum(n) FROM accounts"), read=f"BEGIN; {PAGE}; COMMIT")
 TPCC_WORK = Work("BEGIN IMMEDIATE", (tpc.TPCC_COUNTER,), application="tpcc", tables=tpc.TPCC_TABLES, conditions=tpc.TPCC_CONDITIONS)
 WORKS = {
     "insert": Work(f"INSERT INTO events(k, body) VALUES($1, '{'x' * 90}')", ("SELECT count(*) FROM events",), largest_key=1 << 31),
@@ -39,9 +42,10 @@ WORKS = {
     "orm": Work(f"BEGIN; {ORDER}", ORDER_COUNTERS),
     "mix": Work(f"{FORM_READS}; BEGIN IMMEDIATE; {FORM_INSERT}; UPDATE customers SET n = n + 1 WHERE id = $1; COMMIT",
                 ("SELECT count(*) FROM orders", "SELECT sum(n) FROM customers"), read=PAGE),
-    # A writer updates the row that it has read. If it read only tables that never change, it would have no conflicts.
-    "atomic": Work(f"BEGIN; {FORM_READS}; {FORM_INSERT}; UPDATE accounts SET n = n + 1 WHERE id = $1; COMMIT",
-                   ("SELECT count(*) FROM orders", "SELECT sum(n) FROM accounts"), read=f"BEGIN; {PAGE}; COMMIT"),
+    "atomic": ATOMIC_WORK,
+    # The file grows with every tenth writer, which conflicts with all appends that are under way.
+    "atomic_log": ATOMIC_WORK._replace(write=f"BEGIN; {ATOMIC_WRITES}; INSERT INTO audit_log VALUES('{'x' * 400}'); COMMIT",
+                                       counters=(*ATOMIC_WORK.counters, "SELECT count(*) FROM audit_log"), tables="CREATE TABLE audit_log(body TEXT)"),
     "tpcb": Work(tpc.TPCB_TRANSACTION, (tpc.TPCB_COUNTER,), largest_key=tpc.ACCOUNTS, tables=tpc.TPCB_TABLES, conditions=tpc.TPCB_CONDITIONS),
     "tpcc": TPCC_WORK,
     "tpcc_deferred": TPCC_WORK._replace(write="BEGIN"),
@@ -85,6 +89,9 @@ class Case(typing.NamedTuple):
     workers: int = 0  # 0 for the shape's own number
     tenants: int = 0  # 0 for the main database
     reconnect: bool = False
+    rows: int = 0  # 0 for all rows
+    readers: int = 0
+    warm_up_s: float = 0
 
     def __str__(self) -> str:
         options = [name if value is True else f"{name}={value:g}" for name, value in list(self._asdict().items())[2:]
@@ -102,22 +109,28 @@ def parse_case(text: str) -> Case:
             fields["shape"] = word
         elif word == "reconnect":
             fields[word] = True
-        elif found := re.fullmatch(r"(rtt_ms|sync_ms)=([\d.]+)", word):
+        elif found := re.fullmatch(r"(rtt_ms|sync_ms|warm_up_s)=([\d.]+)", word):
             fields[found[1]] = float(found[2])
-        elif found := re.fullmatch(r"(workers|tenants)=(\d+)", word):
+        elif found := re.fullmatch(r"(workers|tenants|rows|readers)=(\d+)", word):
             fields[found[1]] = int(found[2])
         else:
             raise argparse.ArgumentTypeError(
-                f"unknown option '{word}'; choose from {', '.join(SHAPES)}, rtt_ms=N, sync_ms=N, workers=N, tenants=N, reconnect")
+                f"unknown option '{word}'; choose from {', '.join(SHAPES)}, rtt_ms=N, sync_ms=N, workers=N, tenants=N, reconnect,"
+                " rows=N, readers=N, warm_up_s=N")
     case = Case(work, **fields)
     if WORKS[work].tables and (case.tenants or case.reconnect):
         raise argparse.ArgumentTypeError(f"unsupported option in '{text}': {work} runs without tenants and reconnect")
+    if case.rows and (WORKS[work].largest_key or WORKS[work].application != "scripts" or case.tenants or case.rows > ROWS):
+        raise argparse.ArgumentTypeError(f"unsupported option in '{text}': rows needs a work on the tables of {ROWS} rows, and at most that number")
+    if case.readers > len(MACHINES) or (case.readers and case.tenants):
+        raise argparse.ArgumentTypeError(f"unsupported option in '{text}': there are at most {len(MACHINES)} readers, and none with tenants")
     if SHAPES[case.shape].only_machine is None and 0 < case.workers < len(MACHINES):
         raise argparse.ArgumentTypeError(f"too few workers in '{text}': this shape needs one on each machine")
     return case
 
 
 INSERT, MIX, ATOMIC = Case("insert"), Case("mix"), Case("atomic")
+ATOMIC_CASES = [ATOMIC, Case("atomic_log"), Case("atomic", rows=2000)]
 TPCB, TPCC, TPCC_DEFERRED = Case("tpcb"), Case("tpcc"), Case("tpcc_deferred")
 SLOW_DISK = Case("insert", sync_ms=1.5)
 FEW_TENANTS, MANY_TENANTS = (Case("mix", tenants=count, reconnect=True) for count in (6, 100))

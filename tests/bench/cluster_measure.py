@@ -3,6 +3,7 @@
 import contextlib
 import itertools
 import pathlib
+import time
 import typing
 from collections.abc import Iterator
 
@@ -59,7 +60,7 @@ def driver_arguments(system: System, case: Case, targets: list[str], seconds: fl
     work, shape = WORKS[case.work], SHAPES[case.shape]
     workers = case.workers or shape.workers
     values = {"client": system.client, "application": work.application, "write": work.write, "read": work.read,
-              "largest_key": work.largest_key or (TENANT_ROWS if case.tenants else ROWS), "databases": case.tenants or 1,
+              "largest_key": case.rows or work.largest_key or (TENANT_ROWS if case.tenants else ROWS), "databases": case.tenants or 1,
               "reconnects": int(case.reconnect), "workers": workers, "clients": round(workers * shape.clients_per_worker),
               "duration_ms": round(seconds * 1000), "servers": " ".join(map(str, system.server_pids() or []))}
     for machine in MACHINES:
@@ -107,8 +108,10 @@ def measure(system: System, case: Case, disk: Disk, seconds: float, profile: pat
     before = system.counts(case, 0)
     try:
         driver = Process(*disk.before, DRIVER, "workers", *driver_arguments(system, case, targets, seconds))
-        with profiling(profile, [*map(int, driver.first.split()), *(servers or [])]) if profile else contextlib.nullcontext():
-            processor_us = int(driver.ask("begin"))
+        with system.reading(targets[len(MACHINES) - case.readers:]):
+            time.sleep(case.warm_up_s)
+            with profiling(profile, [*map(int, driver.first.split()), *(servers or [])]) if profile else contextlib.nullcontext():
+                processor_us = int(driver.ask("begin"))
         acknowledged, refused, unknown, writers, refused_writers, *done = map(int, driver.ask("exit").split())
     except SystemExit:
         print(f"Measuring {case} on {system.client} did not finish.", flush=True)

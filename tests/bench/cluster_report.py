@@ -2,8 +2,8 @@
 
 from collections.abc import Callable
 
-from cluster_cases import (ATOMIC, FEW_TENANTS, INSERT, LARGE_POOL, LONE_WRITER, MACHINES, MANY_TENANTS, MIX, SHAPES, SLOW_DISK, SMALL_POOL,
-                           TPCB, TPCC, TPCC_DEFERRED, Case)
+from cluster_cases import (ATOMIC, ATOMIC_CASES, FEW_TENANTS, INSERT, LARGE_POOL, LONE_WRITER, MACHINES, MANY_TENANTS, MIX, SHAPES, SLOW_DISK,
+                           SMALL_POOL, TPCB, TPCC, TPCC_DEFERRED, Case)
 from cluster_measure import Result
 from report import Table, spread
 
@@ -71,9 +71,10 @@ class Summary:
             if case not in (SLOW_DISK, MIX):
                 self._require(*self._beside(case, OLD), at_least=0.9)
             self._require(*self._beside(case, PREVIOUS), at_least=0.95)
-        if previous := self._of(ATOMIC, PREVIOUS):
-            self._require(f"{ATOMIC}: refused writers in %, limited to 1.2 times those of {PREVIOUS}", [refused_percent(self._of(ATOMIC))],
-                          at_most=round(1.2 * refused_percent(previous), 2))
+        for case in ATOMIC_CASES:
+            if previous := self._of(case, PREVIOUS):
+                self._require(f"{case}: refused writers in %, limited to 1.2 times those of {PREVIOUS}", [refused_percent(self._of(case))],
+                              at_most=round(1.2 * refused_percent(previous), 2))
         self._require(*self._between(Case("web"), Case("web", "leader"), "rate", Result.rate), at_least=0.75)
         for work in ("insert", "update", "web"):
             free, single = Case(work, "free"), Case(work, "single")

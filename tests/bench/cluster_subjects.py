@@ -1,12 +1,14 @@
 """The systems that cluster.sh measures."""
 
 import abc
+import contextlib
 import os
 import pathlib
 import secrets
 import shutil
 import signal
 import subprocess
+from collections.abc import Iterator
 
 from cluster_cases import MACHINES, TENANT_ROWS, WORKS, Case, schema
 from cluster_machines import Disk, Network
@@ -41,6 +43,11 @@ class System(abc.ABC):
 
     def prepare(self, case: Case) -> None:
         """Called before each measurement."""
+
+    @contextlib.contextmanager
+    def reading(self, targets: list[str]) -> Iterator[None]:
+        """Keeps an occasional reader on the machine of each target. Only on builds of this project can it delay the writers."""
+        yield
 
 
 class SqlSystem(System):
@@ -101,6 +108,7 @@ class Build(SqliteSystem):
         # As in a server that has run for a while, a guest is always present, and all of the shared memory has been used.
         for machine in MACHINES:
             start_measure(self._uri(machine, 0), library=library)
+        hosts[0].ask("sql PRAGMA user_version = 1")  # otherwise the first `load` of a reader would write it
         hosts[0].ask("sql " + "INSERT INTO t(body) VALUES(zeroblob(2000000));" * 17)
         wait_until(lambda: all(host.ask("sql SELECT count(*) FROM t") == "17" for host in hosts), "the followers to catch up")
 
@@ -108,6 +116,17 @@ class Build(SqliteSystem):
         leads = "sql SELECT count(*) FROM dqlite_cluster WHERE is_self AND is_leader"
         leader = wait_until(lambda: [i for i in MACHINES if self._hosts[i].ask(leads) == "1"], f"a leader of {self.client}")[0]
         return [self._uri((leader + i) % len(MACHINES), case.tenants) for i in MACHINES]
+
+    @contextlib.contextmanager
+    def reading(self, targets: list[str]) -> Iterator[None]:
+        readers = [start_measure(target, library=pathlib.Path(self.client)) for target in targets]
+        for reader in readers:
+            reader.tell("load 0 | 1 0 SELECT n FROM accounts WHERE id = 1; 10 WORK")
+        yield
+
+        for reader in readers:
+            reader.ask("stop")
+            reader.end()
 
 
 class PlainFile(SqliteSystem):

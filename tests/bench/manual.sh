@@ -1,12 +1,12 @@
 #!/bin/bash
-# Measures all figures of README.md and docs/performance.md, in one run of about 22 minutes. See README.md here.
+# Measures all figures of README.md and docs/performance.md, in one run of about 27 minutes. See README.md here.
 set -u
 cd "$(dirname "${BASH_SOURCE[0]}")" || exit
 
 # A missed target does not end the run, because the manual also reports the workloads that are slower.
 code=0
 ./cluster.sh mix tpcc tpcc_deferred tpcb insert update web --rounds 5 --seconds 1.5 || code=1
-./cluster.sh atomic --rounds 5 --seconds 15 || code=1  # shorter rounds end before its conflicts have made it slower
+./cluster.sh atomic atomic_log --rounds 5 --seconds 15 || code=1  # shorter rounds end before its conflicts have made it slower
 ./cluster.sh mix/single mix/tenants={6,100}/reconnect --rounds 5 || code=1
 ./program.sh --only writer --only open --only idle || code=1
 ./run.sh --only latency --only writers --only guest_writes --only read_first --only selects --only encryption --rounds 5 --seconds 0.4 || code=1
