@@ -6,6 +6,7 @@
 // on standard input, and each has one line as its answer:
 //   sql TEXT                 the first column of the first row
 //   sql_at URI TEXT          like `sql`, on a temporary connection to another database
+//   time TEXT                the duration of `sql` in microseconds
 //   load ...                 see load.h
 //   insert COUNT             inserts rows of 100 bytes, one transaction each
 //   floor DIRECTORY BYTES    see floor.h
@@ -94,6 +95,10 @@ int main(int argc, char** argv) {
       sqlite3* other = dqlite::bench::open(rest.substr(0, space));
       std::cout << first_value(other, rest.substr(space));
       sqlite3_close(other);
+    } else if (command == "time") {
+      const Clock::time_point begin = Clock::now();
+      first_value(db, rest);
+      std::cout << microseconds_since(begin);
     } else if (command == "load") {
       std::cout << run_load(argv[2], rest);
     } else if (command == "insert") {

@@ -43,6 +43,15 @@ def threads_of(pid: int) -> list[pathlib.Path]:
     return threads + [thread for child in children for thread in threads_of(child)]
 
 
+def sum_over_threads(processes: list[Process], file: str, pattern: str) -> int:
+    threads = [thread for process in processes for thread in threads_of(process.pid())]
+    return sum(int(re.findall(pattern, (thread / file).read_text())[0]) for thread in threads)
+
+
+def count_wake_ups(processes: list[Process]) -> int:
+    return sum_over_threads(processes, "status", r"\nvoluntary_ctxt_switches:\s*(\d+)")
+
+
 class SingleCluster:
     """Three machines with dqlite-run --single. `worker` is the program, which begins on a follower."""
 
@@ -89,15 +98,11 @@ class SingleCluster:
         if not self.is_on_leader():
             self._control("transfer", self._addresses[self.active])
 
-    def _sum_over_threads(self, file: str, pattern: str) -> int:
-        threads = [thread for launcher in self._launchers for thread in threads_of(launcher.pid())]
-        return sum(int(re.findall(pattern, (thread / file).read_text())[0]) for thread in threads)
-
     def cpu_ms(self) -> float:
-        return self._sum_over_threads("schedstat", r"\d+") / 1e6
+        return sum_over_threads(self._launchers, "schedstat", r"\d+") / 1e6
 
     def wake_ups(self) -> int:
-        return self._sum_over_threads("status", r"\nvoluntary_ctxt_switches:\s*(\d+)")
+        return count_wake_ups(self._launchers)
 
     def stop(self) -> None:
         for launcher in self._launchers:
