@@ -53,12 +53,12 @@ def writers(bench, table):
         rates[threads] = column(figures, "rate")
         refused += column(figures, "refused")["extension"]
         table.line(f"{threads} at a time", rates[threads])
-        table.line("  slowest commit / median", {name: [one.slowest / one.p50 for one in rounds] for name, rounds in figures.items()})
+        table.line("  p99 / median", {name: [one.p99 / one.p50 for one in rounds] for name, rounds in figures.items()})
         if threads in (16, 32):
             table.want("beside dqlite's", ratios(rates[threads], "extension", "dqlite"), at_least=25 if threads == 32 else 20)
             table.want("beside etcd's", ratios(rates[threads], "extension", "etcd"), at_least=4 if threads == 32 else 1.5)
             table.want("beside SQLite's", ratios(rates[threads], "extension", "SQLite"), at_least=1)
-        table.want("slowest commit / median", [one.slowest / one.p50 for one in figures["extension"]], at_most=20)
+        table.want("p99 / median", [one.p99 / one.p50 for one in figures["extension"]], at_most=5)
     for fewer, more in ((1, 2), (2, 4), (4, 8), (8, 16)):
         gain = [b / a for a, b in zip(rates[fewer]["extension"], rates[more]["extension"])]
         table.want(f"{more} writers beside {fewer}", gain, at_least=1)
