@@ -69,6 +69,7 @@ class Build:
         cluster = SingleCluster(root, self._network, self._library.parent, options_of)
         self._running.callback(cluster.stop)
         cluster.lead_here()
+        call(cluster.worker, "serve_echo", program_port)  # otherwise the launcher would keep checking the port
         return cluster
 
     def threads(self, count: int, statements: str = INSERT) -> float:
