@@ -17,6 +17,12 @@ namespace {
 
 constexpr std::chrono::seconds kDialTime{10};
 constexpr std::chrono::milliseconds kLeaderCheckInterval{20};
+// The kernel ends a link on which data or a keepalive probe stays unacknowledged for this long, instead of 15 minutes. Nothing
+// else notices a dead link during a COMMIT, because the leader sends no reports then. If shorter, a leader whose disk stalls
+// loses the large transaction that it is receiving.
+constexpr int kUnacknowledgedMs = 10000;
+constexpr int kProbeAfterSeconds = 10;
+constexpr int kProbeIntervalSeconds = 2;
 
 Result<LeaseSocket> connect_for_leases(const std::string& address,
                                        const raft::tls::Security& security) noexcept {
@@ -40,11 +46,11 @@ bool is_lease_client(ByteView first_bytes) {
 
 void tune_for_leases(int socket) {
   const int yes = 1;
-  const int seconds = 10;
   ::setsockopt(socket, IPPROTO_TCP, TCP_NODELAY, &yes, sizeof(yes));
   ::setsockopt(socket, SOL_SOCKET, SO_KEEPALIVE, &yes, sizeof(yes));
-  ::setsockopt(socket, IPPROTO_TCP, TCP_KEEPIDLE, &seconds, sizeof(seconds));
-  ::setsockopt(socket, IPPROTO_TCP, TCP_KEEPINTVL, &seconds, sizeof(seconds));
+  ::setsockopt(socket, IPPROTO_TCP, TCP_KEEPIDLE, &kProbeAfterSeconds, sizeof(kProbeAfterSeconds));
+  ::setsockopt(socket, IPPROTO_TCP, TCP_KEEPINTVL, &kProbeIntervalSeconds, sizeof(kProbeIntervalSeconds));
+  ::setsockopt(socket, IPPROTO_TCP, TCP_USER_TIMEOUT, &kUnacknowledgedMs, sizeof(kUnacknowledgedMs));
 }
 
 LeaderDialer::LeaderDialer(raft::Node& node, raft::tls::Security security)

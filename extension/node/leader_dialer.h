@@ -17,7 +17,7 @@ namespace dqlite::extension {
 
 // True if a connection to the node's port that begins so is one of these.
 bool is_lease_client(ByteView first_bytes);
-// Sets the options that both ends need: no delay, and an end when the other machine is gone.
+// Sets the options that both ends need: no delay, and an end when the other machine is gone or either has a new address.
 void tune_for_leases(int socket);
 
 struct LeaseSocket {
@@ -32,6 +32,7 @@ class LeaderDialer final : public vfs::Dialer {
   uint64_t peer() override { return node_.leader_term(); }
   Result<std::unique_ptr<vfs::Link>> dial(Deadline deadline) override;
   std::string silence() override;
+  [[nodiscard]] bool crosses_network() const override { return true; }
 
  private:
   raft::Node& node_;

@@ -44,7 +44,8 @@ Status Lease::send_request(Deadline deadline) {
   DQLITE_TRY_VALUE(std::shared_ptr<Link> link, links_.take(deadline));
   (void)link->send(request, deadline);  // a refusal may have arrived although this fails [G44]
   link_ = std::move(link);
-  call(&LeaseState::handle_request, Clock::now());
+  requested_at_ = Clock::now();
+  call(&LeaseState::handle_request, requested_at_);
   return Status::ok();
 }
 
@@ -52,7 +53,10 @@ Status Lease::send_request(Deadline deadline) {
 Status Lease::receive_reply(Deadline deadline) {
   const Result<sharing::Frame> frame = links_.receive(*link_, deadline);
   if (!frame) {
-    if (!link_->is_broken()) return Status::ok();
+    const bool is_silent = links_.is_silent(*link_, requested_at_);
+    if (!is_silent && !link_->is_broken()) return Status::ok();
+
+    if (is_silent) reason_ = links_.dialer().silence();
     lose_link();
     links_.clear();
     return {Code::kBusy, reason_};

@@ -91,6 +91,7 @@ class Lease {
   Mutex link_mutex_;
   std::shared_ptr<Link> link_ DQLITE_GUARDED_BY(link_mutex_);  // null in the phases idle and connecting
   std::string reason_ DQLITE_GUARDED_BY(link_mutex_);          // why the server lets the request wait
+  Deadline requested_at_ DQLITE_GUARDED_BY(link_mutex_);       // when the request was sent on `link_`
   std::function<bool()> was_active_ DQLITE_GUARDED_BY(link_mutex_);
   Mutex state_mutex_;  // nothing else is locked under it
   LeaseState state_ DQLITE_GUARDED_BY(state_mutex_);

@@ -189,7 +189,11 @@ CommitAttempt RemoteCommit::attempt(uint64_t name) {
 
 CommitAttempt RemoteCommit::receive_outcome(std::shared_ptr<Link> link, Deadline deadline) {
   const Result<sharing::Frame> frame = client_.links().receive(*link, deadline);
-  if (!frame) return {Delivery::kNoReply};
+  if (!frame) {
+    client_.links().clear();
+    return {Delivery::kNoReply};
+  }
+
   const Result<sharing::Outcome> outcome = sharing::decode<sharing::Outcome>(*frame);
   if (outcome ? outcome->marks.size() != parts_.size() : frame->kind != sharing::Kind::kFailure)
     return {Delivery::kNoReply};

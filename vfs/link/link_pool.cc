@@ -39,6 +39,11 @@ Result<sharing::Frame> LinkPool::receive(Link& link, Deadline deadline) {
   }
 }
 
+bool LinkPool::is_silent(const Link& link, Deadline asked_at) const {
+  if (!dialer_.crosses_network()) return false;
+  return Clock::now() >= std::max(asked_at, link.last_heard()) + timings_.link_timeout.load();
+}
+
 void LinkPool::put_back(std::shared_ptr<Link> link) noexcept {
   if (link->is_broken()) return;
   try {

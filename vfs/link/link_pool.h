@@ -25,6 +25,8 @@ class Dialer {
   virtual Result<std::unique_ptr<Link>> dial(Deadline deadline) = 0;
   // Says who does not answer, and what to do.
   [[nodiscard]] virtual std::string silence() = 0;
+  // True if a link can stop carrying messages while both processes run, as after a change of either address.
+  [[nodiscard]] virtual bool crosses_network() const { return false; }
 };
 
 class LinkPool {
@@ -39,8 +41,12 @@ class LinkPool {
   Result<std::shared_ptr<Link>> take(Deadline deadline);
   // Waits for the next frame on `link`. Fails early if another process has replaced the one at its other end.
   Result<sharing::Frame> receive(Link& link, Deadline deadline);
+  // True if `link` should be replaced, because nothing has arrived on it for too long. The other process must have owed
+  // regular reports since `asked_at`, and the caller must have just tried to receive them.
+  [[nodiscard]] bool is_silent(const Link& link, Deadline asked_at) const;
   // Takes back a link on which no answer is due.
   void put_back(std::shared_ptr<Link> link) noexcept;
+  // Closes the idle links. Called when a link has failed, because they have probably failed in the same way.
   void clear();
 
   // Waits a moment before the next attempt: nothing tells when another process is ready.

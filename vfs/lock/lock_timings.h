@@ -89,6 +89,9 @@ struct LockTimings {
   Duration queue_report = Millis(100);
   // A client that has had no such report for this long says that the server does not answer.
   Duration server_silence = Millis(500);
+  // A follower that has had no such report for this long closes its links to the leader, and connects again. If shorter,
+  // a slow network loses requests their place in the queue. If longer, the first write after a change of address fails.
+  std::atomic<Duration> link_timeout{Millis(2000)};
   // How long a client keeps its place in the queue for a statement that has not retried [G57], and its lease for
   // the COMMIT of a transaction without changes. Both cost other writers time if nothing follows.
   Duration lease_linger = Millis(500);

@@ -50,6 +50,25 @@ class ExchangedAddressesTest(MovingTest):
         self.expect_rows(self.nodes["n4"], "SELECT role FROM dqlite_cluster", ["voter"] * 3)
 
 
+class NewAddressTest(MovingTest):
+    def test_a_follower_writes_after_its_connections_to_the_leader_have_lost_their_address(self):
+        def connect_from(source):
+            return f"ip address add {source}/32 dev lo; ip route replace local 10.0.0.1 dev lo src {source} table local"
+
+        network = new_network(self, "ip address add 10.0.0.1/32 dev lo", connect_from("10.0.0.2"))
+        self.cluster.addresses["n1"] = "10.0.0.1:9001"
+        self.cluster.addresses["n2"] = "10.0.0.3:9001"
+        network.run("ip address add 10.0.0.3/32 dev lo")
+        leader = self.cluster.node("n1", "tls=off", prefix=network.enter)
+        leader.sql("CREATE TABLE t(x)")
+        follower = self.cluster.node("n2", "tls=off", prefix=network.enter)
+        follower.insist("INSERT INTO t VALUES(1)")
+
+        network.run(connect_from("10.0.0.22") + "; ip address delete 10.0.0.2/32 dev lo")
+        follower.insert(2)
+        self.assertEqual([1, 2], leader.rows())
+
+
 class LateNetworkTest(MovingTest):
     def advertised(self, private):
         """Starts n1 on a machine with a public address, and perhaps with a private one."""

@@ -359,3 +359,24 @@ TEST(FollowerWrite, the_lease_is_granted_when_a_change_of_the_schema_on_the_lead
   LONGS_EQUAL(SQLITE_OK, second.get());
   LONGS_EQUAL(3, sql.number(kCounter));
 }
+
+// As after a change of the follower's address, which closes no connection.
+TEST(FollowerWrite, a_silent_link_is_closed_together_with_the_idle_ones) {
+  for (const char* name : {"other", "third"}) Session(host, "", name + std::string(".db")).fill("t", 1);
+  Session sql(follower);
+  sql.attach("other");
+  sql.attach("third");
+  sql.run("BEGIN IMMEDIATE; ROLLBACK");
+  eventually([&] { return follower.route.count(Kind::kRelease) == 3; });
+  const int links = follower.route.count(Kind::kHello);
+  const int requests = follower.route.count(Kind::kAcquire);
+
+  follower.route.mute();
+  cluster.timings->link_timeout = Clock::duration::zero();
+  follower.route.before_dial = [&] { cluster.timings->link_timeout = kLongTime; };
+  sql.run(kRaise);
+
+  LONGS_EQUAL(2, own.number(kCounter));
+  LONGS_EQUAL(links + 1, follower.route.count(Kind::kHello));
+  LONGS_EQUAL(requests + 2, follower.route.count(Kind::kAcquire));
+}

@@ -66,7 +66,7 @@ void Route::reopen() {
 }
 
 Cluster::Cluster() {
-  timings->lease_timeout = 10 * kLongTime;
+  timings->lease_timeout = timings->link_timeout = 10 * kLongTime;
   timings->grace_period = std::chrono::milliseconds(1);
   timings->grace_for_lease = timings->grace_for_host_commit = Clock::duration::zero();
 }

@@ -36,6 +36,7 @@ class Route final : public Dialer, public Relay {
   uint64_t peer() override;
   Result<std::unique_ptr<Link>> dial(Deadline deadline) override;
   std::string silence() override { return "the other process does not answer"; }
+  [[nodiscard]] bool crosses_network() const override { return host_ == nullptr; }
 
   // Ends all links, and answers `dial` with this code until `reopen`. kPoisoned: the caller is dead.
   void close(Code refusal = Code::kTimeout);

@@ -114,7 +114,7 @@ void Relay::carry(Line& line, int from, int to) {
       break;
     const bool continues = pass(frame.bytes());
     line.arriving--;
-    is_open = frame.send(to) && continues;
+    is_open = (line.is_mute || frame.send(to)) && continues;
   }
   ::shutdown(to, SHUT_RDWR);
   line.running--;
@@ -187,6 +187,11 @@ void Relay::cut() {
 void Relay::cut_caller() {
   std::lock_guard lock(mutex_);
   for (const Line& line : lines_) ::shutdown(line.sockets.caller, SHUT_RDWR);
+}
+
+void Relay::mute() {
+  std::lock_guard lock(mutex_);
+  for (Line& line : lines_) line.is_mute = true;
 }
 
 int Relay::count(Kind kind) {

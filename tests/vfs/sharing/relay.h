@@ -56,6 +56,8 @@ class Relay {
   void cut();
   // Ends them for the caller: the callee still gets what is held back.
   void cut_caller();
+  // Makes the present links lose all further messages without ending, as after a change of address. New links work.
+  void mute();
   // Number of messages of that kind that have reached the relay.
   [[nodiscard]] int count(Kind kind);
   // Their size, with the heads of their frames.
@@ -68,6 +70,7 @@ class Relay {
     std::thread answers;
     std::atomic<int> running{2};
     std::atomic<int> arriving{0};  // messages that are being read, or are held back
+    std::atomic<bool> is_mute{false};
     ~Line();
   };
 
