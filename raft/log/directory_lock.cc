@@ -120,8 +120,12 @@ Status DirectoryLock::take(const std::string& directory) {
 }
 
 std::optional<pid_t> DirectoryLock::holder(const std::string& directory) {
+  return holder_at(AT_FDCWD, directory);
+}
+
+std::optional<pid_t> DirectoryLock::holder_at(int base, const std::string& directory) {
   for (const std::string& path : {lock_path(directory), directory}) {
-    const int descriptor = base::open_file(path, O_RDONLY);
+    const int descriptor = base::open_file_at(base, path, O_RDONLY);
     if (descriptor < 0) continue;
     std::optional<pid_t> owner;
     if (is_locked_by_other(descriptor)) owner = read_owner(descriptor);

@@ -28,6 +28,8 @@ class DirectoryLock {
   // Returns the pid of the process that holds the lock, or 0 if that is unknown. Nothing: the lock
   // is free, or `take` reports why it cannot be had.
   static std::optional<pid_t> holder(const std::string& directory);
+  // Does the same for a path that is relative to the descriptor `base`.
+  static std::optional<pid_t> holder_at(int base, const std::string& directory);
   // The kBusy of `take`.
   static Status held_by(const std::string& directory, pid_t holder);
   // In a forked child: closes the inherited descriptors. The parent keeps its lock.

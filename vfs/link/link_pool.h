@@ -27,6 +27,8 @@ class Dialer {
   [[nodiscard]] virtual std::string silence() = 0;
   // True if a link can stop carrying messages while both processes run, as after a change of either address.
   [[nodiscard]] virtual bool crosses_network() const { return false; }
+  // False if this process cannot open the host's files by their paths any more, as after chroot().
+  [[nodiscard]] virtual bool shares_paths() const { return true; }
 };
 
 class LinkPool {

@@ -82,7 +82,7 @@ std::shared_ptr<Mapping> GuestDatabase::newest() {
 Status GuestDatabase::renew(const std::shared_ptr<Mapping>& outdated, Deadline deadline) {
   if (is_dropped()) return dropped_error(name_);
   const uint64_t asked = id();
-  const Result<std::shared_ptr<Mapping>> mapped = node_.map(name_, asked, deadline);
+  const Result<std::shared_ptr<Mapping>> mapped = node_.map(name_, asked, deadline, outdated.get());
   move_on();  // the last generation may have caught up since the last check
   MutexLock lock(mutex_);
   const Code code = mapped.status().code();

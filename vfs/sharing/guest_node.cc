@@ -164,11 +164,12 @@ Result<std::shared_ptr<ReadLink>> GuestNode::read_link(Deadline deadline) {
   }
 }
 
-Result<std::shared_ptr<Mapping>> GuestNode::map(const std::string& name, uint64_t id, Deadline deadline) {
+Result<std::shared_ptr<Mapping>> GuestNode::map(const std::string& name, uint64_t id, Deadline deadline,
+                                                const Mapping* outdated) {
   for (;; lease_client_.links().pause(deadline)) {
     DQLITE_TRY_VALUE(const std::shared_ptr<ReadLink> link, read_link(deadline));
     Result<std::shared_ptr<Mapping>> mapping =
-        Mapping::open(host_, link, files_, paths_.directory, name, id, deadline);
+        Mapping::open(host_, link, files_, paths_.directory, name, id, deadline, outdated);
     if (mapping && (*mapping)->is_current()) return mapping;
     const bool is_unanswered = mapping || mapping.status().code() == Code::kTimeout;
     if (!is_unanswered && mapping.status().code() != Code::kBusy) return mapping;

@@ -108,7 +108,9 @@ class GuestNode final : public NodeAccess {
   // A number that rises with each new host and each answer: a host that was silent is worth asking again.
   [[nodiscard]] uint64_t answer_count() { return generation() + answers_; }
   void note_answer() { answers_++; }
-  Result<std::shared_ptr<Mapping>> map(const std::string& name, uint64_t id, Deadline deadline);
+  // `outdated`: see Mapping::open.
+  Result<std::shared_ptr<Mapping>> map(const std::string& name, uint64_t id, Deadline deadline,
+                                       const Mapping* outdated = nullptr);
   // Asks the host, and the next one if that ends meanwhile. kTimeout: none answered.
   Result<sharing::Done> wait(sharing::Wait request, Deadline deadline, const Cancel& is_cancelled = {});
   // Called when a connection is closed or has moved.

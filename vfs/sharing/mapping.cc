@@ -67,11 +67,12 @@ Mapping::Mapping(Dialer& host, std::shared_ptr<ReadLink> link, SharedMemory memo
 
 Result<std::shared_ptr<Mapping>> Mapping::open(Dialer& host, const std::shared_ptr<ReadLink>& link,
                                                Files& files, const std::string& directory,
-                                               const std::string& name, uint64_t id, Deadline deadline) {
+                                               const std::string& name, uint64_t id, Deadline deadline,
+                                               const Mapping* outdated) {
   std::vector<HeldDescriptor> descriptors;
   DQLITE_TRY_VALUE(const sharing::Done done,
                    link->call(sharing::Map{name, id_to_send(id)}, deadline, descriptors));
-  Result<std::shared_ptr<Mapping>> mapping = map(host, link, files, directory, name, descriptors);
+  Result<std::shared_ptr<Mapping>> mapping = map(host, link, files, directory, name, descriptors, outdated);
   if (!mapping) {
     link->release(done.number);
     return mapping;
@@ -86,14 +87,19 @@ Result<std::shared_ptr<Mapping>> Mapping::open(Dialer& host, const std::shared_p
 Result<std::shared_ptr<Mapping>> Mapping::map(Dialer& host, const std::shared_ptr<ReadLink>& link,
                                               Files& files, const std::string& directory,
                                               const std::string& name,
-                                              const std::vector<HeldDescriptor>& descriptors) {
+                                              const std::vector<HeldDescriptor>& descriptors,
+                                              const Mapping* outdated) {
   if (descriptors.size() != 2)
     return Status(Code::kFull, "cannot open " + name +
                                    ": too many open files; close some files or raise the limit (ulimit -n)");
   DQLITE_TRY_VALUE(SharedMemory memory,
                    SharedMemory::map(descriptors[0], Published::kHeadBytes, Published::kWritableBytes));
   DQLITE_TRY_VALUE(SharedMemory slots, SharedMemory::map(descriptors[1], sizeof(ReaderSlots)));
-  Result<std::shared_ptr<DataFile>> file = files.open_database(directory + "/" + name, false);
+
+  // The open file is safe to read even if the host has replaced it, because a page without the published hash is asked for.
+  const bool keeps_file = outdated != nullptr && !host.shares_paths();
+  Result<std::shared_ptr<DataFile>> file =
+      keeps_file ? outdated->file_ : files.open_database(directory + "/" + name, false);
   if (!file && memory.as<Published>().is_dropped) return dropped_error(name);
   DQLITE_TRY(file);
   DQLITE_TRY((*file)->lock(kGuestByte, 1, LockKind::kRead));

@@ -70,9 +70,11 @@ class Mapping {
   // Throws std::bad_alloc if there is none left.
   static Slot take_slot(const std::shared_ptr<Mapping>& mapping);
 
+  // `outdated`: null, or the mapping that the new one replaces.
   static Result<std::shared_ptr<Mapping>> open(Dialer& host, const std::shared_ptr<ReadLink>& link,
                                                Files& files, const std::string& directory,
-                                               const std::string& name, uint64_t id, Deadline deadline);
+                                               const std::string& name, uint64_t id, Deadline deadline,
+                                               const Mapping* outdated);
   Mapping(Dialer& host, std::shared_ptr<ReadLink> link, SharedMemory memory, SharedMemory slots);
   ~Mapping() { link_->release(number_); }
   Mapping(const Mapping&) = delete;
@@ -134,7 +136,8 @@ class Mapping {
   static Result<std::shared_ptr<Mapping>> map(Dialer& host, const std::shared_ptr<ReadLink>& link,
                                               Files& files, const std::string& directory,
                                               const std::string& name,
-                                              const std::vector<HeldDescriptor>& descriptors);
+                                              const std::vector<HeldDescriptor>& descriptors,
+                                              const Mapping* outdated);
   std::optional<uint64_t> hash_in_file(const ReaderSlot& slot, uint32_t page_number);
   bool read_checked(uint32_t page_number, uint64_t hash, std::span<uint8_t> out);
 

@@ -147,6 +147,10 @@ int open_file(const std::string& path, int flags) {
   return open_retrying(AT_FDCWD, path.c_str(), flags, 0);
 }
 
+int open_file_at(int base, const std::string& path, int flags) {
+  return open_retrying(base, path.c_str(), flags, 0);
+}
+
 int open_database_file(const std::string& path) {
   return open_retrying(AT_FDCWD, path.c_str(), O_RDWR, 0, Placement::kInPlace);
 }

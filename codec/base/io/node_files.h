@@ -23,6 +23,8 @@ namespace dqlite::base {
 
 // Opens a file that exists.
 int open_file(const std::string& path, int flags);
+// Does the same for a path that is relative to the descriptor `base`, as openat() does.
+int open_file_at(int base, const std::string& path, int flags);
 // Opens a database file that exists, to read and write it. The descriptor may be a low one (Placement::kInPlace).
 int open_database_file(const std::string& path);
 // Creates a file. Fails with EEXIST if the name is taken, even by a link that leads nowhere. The umask takes

@@ -1,11 +1,18 @@
 #include "codec/base/net/unix_socket.h"
 
 #include <fcntl.h>
+#include <sched.h>
+#include <sys/syscall.h>
 #include <sys/un.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
+#include <csignal>
+#include <cstddef>
 #include <cstring>
+#include <vector>
 
 #include "codec/base/io/descriptor_table.h"
 #include "codec/base/io/descriptors.h"
@@ -25,6 +32,22 @@ msghdr message_of(iovec& data, ControlData& control, size_t descriptor_bytes) {
   message.msg_control = &control;
   message.msg_controllen = CMSG_SPACE(descriptor_bytes);
   return message;
+}
+
+struct RelativeConnect {
+  int socket;
+  int directory;
+  sockaddr_un address{.sun_family = AF_UNIX, .sun_path = {}};
+  int error = EINTR;  // stays if the child is killed
+};
+
+// Runs in a child that shares the memory of a suspended thread. So it makes only plain system calls, which cannot be cancelled.
+int connect_in_child(void* argument) {
+  RelativeConnect& call = *static_cast<RelativeConnect*>(argument);
+  const bool is_connected = ::syscall(SYS_fchdir, call.directory) == 0 &&
+                            ::syscall(SYS_connect, call.socket, &call.address, sizeof call.address) == 0;
+  call.error = is_connected ? 0 : errno;
+  return 0;
 }
 
 }  // namespace
@@ -48,6 +71,30 @@ int address_socket(int socket, const std::string& path, int (*call)(int, const s
   if (is_long) close_file(directory);
   errno = error;
   return result;
+}
+
+// Linux has no connectat(), and the working directory belongs to the application's threads. A thread could get its own by unshare(),
+// but containers forbid that call. So a child connects, as in posix_spawn(). It sends no SIGCHLD, and wait() does not find it.
+int connect_in_directory(int socket, int directory, const std::string& name) {
+  constexpr size_t kStackBytes = 64 << 10;
+  std::vector<std::max_align_t> stack(kStackBytes / sizeof(std::max_align_t));
+  RelativeConnect call{socket, directory};
+  name.copy(call.address.sun_path, sizeof call.address.sun_path - 1);
+
+  // Otherwise a signal to the process group would run the application's handler in the child.
+  sigset_t all;
+  sigset_t before;
+  ::sigfillset(&all);
+  ::pthread_sigmask(SIG_SETMASK, &all, &before);
+
+  const pid_t child =
+      ::clone(connect_in_child, stack.data() + stack.size(), CLONE_VM | CLONE_VFORK | CLONE_FILES, &call);
+  const int error = child < 0 ? errno : call.error;
+  if (child > 0) ::waitpid(child, nullptr, __WALL);
+  ::pthread_sigmask(SIG_SETMASK, &before, nullptr);
+
+  errno = error;
+  return error == 0 ? 0 : -1;
 }
 
 ssize_t send_with_descriptors(int socket, std::span<const uint8_t> bytes, std::span<const int> descriptors) {

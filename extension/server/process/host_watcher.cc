@@ -16,7 +16,6 @@
 #include "extension/node/start/backoff.h"
 #include "extension/server/process/process_handlers.h"
 #include "extension/server/sharing/guest_socket.h"
-#include "raft/log/directory_lock.h"
 #include "vfs/os/descriptor_cache.h"
 #include "vfs/os/launcher.h"
 #include "vfs/sqlite/adopter.h"
@@ -64,7 +63,7 @@ Status HostWatcher::attach(const vfs::OpenRequest& request, bool create) {
   bool has_host = true;
   may_host_ = request.parameters.values.boolean(parameter::kMayHost).value_or(true);
   Status opened = ask_host(request, create, open_deadline(request.parameters), [&] {
-    has_host = raft::DirectoryLock::holder(paths_.node_directory).has_value();
+    has_host = dialer_.has_host();
     return !has_host;
   });
   if (!opened) return has_host ? opened : Status(Code::kUnknown, opened.message());
@@ -190,15 +189,20 @@ uint64_t HostWatcher::host_changes() {
   return std::max(dialer_.peer(), first_generation_) - first_generation_;
 }
 
+Status HostWatcher::may_host() const {
+  if (!may_host_) return may_not_host(directory());
+  return dialer_.check_confinement();
+}
+
 bool HostWatcher::exit_stops_node() const {
   if (is_stopped_) return false;
   if (is_starting_ || own_node_ != nullptr) return true;
   // The exit of process 1 kills its container, whose other processes may host, too.
-  if (::getpid() == 1) return may_host_ || dialer_.may_share_pids_with_host();
-  if (!may_host_) return false;
+  if (::getpid() == 1) return may_host().is_ok() || dialer_.may_share_pids_with_host();
+  if (!may_host()) return false;
 
   // Without a host, this process may be the only one that can start the node again.
-  return serving_ > 0 || is_volunteer_ || !raft::DirectoryLock::holder(paths_.node_directory);
+  return serving_ > 0 || is_volunteer_ || !dialer_.has_host();
 }
 
 void HostWatcher::set_serving(bool is_serving) {
@@ -213,7 +217,7 @@ Rank HostWatcher::announce() {
   if (serving_ > 0) rank = Rank::kServing;
   if (backoff_.is_pausing(Clock::now())) rank = Rank::kNice;
   if (is_volunteer_) rank = Rank::kServing;
-  if (!may_host_ || !fault().empty()) rank = Rank::kUnable;
+  if (!may_host() || !fault().empty()) rank = Rank::kUnable;
   if (is_leaving_ || own_node_ != nullptr) rank = Rank::kAbsent;
   presence_.announce(rank);
   return rank;
@@ -262,12 +266,12 @@ void HostWatcher::watch() {
 void HostWatcher::consider_volunteering() {
   const ResignationCause cause = announced_resignation(paths_.node_directory);
   if (cause == ResignationCause::kNone && !is_volunteer_) return;
-  if (!raft::DirectoryLock::holder(paths_.node_directory)) return;
+  if (!dialer_.has_host()) return;
   bool is_willing = false;
   std::string listen;
   {
     const MutexLock lock(mutex_);
-    is_willing = may_host_ && !is_leaving_ && backoff_.allows(cause, Clock::now());
+    is_willing = may_host().is_ok() && !is_leaving_ && backoff_.allows(cause, Clock::now());
     listen = listen_;
   }
   is_volunteer_ =
@@ -278,11 +282,13 @@ void HostWatcher::consider_volunteering() {
 
 bool HostWatcher::is_next(Rank rank) {
   const Deadline now = Clock::now();
-  if (now < next_attempt_ || raft::DirectoryLock::holder(paths_.node_directory)) return false;
+  if (now < next_attempt_ || dialer_.has_host()) return false;
   if (rank == Rank::kAbsent) return is_left_to_this_process();
   if (!free_since_) free_since_ = now;
-  if (!may_host_) {
-    if (now >= *free_since_ + kHoldBack) dialer_.set_fault(may_not_host(directory()).message());
+  if (const Status allowed = may_host(); !allowed) {
+    // A fault lasts until the next host starts, but a missing permission may be given sooner. The dialer reports that itself.
+    if (allowed.code() != Code::kRefused && now >= *free_since_ + kHoldBack)
+      dialer_.set_fault(allowed.message());
     return false;
   }
   return now >= *free_since_ + kHoldBack || !has_guests(paths_.node_directory, rank);
@@ -362,7 +368,7 @@ ResignationBackoff HostWatcher::backoff() {
 // the list. So one of them knows that it is the last.
 bool HostWatcher::is_left_to_this_process() {
   const std::string& where = paths_.node_directory;
-  return may_host_ && !guest_.is_in_touch() && dialer_.check_directory() &&
+  return may_host().is_ok() && !guest_.is_in_touch() && dialer_.check_directory() &&
          !has_guests(where, Rank::kUnable) && GuestListener::exists(where) &&
          GuestListener::connect_to_host(where).status().code() == Code::kBusy;
 }

@@ -77,6 +77,8 @@ class HostWatcher {
                   const Cancel& is_cancelled);
   bool was_accepted(const vfs::OpenRequest& request);
   void take_settings(const HostSettings& host, const vfs::OpenParameters& parameters) DQLITE_REQUIRES(mutex_);
+  // Returns why this process must leave the node to others, or ok.
+  [[nodiscard]] Status may_host() const;
   Rank announce();
   [[nodiscard]] bool is_left_to_this_process();
 

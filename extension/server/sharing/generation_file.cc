@@ -108,13 +108,15 @@ GenerationView::~GenerationView() {
   for (void* address : mapped_) ::munmap(address, kGenerationBytes);
 }
 
-Status GenerationView::refresh() {
+Status GenerationView::refresh(const HeldDirectory::Place& directory) {
+  const std::string path = generation_path(directory.path);
   const MutexLock lock(mutex_);
   struct stat file {};
-  if (::stat(path_.c_str(), &file) != 0 || file.st_ino == inode_ || file.st_size < kGenerationBytes)
+  if (::fstatat(directory.base, path.c_str(), &file, 0) != 0 || file.st_ino == inode_ ||
+      file.st_size < kGenerationBytes)
     return Status::ok();
   mapped_.reserve(mapped_.size() + 1);
-  const int descriptor = base::open_file(path_, O_RDONLY | O_NOFOLLOW);
+  const int descriptor = base::open_file_at(directory.base, path, O_RDONLY | O_NOFOLLOW);
   void* address =
       descriptor < 0 ? MAP_FAILED : ::mmap(nullptr, kGenerationBytes, PROT_READ, MAP_SHARED, descriptor, 0);
   DQLITE_TRY(close_generation_file(descriptor, address != MAP_FAILED, path_));

@@ -17,6 +17,7 @@
 
 #include "codec/base/status.h"
 #include "codec/base/threads/mutex.h"
+#include "extension/server/sharing/held_directory.h"
 #include "extension/server/sharing/resignation.h"
 #include "vfs/link/held_descriptor.h"
 
@@ -58,7 +59,7 @@ class GenerationView {
   // 0 until a file is mapped.
   [[nodiscard]] uint64_t number() const { return number_.load(std::memory_order_acquire)->load(); }
   // Maps the file that has the name, if there is one and it is another than before.
-  Status refresh();
+  Status refresh(const HeldDirectory::Place& directory);
 
  private:
   const std::string path_;

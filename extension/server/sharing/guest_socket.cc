@@ -38,16 +38,23 @@ Status socket_failure(const std::string& node_directory, int error) {
   return {Code::kFull, what + "; close some files, or raise the limit (ulimit -n)"};
 }
 
-// Returns a socket on which `call`, bind or connect, has succeeded.
+// Returns a socket on which `call`, which binds or connects it, has returned 0.
 template <typename Call>
-Result<vfs::HeldDescriptor> open_socket(const std::string& node_directory, Call call) {
+Result<vfs::HeldDescriptor> open_socket_with(const std::string& node_directory, Call call) {
   const base::NoFork no_fork;
   const int descriptor = base::open_socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK);
   if (descriptor < 0) return socket_failure(node_directory, errno);
   vfs::HeldDescriptor socket(descriptor);
-  if (base::address_socket(descriptor, socket_path(node_directory), call) != 0)
-    return socket_failure(node_directory, errno);
+  if (call(descriptor) != 0) return socket_failure(node_directory, errno);
   return socket;
+}
+
+// `call` is bind or connect.
+template <typename Call>
+Result<vfs::HeldDescriptor> open_socket(const std::string& node_directory, Call call) {
+  return open_socket_with(node_directory, [&](int socket) {
+    return base::address_socket(socket, socket_path(node_directory), call);
+  });
 }
 
 bool accept_guest(int listener, vfs::LeaseServer& lease_server) {
@@ -58,8 +65,6 @@ bool accept_guest(int listener, vfs::LeaseServer& lease_server) {
   lease_server.admit(guest, {}, is_own ? vfs::Origin::kOwnProcess : vfs::Origin::kGuest);
   return true;
 }
-
-using base::inode_at;
 
 // True if a signal or a debugger has stopped it: see proc(5).
 bool is_process_stopped(pid_t process) {
@@ -149,19 +154,21 @@ bool GuestListener::refuse_guest(vfs::LeaseServer& lease_server) noexcept {
 
 HostDialer::HostDialer(vfs::NodePaths paths, std::optional<vfs::HeldDescriptor> first)
     : paths_(std::move(paths)),
-      directory_inode_(inode_at(paths_.node_directory)),
+      directory_(paths_.node_directory),
       generation_(paths_.node_directory),
       first_(std::move(first)) {
-  (void)generation_.refresh();  // `dial` reports a failure
+  (void)generation_.refresh(directory_.place());  // `dial` reports a failure
 }
 
-Status HostDialer::check_directory() const {
-  if (inode_at(paths_.node_directory) == directory_inode_ &&
-      inode_at(paths_.node_directory + "/" + base::kIdentityFile) != 0)
-    return Status::ok();
-  return {Code::kPoisoned, paths_.node_directory +
-                               " was deleted or replaced while this process was using it; move it back, or "
-                               "restart the program"};
+Status HostDialer::check_confinement() const {
+  if (Status checked = directory_.check(); checked.code() == Code::kRefused) return checked;
+  if (!directory_.is_hidden()) return Status::ok();
+
+  return {
+      Code::kBusy,
+      "no process is running the node of " + paths_.directory +
+          ", and this process cannot start it, because it cannot reach that path since it has changed its root "
+          "directory or its user; start the node with dqlite-run"};
 }
 
 Result<vfs::HeldDescriptor> HostDialer::connect_to_host() {
@@ -170,7 +177,15 @@ Result<vfs::HeldDescriptor> HostDialer::connect_to_host() {
     first_.reset();
     return first;
   }
-  return GuestListener::connect_to_host(paths_.node_directory);
+
+  const HeldDirectory::Place directory = directory_.place();
+  if (directory.base == AT_FDCWD) return GuestListener::connect_to_host(paths_.node_directory);
+
+  // Each attempt starts a process, which a guest must not do many times a second for as long as the node is down.
+  if (!has_host()) return socket_failure(paths_.node_directory, ECONNREFUSED);
+  return open_socket_with(paths_.node_directory, [&](int socket) {
+    return base::connect_in_directory(socket, directory.base, base::kGuestSocketFile);
+  });
 }
 
 Result<std::unique_ptr<vfs::Link>> HostDialer::dial(Deadline) {
@@ -180,14 +195,19 @@ Result<std::unique_ptr<vfs::Link>> HostDialer::dial(Deadline) {
   listener_ = socket ? GuestListener::process_of(socket->number()) : -1;
   if (!socket) return Status(Code::kBusy, silence());
   // A host raises the host generation before it listens.
-  DQLITE_TRY(generation_.refresh());
+  DQLITE_TRY(generation_.refresh(directory_.place()));
   const codec::sharing::Hello hello{
       .who = "process " + std::to_string(::getpid()), .sends_fence = 1, .release = DQLITE_VERSION};
   return std::make_unique<vfs::Link>(std::move(*socket), hello);
 }
 
+std::optional<pid_t> HostDialer::lock_holder() const {
+  const HeldDirectory::Place directory = directory_.place();
+  return raft::DirectoryLock::holder_at(directory.base, directory.path);
+}
+
 pid_t HostDialer::host_pid() const {
-  return raft::DirectoryLock::holder(paths_.node_directory).value_or(0);
+  return lock_holder().value_or(0);
 }
 
 std::string HostDialer::silence() {

@@ -14,6 +14,7 @@
 
 #include "codec/base/threads/mutex.h"
 #include "extension/server/sharing/generation_file.h"
+#include "extension/server/sharing/held_directory.h"
 #include "vfs/link/held_descriptor.h"
 #include "vfs/link/link_pool.h"
 #include "vfs/replica/database_directory.h"
@@ -61,9 +62,14 @@ class HostDialer final : public vfs::Dialer {
   uint64_t peer() override { return generation_.number(); }
   Result<std::unique_ptr<vfs::Link>> dial(Deadline deadline) override;
   std::string silence() override;
+  [[nodiscard]] bool shares_paths() const override { return !directory_.is_hidden(); }
 
-  // Fails if the node's directory is gone, or another one has its name [G33].
-  [[nodiscard]] Status check_directory() const;
+  // See HeldDirectory::check.
+  [[nodiscard]] Status check_directory() const { return directory_.check(); }
+  // Returns why this process cannot run the node since it has changed its root directory or its user, or ok.
+  [[nodiscard]] Status check_confinement() const;
+  // True if a process holds the directory's lock.
+  [[nodiscard]] bool has_host() const { return lock_holder().has_value(); }
   // The pid by which the host knows itself; 0: there is no host.
   [[nodiscard]] pid_t host_pid() const;
   // False if there is no host, or if it is known to be outside this process's PID namespace.
@@ -74,9 +80,10 @@ class HostDialer final : public vfs::Dialer {
 
  private:
   Result<vfs::HeldDescriptor> connect_to_host();
+  [[nodiscard]] std::optional<pid_t> lock_holder() const;
 
   const vfs::NodePaths paths_;
-  const uint64_t directory_inode_;
+  const HeldDirectory directory_;
   GenerationView generation_;
   std::atomic<pid_t> listener_{0};  // GuestListener::process_of at the last attempt; -1: nobody listened
   Mutex mutex_;
