@@ -19,7 +19,7 @@
 #include "vfs/options/environment.h"
 #include "vfs/os/launcher.h"
 #include "vfs/sqlite/sqlite_vfs.h"
-#include "vfs/sqlite/start_wait.h"
+#include "vfs/access/start_wait.h"
 
 namespace dqlite::extension {
 namespace {

@@ -18,7 +18,7 @@
 #include "vfs/sqlite/error_codes.h"
 #include "vfs/sqlite/forced_error.h"
 #include "vfs/sqlite/sqlite_vfs.h"
-#include "vfs/sqlite/start_wait.h"
+#include "vfs/access/start_wait.h"
 #include "vfs/sqlite/unchecked_commit.h"
 
 namespace dqlite::vfs {

@@ -5,7 +5,7 @@
 
 #include "codec/page.h"
 #include "vfs/sqlite/error_codes.h"
-#include "vfs/sqlite/start_wait.h"
+#include "vfs/access/start_wait.h"
 
 namespace dqlite::vfs {
 namespace {
