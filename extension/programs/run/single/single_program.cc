@@ -33,13 +33,6 @@ constexpr std::chrono::seconds kShortestDrainTime{2};
 // A service manager may kill the launcher after the same time as --stop-timeout.
 constexpr std::chrono::seconds kDrainMargin{1};
 
-// Unlike Clock, this clock runs while the machine is suspended.
-Deadline boot_time() {
-  timespec now{};
-  ::clock_gettime(CLOCK_BOOTTIME, &now);
-  return Deadline(std::chrono::seconds(now.tv_sec) + std::chrono::nanoseconds(now.tv_nsec));
-}
-
 // A container's stop signal comes from outside, which appears as process 0, or through its init.
 bool shares_terminal_with(pid_t sender) {
   if (sender <= 1 || ::getsid(sender) != ::getsid(0)) return false;
