@@ -99,7 +99,7 @@ if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
   target_compile_definitions(codec PRIVATE DQLITE_HAS_AVX2_FILE)
 endif()
 dqlite_module(raft STATIC
-  HOT raft/core raft/log raft/loop raft/node raft/pipeline
+  HOT raft/core raft/log raft/loop raft/node raft/pipeline raft/reads
   COLD raft/bootstrap raft/locks raft/membership raft/net raft/recovery raft/tls
   LINK codec uv openssl)
 target_compile_definitions(raft PRIVATE DQLITE_VERSION="${PROJECT_VERSION}")

@@ -18,7 +18,9 @@
 
 #include "codec/base/clock.h"
 #include "codec/base/status.h"
+#include "codec/base/threads/worker.h"
 #include "codec/cluster_lock.h"
+#include "codec/read_lease.h"
 #include "raft/core/role_policy.h"
 #include "raft/log/identity.h"
 #include "raft/net/client_arrival.h"
@@ -74,6 +76,8 @@ struct NodeOptions {
   std::function<LogHold()> log_hold{};
   // True if no earlier process has used the identity's join target, so that a refusal may make the node new again.
   bool is_first_join = false;
+  // Where the node publishes its read lease. It outlives the node. Null: nobody reads under a lease.
+  codec::ReadLease* read_lease = nullptr;
   // Asked before this node founds a cluster (raft/recovery/first_state.h). Null: the cluster begins empty.
   FirstState* first_state = nullptr;
   // Tells of existing files (raft/bootstrap/local_data.h). Null: there are none.
@@ -144,6 +148,9 @@ struct MemberStatus {
   net::CopyProgress copy{};
   // True if it has told the leader lately that a commit could not rely on it, as with a full disk.
   bool has_trouble = false;
+  bool lacks_read_leases = false;  // true if its version has none, so that every member reads locally
+  // True if it is read, and gets no lease because of its distance. A leader knows that of all members, a follower of itself.
+  bool is_too_far_for_lease = false;
 };
 
 // What the only member of a cluster has found at the addresses of Node::set_discovery_addresses.
@@ -216,6 +223,8 @@ struct NodeStatus {
   uint64_t age_ms = 0;           // time since the loop last refreshed this status
   bool is_leader_unfit = false;  // the leader says that it has been unable to commit for seconds
   bool has_slow_disk = false;    // true if this node's disk keeps trailing those of a majority
+  bool has_read_lease = false;
+  bool reads_locally_by_default = false;  // see codec::ReadLease
   net::Reachability reachability = net::Reachability::kStarting;
   // Members of the newest configuration in this node's log, committed or not.
   std::vector<MemberStatus> members;
@@ -321,8 +330,13 @@ class Node {
   // next one if that is deposed meanwhile.
   virtual Result<Index> read_index(Deadline deadline) = 0;
   // Returns when this node has applied all that was committed anywhere in the cluster before the call: a
-  // linearizable read may follow.
-  virtual Status read_barrier(Deadline deadline) = 0;
+  // linearizable read may follow. Returns kTimeout soon after `is_cancelled` is true.
+  virtual Status read_barrier(Deadline deadline, const Cancel& is_cancelled = {}) = 0;
+  // Called before a proposal for which `await_readers` follows, so that a follower hears of its release in time. Never waits.
+  virtual void announce_commit() = 0;
+  // Returns when no read lease of any member allows a read without the committed entry `index`. That takes
+  // codec::kReadLeaseTime at most, and never fails.
+  virtual void await_readers(Index index) = 0;
   // Asks the state machine of a member, which may be this node's own (StateMachine::inquire). The answer may
   // take any time: only a member that has been silent for `silence` is given up, with kTimeout.
   virtual std::unique_ptr<PendingAnswer> inquire(NodeId member, SharedBytes question,

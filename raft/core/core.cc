@@ -99,6 +99,7 @@ void Core::State::step(const Message& message) {
   }
   if (const auto* returned = std::get_if<ReturnedEntries>(&message.body)) handle_returned_entries(*returned);
   if (std::holds_alternative<TimeoutNow>(message.body)) handle_timeout_now(message);
+  if (const auto* stored = std::get_if<LeaderStored>(&message.body)) handle_leader_stored(message, *stored);
   if (const auto* chunk = std::get_if<SnapshotChunk>(&message.body)) handle_chunk(message, *chunk);
   if (const auto* request = std::get_if<ReadRequest>(&message.body)) handle_read_request(message, *request);
   if (const auto* response = std::get_if<ReadResponse>(&message.body)) handle_read_response(*response);
@@ -155,6 +156,7 @@ void Core::State::persisted(uint64_t token) {
     progress_at = now;
     advance_commit();
   }
+  commit_early();
   evict_handed_out();
 }
 
@@ -388,6 +390,9 @@ Role Core::role() const {
 Term Core::term() const {
   return state_->term;
 }
+Term Core::durable_term() const {
+  return state_->storage.durable_hard_state().term;
+}
 void Core::rejoin_as(NodeId id) {
   State& s = *state_;
   if (s.fault) return;
@@ -412,6 +417,13 @@ void Core::tell_commit() {
 }
 void Core::hurry_commit() {
   state_->commit_asked = state_->commit_hurried = true;
+}
+
+void Core::set_lease_holders(LeaseHolders holders) {
+  if (state_->role == Role::kLeader) state_->lease_holders = std::move(holders);
+}
+bool Core::may_hold_lease(NodeId id) const {
+  return state_->may_hold_lease(id);
 }
 
 bool Core::has_commit_to_tell() const {

@@ -17,7 +17,8 @@
 // (membership.cc); commit by counting only in the leader's own term; ReadIndex with numbered rounds, also for
 // reads on other members; flow control by messages and bytes; back-up by whole terms when logs differ; the
 // leader's disk writes in parallel with its messages; tokens against the append ABA race (storage_queue.h);
-// compare-and-append for proposals (append_precondition.h); a leader with a hung disk falls silent.
+// compare-and-append for proposals (append_precondition.h); a leader with a hung disk falls silent; early commits on
+// followers with a read lease (early_commit.cc).
 #pragma once
 
 #include <cstdint>
@@ -215,6 +216,13 @@ struct PeerStatus {
   bool is_caught_up = false;     // leader only
 };
 
+// What a leader's core must know of the read leases (raft/reads/README.md).
+struct LeaseHolders {
+  std::vector<NodeId> members{};
+  bool has_unknown = false;       // true if any member may still have a lease of an earlier leader
+  bool may_commit_early = false;  // see early_commit.cc
+};
+
 class Core {
  public:
   Core(const CoreOptions& options, const Recovered& recovered);
@@ -238,6 +246,11 @@ class Core {
   void tell_commit();
   // Like `tell_commit`, but also for followers that have not acknowledged the committed entries yet.
   void hurry_commit();
+  // Leader only, for its term. A holder learns of each commit at once. Its removal, and its change to a spare, are refused with
+  // kBusy until its lease has ended, so that a later leader finds all holders in its configuration.
+  void set_lease_holders(LeaseHolders holders);
+  // Leader only: true for a member that gets the log, and whose lease is not in the way of a change.
+  [[nodiscard]] bool may_hold_lease(NodeId id) const;
   // Begins a ReadIndex round, which confirms that the leader still led when this was called; the outcome is
   // in `Output::reads`. If `term` is not 0, this node must lead that very term, or the read fails at once. If
   // it is 0, any leader will do: a node that does not lead asks the leader, again and again, for two election
@@ -343,6 +356,7 @@ class Core {
   // --- views ---
   [[nodiscard]] Role role() const;
   [[nodiscard]] Term term() const;
+  [[nodiscard]] Term durable_term() const;
   [[nodiscard]] NodeId self() const;
   [[nodiscard]] NodeId leader() const;  // 0: unknown
   [[nodiscard]] Index commit_index() const;

@@ -144,6 +144,13 @@ struct Core::State {
   void entries_read(NodeId id, std::vector<Entry> entries);
   void snapshot_sent(NodeId id, EntryId last, bool ok);
 
+  // --- early_commit.cc: a follower with a read lease commits by itself ---
+  [[nodiscard]] bool holds_lease(NodeId id) const;
+  [[nodiscard]] bool commits_early(NodeId id) const;
+  void tell_stored(NodeId id, Progress& peer);
+  void handle_leader_stored(const Message& message, const LeaderStored& stored);
+  void commit_early();
+
   // --- proposals.cc ---
   void propose(Proposal proposal);
   [[nodiscard]] Status admit(const Proposal& proposal) const;
@@ -161,6 +168,8 @@ struct Core::State {
   Result<Index> force_new_cluster(uint64_t instance, const std::string& address, uint32_t feature_level);
   [[nodiscard]] Status may_change_membership() const;
   Result<Index> change_configuration(Configuration next);
+  Status check_leases_ended(const Configuration& next);
+  [[nodiscard]] bool may_hold_lease(NodeId id) const;
   void note_catch_up(Progress& peer);
   [[nodiscard]] bool is_caught_up(NodeId id) const;
   void maybe_promote();
@@ -258,9 +267,13 @@ struct Core::State {
   AppendPrecondition append_precondition;  // refuses proposals that do not depend on the newest entries [A1]
   ReadRounds reads;
   std::map<NodeId, VoteCheck> vote_checks;  // by the member whose vote is to change
+  LeaseHolders lease_holders;
+  std::map<NodeId, uint64_t> lease_bans;  // the tick until which a member that is to go gets no read lease
+  Index stored_told = 0;                  // the highest index in a LeaderStored of this term
 
   // All others: reads for which the leader is asked.
   ForwardedReads asked;
+  EntryId leader_stored;  // the newest LeaderStored, with the term of its message
 
   std::optional<Transfer> transfer;
 

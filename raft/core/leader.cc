@@ -98,6 +98,7 @@ void Core::State::advance_commit() {
   if (agreed <= commit || log.term_at(agreed) != term) return;
   const bool changes_members = configurations.newest_index() > commit;
   commit_to(agreed);
+  confirm_reads();
   // A removed member gets nothing from this moment on: the next tick would be too late.
   if (changes_members) sync_peers();
   leave_if_removed();
@@ -121,6 +122,9 @@ void Core::State::step_down(Term led) {
   fail_own_reads(led);
   peers.clear();
   vote_checks.clear();
+  lease_holders = {};
+  lease_bans.clear();
+  stored_told = 0;
   prefaces.clear();
   last_mark.reset();
   held.clear();

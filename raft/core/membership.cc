@@ -17,6 +17,11 @@ Member* find(Configuration& configuration, NodeId id) {
   return const_cast<Member*>(std::as_const(configuration).find(id));
 }
 
+bool gets_log(const Configuration& configuration, NodeId id) {
+  const Member* member = configuration.find(id);
+  return member != nullptr && member->role != MemberRole::kSpare;
+}
+
 Status no_member(NodeId id) {
   return {Code::kNotFound, "there is no member " + std::to_string(id) + " in this cluster"};
 }
@@ -56,6 +61,7 @@ Result<Index> Core::State::change_configuration(Configuration next) {
   if (next.voter_count() == 0) {
     return Status(Code::kRefused, "the last voter cannot be removed or demoted; add another voter first");
   }
+  DQLITE_TRY(check_leases_ended(next));
 
   // A mark that outlived its move would later take the vote from one of two voters that are meant to stay.
   for (Member& member : next.members) {
@@ -68,6 +74,24 @@ Result<Index> Core::State::change_configuration(Configuration next) {
   set_configuration_changed();
   sync_peers();
   return entry.index;
+}
+
+// Refuses a change after which a member with a read lease gets no log, and keeps that lease from being renewed.
+Status Core::State::check_leases_ended(const Configuration& next) {
+  for (const Member& member : configuration().members) {
+    if (member.role == MemberRole::kSpare || gets_log(next, member.id)) continue;
+
+    lease_bans[member.id] = now + 2 * static_cast<uint64_t>(options.election_ticks);
+    if (lease_holders.has_unknown || holds_lease(member.id))
+      return {Code::kBusy, "waiting for the read lease of " + text(member) + " to end"};
+  }
+  return Status::ok();
+}
+
+bool Core::State::may_hold_lease(NodeId id) const {
+  const auto ban = lease_bans.find(id);
+  if (ban != lease_bans.end() && now < ban->second) return false;
+  return gets_log(configuration(), id) && gets_log(configurations.at(commit).second, id);
 }
 
 Result<Index> Core::State::add_member(uint64_t instance, const std::string& address, bool pinned) {

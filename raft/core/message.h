@@ -105,10 +105,38 @@ struct ReturnedEntries {
   std::vector<Entry> entries;  // contiguous, all of the message's term
 };
 
-// VoteConsent and PromiseReport go only to members whose peer record has arrived.
-using Body =
-    std::variant<VoteRequest, VoteResponse, AppendRequest, AppendResponse, TimeoutNow, SnapshotChunk,
-                 SnapshotAck, ReadRequest, ReadResponse, VoteConsent, PromiseReport, ReturnedEntries>;
+// The leader has the entries up to `index` on its disk, and with the receiver it is a majority (early_commit.cc).
+struct LeaderStored {
+  Index index = 0;
+};
+
+// A member's state in the read leases, for its leader (raft/reads/README.md). The core does not see it.
+struct LeaseReport {
+  uint64_t boot = 0;      // the number of the member's start
+  uint64_t sequence = 0;  // ascending within a start
+  Index applied = 0;
+  uint64_t older_silence_us = 0;  // for how long it has heard no leader of an earlier term
+  bool holds = false;             // false: it has no lease, and uses no grant of an earlier report
+  bool awaits_releases = false;
+  bool needs_reply = false;  // with `holds`, this asks for a lease
+};
+
+enum class LeaseVerdict : uint8_t { kNoted = 1, kGranted, kRefused, kTooFar };
+
+// The leader's answer to a LeaseReport, or a release. The core does not see it.
+struct LeaseReply {
+  uint64_t boot = 0;
+  uint64_t sequence = 0;  // 0 in a release
+  LeaseVerdict verdict = LeaseVerdict::kNoted;
+  Index index = 0;     // a grant is valid once this entry is applied
+  Index released = 0;  // no lease of another member allows a read without this entry
+};
+
+// VoteConsent and PromiseReport go only to members whose peer record has arrived, and the last three only to members that
+// have read leases.
+using Body = std::variant<VoteRequest, VoteResponse, AppendRequest, AppendResponse, TimeoutNow, SnapshotChunk,
+                          SnapshotAck, ReadRequest, ReadResponse, VoteConsent, PromiseReport, ReturnedEntries,
+                          LeaderStored, LeaseReport, LeaseReply>;
 
 struct Message {
   NodeId from = 0;

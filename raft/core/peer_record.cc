@@ -27,14 +27,20 @@ bool promises_nothing(const Body& body) {
          std::holds_alternative<ReadRequest>(body);
 }
 
+// Returns the index up to which a message says that its sender's log is durable.
+Index promised_index(const Body& body) {
+  if (const auto* stored = std::get_if<LeaderStored>(&body)) return stored->index;
+  const auto* append = std::get_if<AppendResponse>(&body);
+  return append != nullptr && !append->rejected ? append->match : 0;
+}
+
 }  // namespace
 
 // --- what this member remembers ---
 
 void Core::State::note_promise(const Message& message) {
   if (promises_nothing(message.body)) return;
-  const auto* append = std::get_if<AppendResponse>(&message.body);
-  const Promise heard_now{message.term, append != nullptr && !append->rejected ? append->match : 0};
+  const Promise heard_now{message.term, promised_index(message.body)};
   Promise& known = promises[message.from];
   known = std::max(known, heard_now);
 }
@@ -43,9 +49,8 @@ void Core::State::note_promise(const Message& message) {
 // everything in it, so that no report of it is taken for a lost promise.
 void Core::State::note_own_promise(Term in, const Body& body) {
   if (promises_nothing(body)) return;
-  const auto* append = std::get_if<AppendResponse>(&body);
   Index& known = made[in];
-  if (append != nullptr && !append->rejected) known = std::max(known, append->match);
+  known = std::max(known, promised_index(body));
   constexpr size_t kMostTerms = 1000;
   if (made.size() <= kMostTerms) return;
   kept = std::max(kept, {made.begin()->first, std::numeric_limits<Index>::max()});

@@ -54,6 +54,7 @@ struct Progress {
   uint64_t read_again_at = 0;        // tick before which a failed read is not repeated
   Index match_at_heartbeat = 0;      // `match` at the last heartbeat, to notice a window that does not move
   Index commit_told = 0;             // the highest commit index that the follower can know
+  Index stored_told = 0;             // the highest index in a LeaderStored to it
   bool active = false;               // heard from since the last check-quorum
   std::optional<uint64_t> heard_at;  // tick of the last contact
   std::optional<Removal> leaving;    // set when it is no member any more; kept until it knows

@@ -24,10 +24,11 @@ void Core::State::read(uint64_t id, Term in_term) {
 // --- the leader ---
 
 // Reads wait until an entry of the leader's own term is committed, even in a cluster of one: until then the
-// leader does not know what is committed.
+// leader does not know what is committed. A follower may have committed up to `stored_told` already, so the round ends only when
+// this leader has, too.
 void Core::State::begin_read_round() {
   if (!reads.is_waiting() || commit < noop) return;
-  reads.begin_round(commit);
+  reads.begin_round(std::max(commit, stored_told));
   confirm_reads();
 }
 
@@ -42,7 +43,7 @@ void Core::State::confirm_reads() {
                                                : peer->second.acknowledged_round);
   }
   std::sort(rounds.begin(), rounds.end(), std::greater<>());
-  for (const ConfirmedRead& read : reads.confirm(rounds[configuration().quorum() - 1])) {
+  for (const ConfirmedRead& read : reads.confirm(rounds[configuration().quorum() - 1], commit)) {
     if (read.origin.peer == 0) {
       out.reads.push_back({read.origin.id, Status::ok(), read.index});
     } else {

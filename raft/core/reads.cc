@@ -2,15 +2,15 @@
 
 namespace dqlite::raft {
 
-void ReadRounds::begin_round(Index commit) {
+void ReadRounds::begin_round(Index index) {
   round_++;
-  for (const ReadOrigin& origin : waiting_) pending_.push_back({origin, round_, commit});
+  for (const ReadOrigin& origin : waiting_) pending_.push_back({origin, round_, index});
   waiting_.clear();
 }
 
-std::vector<ConfirmedRead> ReadRounds::confirm(uint64_t round) {
+std::vector<ConfirmedRead> ReadRounds::confirm(uint64_t round, Index commit) {
   std::vector<ConfirmedRead> done;
-  while (!pending_.empty() && pending_.front().round <= round) {
+  while (!pending_.empty() && pending_.front().round <= round && pending_.front().index <= commit) {
     done.push_back({pending_.front().origin, pending_.front().index});
     pending_.pop_front();
   }

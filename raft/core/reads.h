@@ -34,10 +34,10 @@ class ReadRounds {
   void add(ReadOrigin origin) { waiting_.push_back(origin); }
   [[nodiscard]] bool is_waiting() const { return !waiting_.empty(); }
   // Puts all waiting reads into one new round.
-  void begin_round(Index commit);
+  void begin_round(Index index);
   [[nodiscard]] uint64_t round() const { return round_; }
-  // Returns the reads of all rounds up to `round`, which a majority has echoed.
-  std::vector<ConfirmedRead> confirm(uint64_t round);
+  // Returns the reads of all rounds up to `round`, which a majority has echoed, as far as their index is committed.
+  std::vector<ConfirmedRead> confirm(uint64_t round, Index commit);
   // Removes and returns all reads that are not confirmed yet.
   std::vector<ReadOrigin> take_all();
   [[nodiscard]] bool is_pending() const { return !pending_.empty(); }

@@ -83,12 +83,19 @@ void Core::State::replicate_to(NodeId id, Progress& peer) {
     }
     send_entries(id, peer, log.slice(peer.next, end, options.max_message_bytes));
   }
+
+  // Every COMMIT waits until the holders of read leases have applied it.
+  const bool is_early = commits_early(id);
+  if (is_early) tell_stored(id, peer);
+  const bool is_hurried = commit_hurried || (holds_lease(id) && !is_early);
+
   // An empty message behind the entries in flight saves the wait for their acknowledgement.
-  if (commit_hurried && !peer.inflights.empty() && peer.next > log.start().index &&
+  if (is_hurried && !peer.inflights.empty() && peer.next > log.start().index &&
       std::min(commit_for(peer), peer.next - 1) > peer.commit_told) {
     send_entries(id, peer, {});
   }
-  if ((commit_asked && can_learn_commit(peer)) || peer.round_told < reads.round()) send_heartbeat(id, peer);
+  if (((commit_asked || is_hurried) && can_learn_commit(peer)) || peer.round_told < reads.round())
+    send_heartbeat(id, peer);
 }
 
 bool Core::State::can_learn_commit(const Progress& peer) const {

@@ -24,6 +24,8 @@ class EventLoop {
   // Loop thread.
   virtual void attend(SerialExecutor& executor) { executor.wake(); }
   [[nodiscard]] virtual Deadline now() const = 0;
+  // Returns the time of the clock that runs during suspend.
+  [[nodiscard]] virtual Deadline boot_time() const { return now(); }
 };
 
 }  // namespace dqlite::raft

@@ -61,6 +61,7 @@ class UvLoop final : public EventLoop {
   void call_soon(int delay_ms) override;  // calls `on_soon`
   void attend(SerialExecutor& executor) override;
   [[nodiscard]] Deadline now() const override { return Clock::now(); }
+  [[nodiscard]] Deadline boot_time() const override { return dqlite::boot_time(); }
 
  private:
   // Time that the loop thread may spend on the work of an executor, before the other thread takes the loop

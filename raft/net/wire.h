@@ -54,6 +54,7 @@ struct Hello {
   std::optional<MemberStart> ended_start{};
   bool has_archive = false;  // see NodeOptions for these two
   std::string url{};
+  bool has_read_leases = false;                 // false in 0.30.0
   std::string release{};                        // version of the sender's library, such as "0.30.0"
   uint32_t feature_level = kFirstFeatureLevel;  // the highest that the sender supports
   ReplicaSettings replica{};
@@ -333,7 +334,7 @@ struct LockReply {
 
 Bytes encode(const Hello& hello);
 Bytes encode(const HelloAck& ack);
-// Body: u64 from, u64 to, u64 term, u8 kind (1 to 12 in the order of raft::Body), then the fields of that kind
+// Body: u64 from, u64 to, u64 term, u8 kind (1 to 15 in the order of raft::Body), then the fields of that kind
 // (wire_message.cc).
 Bytes encode(const Message& message);
 Bytes encode_empty(FrameType type);

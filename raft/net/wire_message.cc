@@ -53,6 +53,16 @@ void fields(Is<PromiseReport> auto& m, auto& each) {
 void fields(Is<ReturnedEntries> auto& m, auto& each) {
   each(m.previous);  // the entries follow
 }
+void fields(Is<LeaderStored> auto& m, auto& each) {
+  each(m.index);
+}
+void fields(Is<LeaseReport> auto& m, auto& each) {
+  each(m.boot, m.sequence, m.applied, m.older_silence_us, m.holds, m.awaits_releases, m.needs_reply);
+}
+void fields(Is<LeaseReply> auto& m, auto& each) {
+  each(m.boot, m.sequence, m.verdict, m.index, m.released);
+  each.require(m.verdict >= LeaseVerdict::kNoted && m.verdict <= LeaseVerdict::kTooFar);
+}
 
 }  // namespace dqlite::raft
 

@@ -169,6 +169,8 @@ Driver::Driver(const Parts& parts)
   handshake_.set_hears(
       [this](uint64_t instance, uint64_t nonce) { return transport_.hears(instance, nonce); });
   handshake_.set_removed([this](NodeId id) { return member_ && member_->was_removed(id); });
+  if (parts.options.read_lease != nullptr) parts_.shared.read_lease = parts.options.read_lease;
+  parts_.shared.read_lease->is_local_by_default.store(parts.options.replica.is_standby);
   parts_.shared.caught_up.store(true);  // there is no data yet; `become_member` sets the real value
 }
 

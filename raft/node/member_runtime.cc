@@ -105,7 +105,10 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
           identity.cluster_id, files.recovered.commit),
       departures_({core_, services.network, services.loop, services.reader, services.disk, services.handshake,
                    services.options.directory, services_.identify, services.options.election_ticks},
-                  files.departed) {
+                  files.departed),
+      read_leases_({core_, services.network, services.loop, services.handshake, services.shared,
+                    services.options.replica.is_standby,
+                    [this](ReadLeases::Confirmed done) { begin_read(std::move(done), core_.term()); }}) {
   if (departures_.is_fenced()) core_.set_may_campaign(false);
   core_.applied(files.applied);
   applies_.skip_to(std::max(files.applied, files.recovered.start.last.index));
@@ -123,12 +126,14 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
 
 void MemberRuntime::step(const Message& message) {
   links_.heard_message();
+  if (read_leases_.step(message)) return;
   core_.step(message);
   const auto* vote = std::get_if<VoteRequest>(&message.body);
   if ((vote != nullptr && vote->transfer) || std::holds_alternative<TimeoutNow>(message.body))
     leader_changes_.saw_hand_over();
   // A commit index without entries was sent early on request, or no further entry is expected soon.
   const auto* append = std::get_if<AppendRequest>(&message.body);
+  if (append != nullptr) read_leases_.note_append(message.term);
   if (append != nullptr && append->entries.empty()) expect_entry(core_.commit_index());
 }
 
@@ -231,13 +236,13 @@ void MemberRuntime::read_index(const IndexCompletion& completion) {
   });
 }
 
-void MemberRuntime::begin_read(std::function<void(const Status&, Index)> done) {
+void MemberRuntime::begin_read(std::function<void(const Status&, Index)> done, Term term) {
   const uint64_t id = next_read_++;
   reads_[id] = [this, done = std::move(done)](const Status& status, Index index) {
     if (status) expect_entry(index);
     done(status, index);
   };
-  core_.read(id, 0);
+  core_.read(id, term);
 }
 
 void MemberRuntime::prepare_stop(LeaveStep step, Deadline until, StatusCompletion completion) {
@@ -249,11 +254,15 @@ void MemberRuntime::prepare_stop(LeaveStep step, Deadline until, StatusCompletio
     leaving_.emplace(Leaving::Parts{core_, services_.network, services_.loop, role_manager_, lock_client_,
                                     election_timeout, !first_sync_.is_complete()});
   leaving_->await(step, until, std::move(completion));
-  if (!leaving_->may_lead()) core_.set_may_campaign(false);
+  if (leaving_->may_lead()) return;
+
+  core_.set_may_campaign(false);
+  read_leases_.stop();
 }
 
 void MemberRuntime::tick() {
   core_.tick();
+  read_leases_.tick();
   sender_.tick();
   receiver_.tick();
   compactor_.tick();
@@ -341,6 +350,8 @@ void MemberRuntime::iterate() {
   applies_.tell_core();
   if (!removed_ && first_sync_.begin_read())
     begin_read([this](const Status& status, Index index) { first_sync_.end_read(status, index); });
+  read_leases_.before_outputs();
+  if (read_leases_.applies_at_once()) expect_entry(core_.commit_index());
   if (!process_outputs()) return;
 
   role_manager_.advance();
@@ -355,6 +366,7 @@ void MemberRuntime::iterate() {
   if (!removed_ && core_.was_removed(core_.self())) become_excluded();
   compactor_.maybe_begin();
   update_shared_state();
+  read_leases_.after_outputs(first_sync_.is_complete());
   // Followers learn of the commit soon. Mostly the next transaction carries it before.
   if (core_.has_commit_to_tell()) services_.loop.call_soon(kLazyMs);
 }
@@ -594,6 +606,7 @@ void MemberRuntime::repaired() {
 }
 
 void MemberRuntime::fail_all(const Status& reason) {
+  read_leases_.end();
   forwarder_.fail_all(reason);
   member_client_.fail_all(reason);
   quorum_probe_.fail_all(reason);

@@ -33,6 +33,7 @@
 #include "raft/pipeline/snapshot_receiver.h"
 #include "raft/pipeline/snapshot_sender.h"
 #include "raft/pipeline/state_queries.h"
+#include "raft/reads/read_leases.h"
 #include "raft/recovery/force_new_cluster.h"
 #include "raft/recovery/member_files.h"
 #include "raft/state_machine.h"
@@ -169,7 +170,7 @@ class MemberRuntime {
 
   void handle_join(net::ConnectionId from, const net::JoinRequest& request);
   void confirm_term(Term term, std::function<void(const Status&)> done);
-  void begin_read(std::function<void(const Status&, Index)> done);
+  void begin_read(std::function<void(const Status&, Index)> done, Term term = 0);
   void handle_member_reply(NodeId from, const net::MemberReply& reply);
   bool process_outputs();
   void drop_links();
@@ -233,6 +234,7 @@ class MemberRuntime {
   Forwarder forwarder_{core_, services_.network, services_.loop, proposer_};
   PeerRecords peer_records_;
   Departures departures_;
+  ReadLeases read_leases_;
   PeerSilence silence_{core_.self(), services_.network, services_.options.election_ticks};
   ProgressMonitor progress_;
   SlowDiskMonitor slow_disk_{services_.options.election_ticks};

@@ -248,10 +248,10 @@ void MemberRuntime::update_shared_state() {
 }
 
 // Index at which the applier wakes the loop. The loop needs to know at once when the node has caught up, and
-// when the no-op of its term or a held entry is applied; anything else it learns with its next iteration.
+// when the no-op of its term or a held entry is applied, or one that the read leases wait for; anything else it learns with its next iteration.
 Index MemberRuntime::report_at() const {
   constexpr Index kUnreported = 64;
-  if (!services_.shared.caught_up.load()) return 0;
+  if (!services_.shared.caught_up.load() || read_leases_.watches_applier()) return 0;
   if (const Index held = core_.first_held(); held != 0) return held;
   const Index later = applies_.told() + kUnreported;
   return noop_ > applies_.told() ? std::min(noop_, later) : later;
@@ -302,8 +302,12 @@ bool MemberRuntime::has_trouble() const {
 }
 
 void MemberRuntime::handle_lag_reply(NodeId from, const net::LagReply& reply) {
-  if (core_.role() == Role::kLeader && lags_.add_reply(from, reply, microseconds_of(services_.loop.now())))
-    services_.handshake.set_weight_of(from, reply.weight);
+  if (core_.role() != Role::kLeader || !lags_.add_reply(from, reply, microseconds_of(services_.loop.now())))
+    return;
+
+  services_.handshake.set_weight_of(from, reply.weight);
+  if (const std::optional<LagReports::Reply> added = lags_.reply_of(from))
+    read_leases_.note_round_trip(from, added->round_trip);
 }
 
 // Returns what a leader has reported lately, unless this member leads.
@@ -478,6 +482,7 @@ void MemberRuntime::fill(NodeStatus& status) const {
     }
     if (!removed_ || !member.is_self) status.members.push_back(std::move(member));
   }
+  read_leases_.fill(status);
   if (!removed_) return;
   MemberStatus self;
   self.member.id = core_.self();

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <thread>
 #include <type_traits>
 
 #include "codec/base/clock.h"
@@ -42,6 +43,10 @@ NodeOptions within_file_size_limit(NodeOptions options) {
 
 Status timed_out(const std::string& what) {
   return {Code::kTimeout, "timed out waiting for " + what};
+}
+
+Deadline next_cancel_check(Deadline deadline) {
+  return std::min(deadline, Clock::now() + std::chrono::milliseconds(20));
 }
 
 class CompletionAnswer final : public PendingAnswer {
@@ -135,11 +140,12 @@ class RealNode final : public Node {
         ->wait(deadline)
         .value_or(timed_out("a quorum to confirm that this node is the leader"));
   }
-  Result<Index> read_index(Deadline deadline) override;
-  Status read_barrier(Deadline deadline) override {
-    const Result<Index> index = read_index(deadline);
-    return index ? wait_applied(*index, deadline) : index.status();
+  Result<Index> read_index(Deadline deadline) override { return read_index(deadline, {}); }
+  Status read_barrier(Deadline deadline, const Cancel& is_cancelled) override;
+  void announce_commit() override {
+    if (shared_.releases.announce()) driver_.loop().poke();
   }
+  void await_readers(Index index) override;
   std::unique_ptr<PendingAnswer> inquire(NodeId member, SharedBytes question,
                                          Clock::duration silence) override {
     return std::make_unique<CompletionAnswer>(
@@ -197,6 +203,7 @@ class RealNode final : public Node {
   Status show_as_failed();
   Result<std::string> recover_failed(bool force, const std::string& damage);
   bool wait_for_threads(Deadline deadline);
+  Result<Index> read_index(Deadline deadline, const Cancel& is_cancelled);
 
   // Calls `method` of the driver or of the member on the loop thread, with `arguments` and a new completion,
   // and returns that completion. If the loop has ended, or there is no member, the completion gets the reason.
@@ -507,10 +514,14 @@ Result<Index> RealNode::propose_anywhere(SharedBytes payload, Deadline deadline,
           Status(Code::kUnknown, "timed out waiting for the node: the command may or may not take effect"));
 }
 
-Result<Index> RealNode::read_index(Deadline deadline) {
+// --- reads ---
+
+Result<Index> RealNode::read_index(Deadline deadline, const Cancel& is_cancelled) {
   while (true) {
-    const std::optional<Result<Index>> confirmed =
-        call_on_loop<Result<Index>>(&MemberRuntime::read_index)->wait(deadline);
+    const IndexCompletion completion = call_on_loop<Result<Index>>(&MemberRuntime::read_index);
+    std::optional<Result<Index>> confirmed = completion->wait(next_cancel_check(deadline));
+    while (!confirmed && Clock::now() < deadline && !is_cancelled())
+      confirmed = completion->wait(next_cancel_check(deadline));
     if (!confirmed) return timed_out("a leader to confirm its leadership with a quorum");
     if (*confirmed) return *confirmed;
     const Code code = confirmed->status().code();
@@ -519,6 +530,27 @@ Result<Index> RealNode::read_index(Deadline deadline) {
         (code == Code::kNoQuorum && node_state() != NodeState::kNew && node_state() != NodeState::kJoining);
     if (!is_passing || Clock::now() >= deadline) return *confirmed;
   }
+}
+
+Status RealNode::read_barrier(Deadline deadline, const Cancel& is_cancelled) {
+  DQLITE_TRY_VALUE(const Index index, read_index(deadline, is_cancelled));
+  while (true) {
+    Status applied = wait_applied(index, next_cancel_check(deadline));
+    if (applied.code() != Code::kTimeout || Clock::now() >= deadline || is_cancelled()) return applied;
+  }
+}
+
+// A lease that is valid at the end of this wait was asked for after its start, and so includes the entry.
+void RealNode::await_readers(Index index) {
+  const auto is_applied = [this, index] { return shared_.applied.load() >= index; };
+  if (shared_.releases.released() >= index && is_applied()) return;
+
+  const Deadline end = Clock::now() + codec::kReadLeaseTime;
+  announce_commit();
+  shared_.releases.wait(index, end);
+
+  // A release leaves out this node's own lease. The caller has nearly always waited for that already.
+  while (!is_applied() && Clock::now() < end) std::this_thread::sleep_for(std::chrono::milliseconds(1));
 }
 
 // --- waiting and status ---

@@ -13,6 +13,7 @@
 #include "codec/base/threads/mutex.h"
 #include "raft/node.h"
 #include "raft/pipeline/current_fences.h"
+#include "raft/pipeline/releases.h"
 
 namespace dqlite::raft {
 
@@ -37,6 +38,8 @@ class SharedNodeState {
   std::atomic<Term> leader_term{0};  // 0: no leader is known
   std::atomic<uint64_t> messages_sent{0};
   CurrentFences fences;
+  Releases releases;
+  codec::ReadLease* read_lease = &own_read_lease_;  // replaced only before the threads start
 
   // Wakes the waiters. Called after one of the atomics has changed.
   void changed();
@@ -58,6 +61,7 @@ class SharedNodeState {
   [[nodiscard]] NodeStatus details() const;
 
  private:
+  codec::ReadLease own_read_lease_;
   mutable Mutex mutex_;
   Condition condition_;
   std::atomic<int> waiters_{0};

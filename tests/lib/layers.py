@@ -17,7 +17,7 @@ FOLDERS = {
     "codec": ("codec/base", "codec/base/text", "codec/base/threads", "codec/base/io", "codec/base/system", "codec/base/net",
               "codec/base/log", "codec", "codec/options", "codec/node"),
     "raft": ("raft/core", "raft/log", "raft/tls", "raft/net", "raft", "raft/loop", "raft/recovery", "raft/pipeline",
-             "raft/membership", "raft/locks", "raft/bootstrap", "raft/node"),
+             "raft/membership", "raft/locks", "raft/reads", "raft/bootstrap", "raft/node"),
     "vfs": ("vfs/os", "vfs/pages", "vfs/file", "vfs/lock", "vfs/database", "vfs/commit", "vfs/replica", "vfs/link", "vfs/access",
             "vfs/sharing", "vfs/options", "vfs/sqlite"),
     "extension": ("extension/client", "extension/archive/store", "extension/archive", "extension/archive/history",

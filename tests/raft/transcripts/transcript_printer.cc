@@ -65,6 +65,11 @@ struct BodyWords {
   std::string operator()(const ReturnedEntries& body) const {
     return "returns " + number(body.entries.size()) + " entries behind " + name(body.previous) + in_term(m);
   }
+  std::string operator()(const LeaderStored& body) const {
+    return "has stored up to " + number(body.index) + in_term(m);
+  }
+  std::string operator()(const LeaseReport&) const { return "reports its read lease" + in_term(m); }
+  std::string operator()(const LeaseReply&) const { return "answers about a read lease" + in_term(m); }
   std::string operator()(const SnapshotAck& body) const {
     return (body.installed ? "has installed"
             : body.failed  ? "has given up"

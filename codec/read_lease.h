@@ -1,0 +1,34 @@
+// What a node tells its readers about its read lease (raft/reads/README.md), in memory that its host and guests share. A change of
+// the layout is a new protocol version (codec/sharing.h), unless it appends a field for which zero is harmless.
+//
+// The node's loop thread writes all fields but `was_read`. Any thread may read them. Times are those of the host's `boot_time`.
+#pragma once
+
+#include <atomic>
+#include <chrono>
+#include <cstdint>
+
+#include "codec/base/clock.h"
+
+namespace dqlite::codec {
+
+// No read lease lasts longer. It must be the same on all members. A value above the shortest election timeout would prolong
+// each failover.
+constexpr std::chrono::milliseconds kReadLeaseTime{500};
+
+struct ReadLease {
+  // A read that begins before this time sees every transaction whose COMMIT has returned. The only member of a cluster has
+  // Deadline::max().
+  std::atomic<Deadline> valid_until{};
+  std::atomic<Deadline> leaderless_since{};  // zero while a leader is known
+  std::atomic<bool> leads{false};
+  std::atomic<bool> was_ready{false};  // true once the node has caught up with its cluster since its start
+  std::atomic<bool> has_old_member{false};       // true while a member's version has no read leases
+  std::atomic<bool> is_local_by_default{false};  // true on a replica, and on the standby of a sole voter
+  // Set by readers, and cleared by the node, which asks for a lease only while it is read.
+  alignas(64) std::atomic<bool> was_read{false};
+};
+
+static_assert(std::atomic<Deadline>::is_always_lock_free);
+
+}  // namespace dqlite::codec

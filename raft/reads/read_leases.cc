@@ -1,0 +1,201 @@
+#include "raft/reads/read_leases.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace dqlite::raft {
+
+namespace {
+
+// A needless store would take the cache line away from every reader.
+template <typename T>
+void store_if_changed(std::atomic<T>& field, T value) {
+  if (field.load() != value) field.store(value);
+}
+
+}  // namespace
+
+ReadLeases::ReadLeases(Parts parts) : parts_(std::move(parts)), holder_(parts_.loop.boot_time()) {}
+
+// --- inputs ---
+
+bool ReadLeases::step(const Message& message) {
+  const auto* report = std::get_if<LeaseReport>(&message.body);
+  const auto* reply = std::get_if<LeaseReply>(&message.body);
+  if (report == nullptr && reply == nullptr) return false;
+  if (message.term != core_.term() || message.to != core_.self()) return true;
+
+  const Deadline now = parts_.loop.boot_time();
+  follow_leader(now);
+  if (report != nullptr && grantor_) handle_report(message.from, *report, now);
+  if (reply != nullptr && message.from == core_.leader()) holder_.handle(*reply, now);
+  return true;
+}
+
+void ReadLeases::note_append(Term term) {
+  if (term == core_.term()) holder_.note_leader(term, parts_.loop.boot_time());
+}
+
+void ReadLeases::note_round_trip(NodeId id, Clock::duration round_trip) {
+  if (grantor_) grantor_->note_round_trip(id, round_trip, parts_.loop.boot_time());
+}
+
+void ReadLeases::tick() {
+  if (grantor_) grantor_->tick(core_.configuration(), parts_.shared.applied.load(), parts_.loop.boot_time());
+}
+
+void ReadLeases::stop() {
+  holder_.stop();
+  if (published_.valid_until.load() != Deadline::max()) published_.valid_until.store({});
+}
+
+void ReadLeases::end() {
+  stop();
+  published_.leads.store(false);
+}
+
+void ReadLeases::follow_leader(Deadline now) {
+  const bool leads = core_.role() == Role::kLeader;
+  if (!leads) grantor_.reset();
+  if (core_.leader() == 0) return;
+
+  const uint64_t boot = parts_.handshake.identity().boot_counter;
+  const auto followed = std::exchange(followed_, {core_.term(), core_.self(), boot});
+  if (followed == followed_) return;
+
+  holder_.follow(core_.term(), boot);
+  if (leads && std::get<0>(followed) != core_.term())
+    grantor_.emplace(core_.self(), core_.configuration(), now);
+}
+
+// --- the iteration ---
+
+void ReadLeases::before_outputs() {
+  const Deadline now = parts_.loop.boot_time();
+  follow_leader(now);
+  if (grantor_) holder_.note_leader(core_.term(), now);
+
+  report(now);
+  if (!grantor_) return;
+  grantor_->expire(now);
+  tell_core();
+}
+
+void ReadLeases::report(Deadline now) {
+  Releases& releases = parts_.shared.releases;
+  if (published_.was_read.load() && published_.was_read.exchange(false) && !is_only_member())
+    holder_.note_read(now);
+  if (releases.take_announcement() && !grantor_) holder_.note_commit(now);
+
+  // A report says that this member answers no older leader any more, which must also hold after a crash.
+  const NodeId leader = core_.leader();
+  if (leader == 0 || is_old(leader) || core_.durable_term() != core_.term()) return;
+
+  const std::optional<LeaseReport> report = holder_.next_report(parts_.shared.applied.load(), now);
+  if (!report) return;
+
+  publish();  // a lease must be void before the leader hears that it is
+  if (grantor_) return handle_report(leader, *report, now);
+  parts_.network.send({core_.self(), leader, core_.term(), *report});
+}
+
+// The holder is registered before the round takes its index. So each entry is below that index, or its COMMIT waits for the holder.
+void ReadLeases::handle_report(NodeId from, const LeaseReport& report, Deadline now) {
+  const std::optional<LeaseVerdict> verdict = grantor_->handle(from, report, core_.may_hold_lease(from), now);
+  if (!verdict) return;
+
+  LeaseReply reply{.boot = report.boot, .sequence = report.sequence, .verdict = *verdict};
+  if (verdict != LeaseVerdict::kGranted) return send_reply(from, reply);
+
+  tell_core();
+  parts_.read_index([this, from, reply, term = core_.term()](const Status& status, Index index) mutable {
+    reply.index = index;
+    if (status.is_ok() && term == core_.term()) send_reply(from, reply);
+  });
+}
+
+void ReadLeases::send_reply(NodeId to, const LeaseReply& reply) {
+  if (to == core_.self()) return holder_.handle(reply, parts_.loop.boot_time());
+  parts_.network.send({core_.self(), to, core_.term(), reply});
+}
+
+void ReadLeases::tell_core() {
+  core_.set_lease_holders({.members = grantor_->holders(),
+                           .has_unknown = grantor_->has_older_leases(),
+                           .may_commit_early = !has_old_member()});
+}
+
+void ReadLeases::after_outputs(bool was_ready) {
+  const Deadline now = parts_.loop.boot_time();
+  follow_leader(now);
+  publish();
+
+  const bool is_leaderless = core_.leader() == 0;
+  if (!is_leaderless || published_.leaderless_since.load() == Deadline())
+    store_if_changed(published_.leaderless_since, is_leaderless ? now : Deadline());
+  store_if_changed(published_.leads, grantor_.has_value());
+  store_if_changed(published_.has_old_member, has_old_member());
+  store_if_changed(published_.is_local_by_default, parts_.is_replica || is_standby_of_sole_voter());
+  if (was_ready) store_if_changed(published_.was_ready, true);
+
+  release();
+}
+
+void ReadLeases::publish() {
+  const Deadline valid_until = holder_.valid_until(parts_.shared.applied.load());
+  const bool needs_no_lease = is_only_member() && parts_.shared.caught_up.load();
+  store_if_changed(published_.valid_until, needs_no_lease ? Deadline::max() : valid_until);
+}
+
+// Lets the COMMITs return that no lease can miss.
+void ReadLeases::release() {
+  Releases& releases = parts_.shared.releases;
+  const Index commit = core_.commit_index();
+  const bool has_old_leader = is_old(core_.leader());
+  releases.set_subscribed(grantor_ || has_old_leader || holder_.awaits_releases());
+  if (!grantor_) return releases.release(has_old_leader ? commit : std::min(commit, holder_.released()));
+
+  // An old member never reports, and no read is fresh while it runs.
+  if (grantor_->has_older_leases() && !has_old_member()) return;
+
+  releases.release(grantor_->released_for(core_.self(), commit));
+  // A follower's COMMIT also waits for the leader's own databases [G71].
+  for (const auto& [id, reply] : grantor_->take_releases(std::min(commit, parts_.shared.applied.load())))
+    send_reply(id, reply);
+}
+
+// --- views ---
+
+bool ReadLeases::watches_applier() const {
+  return holder_.has_unapplied_grant() || (grantor_ ? grantor_->has_subscribers() : holder_.holds());
+}
+
+bool ReadLeases::is_only_member() const {
+  const std::vector<Member>& members = core_.configuration().members;
+  return members.size() == 1 && members[0].id == core_.self() && core_.is_configuration_committed();
+}
+
+bool ReadLeases::is_standby_of_sole_voter() const {
+  const Configuration& configuration = core_.configuration();
+  const Member* self = configuration.find(core_.self());
+  return self != nullptr && self->role == MemberRole::kStandby && !self->promote &&
+         configuration.voter_count() == 1;
+}
+
+bool ReadLeases::has_old_member() const {
+  return std::ranges::any_of(core_.configuration().members,
+                             [this](const Member& member) { return is_old(member.id); });
+}
+
+void ReadLeases::fill(NodeStatus& status) const {
+  const Deadline now = parts_.loop.boot_time();
+  status.has_read_lease = now < published_.valid_until.load();
+  status.reads_locally_by_default = published_.is_local_by_default.load();
+  for (MemberStatus& member : status.members) {
+    member.lacks_read_leases = is_old(member.member.id);
+    member.is_too_far_for_lease = grantor_ ? grantor_->is_refused_as_too_far(member.member.id, now)
+                                           : member.is_self && holder_.is_too_far();
+  }
+}
+
+}  // namespace dqlite::raft
