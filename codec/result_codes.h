@@ -20,7 +20,7 @@ constexpr int kNotCommitted = SQLITE_IOERR | (42 << 8);
 constexpr int kNodeFailed = SQLITE_IOERR | (43 << 8);
 // The copy was replaced under a long read: read again.
 constexpr int kSnapshotLost = SQLITE_IOERR | (44 << 8);
-// No majority confirms a leader, as read=linearizable needs.
+// No majority confirms that this node's data is current. Only read=local needs none.
 constexpr int kReadUnconfirmed = SQLITE_IOERR | (45 << 8);
 // The database was dropped: close the connection.
 constexpr int kDropped = SQLITE_CANTOPEN | (40 << 8);

@@ -52,6 +52,7 @@ enum class Kind : uint8_t {
   kWait,
   kCall,
   kProposal,
+  kMapReadLease,
 };
 
 // No answer; a refusal is the answer to the first request.
@@ -78,12 +79,14 @@ struct Failure {
   static void fields(auto& m, auto& each) { each(m.code, m.message); }
 };
 
-// The answer to Map, Read, Wait and Call.
+// The answer to Map, MapReadLease, Read, Wait and Call.
 struct Done {
   static constexpr Kind kKind = Kind::kDone;
   uint64_t number = 0;
   Bytes bytes{};
-  static void fields(auto& m, auto& each) { each(m.number, m.bytes); }
+  // The host's `boot_time` at the start of a Map, a MapReadLease or a read barrier; 0 from a host without read leases.
+  uint64_t boot_time_ns = 0;
+  static void fields(auto& m, auto& each) { each(m.number, m.bytes, m.boot_time_ns); }
 };
 
 // --- the write lock ---
@@ -241,6 +244,12 @@ struct Map {
   static void fields(auto& m, auto& each) { each(m.database, m.database_id); }
 };
 
+// Asks for the memory of the node's read lease (codec/read_lease.h). Answer: Done, with one descriptor.
+struct MapReadLease {
+  static constexpr Kind kKind = Kind::kMapReadLease;
+  static void fields(auto& /*m*/, auto& /*each*/) {}
+};
+
 // Asks for what is not in the shared memory. Answer: Done; for a frame with its page number, or 0.
 struct Read {
   static constexpr Kind kKind = Kind::kRead;
@@ -268,7 +277,8 @@ struct Wait {
     kReadBarrier,
     kCheckpoint,
     kFirstContent,
-    kLastClose
+    kLastClose,
+    kReaders,  // no read lease lacks the entry `index`
   };
   uint32_t what = 0;
   uint32_t timeout_ms = 0;
@@ -277,8 +287,9 @@ struct Wait {
   // Not 0: asks what became of this Commit, whose database was dropped. Done has its log index.
   uint64_t name = 0;
   uint64_t sent_after = 0;
+  uint64_t index = 0;
   static void fields(auto& m, auto& each) {
-    each(m.what, m.timeout_ms, m.database, m.database_id, m.name, m.sent_after);
+    each(m.what, m.timeout_ms, m.database, m.database_id, m.name, m.sent_after, m.index);
   }
 };
 

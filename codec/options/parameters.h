@@ -102,7 +102,7 @@ inline constexpr Declaration kCommitTimeout{
     .name = "commit_timeout", .type = Type::kNumber, .measure = Measure::kMilliseconds, .lowest = 1, .highest = kTimeout.highest,
     .default_amount = kTimeout.default_amount, .scope = Scope::kConnection, .storage = Storage::kCustom};
 inline constexpr Declaration kRead{
-    .name = "read", .type = Type::kChoice, .forms = "local|linearizable", .default_word = "local", .scope = Scope::kConnection};
+    .name = "read", .type = Type::kChoice, .forms = "fresh|local|linearizable", .default_word = "fresh", .scope = Scope::kConnection};
 inline constexpr Declaration kVoters{
     .name = "voters", .type = Type::kNumber, .lowest = 1, .highest = 99, .default_amount = 3,
     .scope = Scope::kCluster, .storage = Storage::kCustom};

@@ -33,6 +33,7 @@ Result<uint64_t> drop_database(LocalNode& node, vfs::Database& database, DropCau
     const auto mark = std::make_shared<const Bytes>(codec::encode_drop_mark({id, is_inferred}));
     DQLITE_TRY(consensus.propose_anywhere(mark, deadline, 0, fence).status().in(failure));
   }
+  consensus.announce_commit();
   const Result<raft::Index> index = consensus.propose_anywhere(
       std::make_shared<const Bytes>(codec::encode(codec::DropDatabase{id})), deadline, id, fence);
   if (index.status().code() == Code::kUnknown)
@@ -43,6 +44,7 @@ Result<uint64_t> drop_database(LocalNode& node, vfs::Database& database, DropCau
   consensus.expect_entry(*index);
   if (Status applied = consensus.wait_applied(*index, deadline); !applied)
     return applied.in(database.name() + " was dropped, but this node has not removed it yet");
+  consensus.await_readers(*index);
   return *index;
 }
 

@@ -108,6 +108,9 @@ Status LocalNode::assemble(PreparedStart start, const vfs::OpenParameters& param
   DQLITE_TRY(descent_.load());
   if (!plan.notice.empty()) health_.add_notice(plan.notice);
 
+  DQLITE_TRY_VALUE(read_lease_, vfs::SharedReadLease::create(node_directory()));
+  replicator_.set_read_lease(read_lease_->lease());
+
   const raft::ClusterId former = file.identity().cluster_id;
   DQLITE_TRY_VALUE(OpenedDatabases opened, open_databases(paths_, file, !takes_over));
   if (!opened.notice.empty()) health_.add_notice(opened.notice);
@@ -221,7 +224,7 @@ void LocalNode::start_access(const StartPlan& plan, const std::string& adoption_
   access_->lease_from(*leader_dialer_, milliseconds(settings_.client_limits.idle_ms));
   if (inherits_guests_) access_->expect_guests();
   opener_ = std::make_unique<DatabaseOpener>(*this, plan, adoption_refusal);
-  lease_server_ = std::make_unique<vfs::LeaseServer>(*access_, hooks_.lease_service);
+  lease_server_ = std::make_unique<vfs::LeaseServer>(*access_, hooks_.lease_service, read_lease_.get());
   leader_balancer_ = std::make_unique<LeaderBalancer>(*consensus_, *lease_server_);
 }
 
@@ -229,6 +232,7 @@ Status LocalNode::start_consensus(std::unique_ptr<raft::IdentityFile> file, cons
   raft::NodeOptions options = consensus_options(settings_, file->identity());
   options.directory = node_directory();
   options.is_first_join = plan.begins_join();
+  options.read_lease = &read_lease_->lease();
   options.first_state = first_files_.get();
   options.local_data = existing_data_.get();
   options.each_second = hooks_.each_second;

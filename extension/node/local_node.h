@@ -121,6 +121,7 @@ class LocalNode {
   StoredFacts stored_facts_{*this};
 
   // Members in the order in which they are created; each uses those above it.
+  std::unique_ptr<vfs::SharedReadLease> read_lease_;
   NodeReplicator replicator_;
   DescentFile descent_{paths_.node_directory};
   std::unique_ptr<vfs::NodeStorage> storage_;

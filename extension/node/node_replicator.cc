@@ -109,10 +109,19 @@ Status NodeReplicator::confirm_leadership(uint64_t term, Deadline deadline) {
   return opened == nullptr ? not_open_yet() : opened->confirm_leadership(term, deadline);
 }
 
-Status NodeReplicator::read_barrier(Deadline deadline) {
+Status NodeReplicator::read_barrier(Deadline deadline, const Cancel& is_cancelled) {
   if (node_state() == vfs::NodeState::kSpare) return vfs::refusal_of_spare();
   raft::Node* opened = node();
-  return opened == nullptr ? not_open_yet() : with_refusal(opened->read_barrier(deadline), *opened);
+  return opened == nullptr ? not_open_yet()
+                           : with_refusal(opened->read_barrier(deadline, is_cancelled), *opened);
+}
+
+void NodeReplicator::announce_commit() {
+  if (raft::Node* opened = node()) opened->announce_commit();
+}
+
+void NodeReplicator::await_readers(uint64_t index) {
+  if (raft::Node* opened = node()) opened->await_readers(index);
 }
 
 uint64_t NodeReplicator::durable_index() {

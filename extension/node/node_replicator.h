@@ -33,7 +33,10 @@ class NodeReplicator : public vfs::Replicator {
   void tell_commit() override;
   void expect_entry(uint64_t index) override;
   Status confirm_leadership(uint64_t term, Deadline deadline) override;
-  Status read_barrier(Deadline deadline) override;
+  Status read_barrier(Deadline deadline, const Cancel& is_cancelled) override;
+  codec::ReadLease* read_lease() override { return read_lease_; }
+  void announce_commit() override;
+  void await_readers(uint64_t index) override;
   uint64_t durable_index() override;
   uint64_t applied_index() override;
   bool is_caught_up() override;
@@ -59,6 +62,8 @@ class NodeReplicator : public vfs::Replicator {
   void mark_time() { marks_time_ = true; }
   // Called before `connect`.
   void set_reserved_files(ReservedFiles& files) { reserved_files_ = &files; }
+  // Called before the first connection.
+  void set_read_lease(codec::ReadLease& lease) { read_lease_ = &lease; }
 
  private:
   [[nodiscard]] raft::Node* node() const { return node_.load(std::memory_order_acquire); }
@@ -69,6 +74,7 @@ class NodeReplicator : public vfs::Replicator {
   bool marks_time_ = false;                  // written before node_
   FormationDriver* formation_ = nullptr;     // written before node_
   ReservedFiles* reserved_files_ = nullptr;  // written before node_
+  codec::ReadLease* read_lease_ = nullptr;
   std::atomic<raft::Node*> node_{nullptr};
   Mutex mutex_;
   std::map<raft::NodeId, Deadline> silent_until_ DQLITE_GUARDED_BY(mutex_);

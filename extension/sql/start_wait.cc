@@ -16,10 +16,10 @@
 #include "extension/server/process/signal_watch.h"
 #include "extension/sql/connection_node.h"
 #include "raft/log/identity.h"
+#include "vfs/access/start_wait.h"
 #include "vfs/options/environment.h"
 #include "vfs/os/launcher.h"
 #include "vfs/sqlite/sqlite_vfs.h"
-#include "vfs/access/start_wait.h"
 
 namespace dqlite::extension {
 namespace {
@@ -103,6 +103,7 @@ constexpr vfs::StartWait kStartWait{delay_read, delay_write};
 }  // namespace
 
 void install_start_wait() {
+  if (vfs::wait_without_limit != delay_statement) vfs::wait_without_limit = delay_statement;
   if (vfs::start_wait == nullptr && vfs::environment_variables().contains(kStartLockSetting))
     vfs::start_wait = &kStartWait;
 }

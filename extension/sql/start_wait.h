@@ -25,7 +25,7 @@ bool is_stored_member(const std::string& directory);
 Status await_first_readiness(const std::string& directory, bool was_member,
                              const std::optional<std::string>& served = std::nullopt);
 
-// Sets vfs::start_wait if this process belongs to the program of --serve. Called after the environment has been read.
+// Sets the hooks of vfs/access/start_wait.h. Called after the environment has been read.
 void install_start_wait();
 
 }  // namespace dqlite::extension

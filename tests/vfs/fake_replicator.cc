@@ -236,7 +236,7 @@ Status FakeReplicator::confirm_leadership(uint64_t term, Deadline) {
   return Status::ok();
 }
 
-Status FakeReplicator::read_barrier(Deadline) {
+Status FakeReplicator::read_barrier(Deadline, const Cancel&) {
   barriers_++;
   std::function<Status()> action;
   {

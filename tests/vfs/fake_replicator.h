@@ -44,7 +44,7 @@ class FakeReplicator : public Replicator {
   void propose(ReplicatedProposal proposal) override;
   void expect_entry(uint64_t index) override;
   Status confirm_leadership(uint64_t term, Deadline deadline) override;
-  Status read_barrier(Deadline deadline) override;
+  Status read_barrier(Deadline deadline, const Cancel& is_cancelled = {}) override;
   uint64_t durable_index() override;
   uint64_t applied_index() override { return storage_.applier().applied_point().index; }
   bool is_caught_up() override;

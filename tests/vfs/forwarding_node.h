@@ -38,7 +38,7 @@ class ForwardingNode : public NodeAccess {
   Status commit(std::span<CommitPart> parts, const CommitTerms& terms) override {
     return below_.commit(parts, terms);
   }
-
+  void await_readers(uint64_t index) override { below_.await_readers(index); }
   Status read_barrier(Deadline deadline, const Cancel& is_cancelled = {}) override {
     return below_.read_barrier(deadline, is_cancelled);
   }

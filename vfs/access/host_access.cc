@@ -183,6 +183,12 @@ FrameList HostAccess::frame_list() {
   return {databases_.files(), databases_.paths().node_directory, databases_.limits().memory_bytes};
 }
 
+// Even the only member of a cluster has no lease from now on, because another process may continue the node.
+void HostAccess::note_release() {
+  is_released_ = true;
+  if (codec::ReadLease* lease = replication_.replicator().read_lease()) lease->valid_until.store({});
+}
+
 void HostAccess::expect_guests() {
   expects_guests_until_ = Clock::now() + timings().grace_for_guests;
 }
@@ -264,9 +270,17 @@ Status HostAccess::commit(std::span<CommitPart> parts, const CommitTerms& terms)
   // This may be a ROLLBACK (PendingWrite::finish_lease), and so is not counted.
   if (std::ranges::none_of(parts, has_changes)) return commit_anywhere(parts, terms);
   const Deadline began = Clock::now();
+  if (!terms.is_for_follower) replication_.replicator().announce_commit();
   Status status = commit_anywhere(parts, terms);
+  if (status && !terms.is_for_follower) await_readers_of(parts);
   statistics_.count(status, Clock::now() - began);
   return status;
+}
+
+void HostAccess::await_readers_of(std::span<const CommitPart> parts) {
+  uint64_t index = 0;
+  for (const CommitPart& part : parts) index = std::max(index, part.after.index);
+  await_readers(index);
 }
 
 // A follower returns when it has applied the entry itself, so that whoever reads here next sees it [G42]. If
@@ -379,10 +393,10 @@ Status HostAccess::commit_here(std::span<CommitPart> parts, const CommitTerms& t
   return Status::ok();
 }
 
-Status HostAccess::read_barrier(Deadline deadline, const Cancel&) {
+Status HostAccess::read_barrier(Deadline deadline, const Cancel& is_cancelled) {
   if (replication_.replicator().node_state() == NodeState::kNew)
     return Status::ok();  // nothing is committed yet
-  return replication_.replicator().read_barrier(deadline);
+  return replication_.replicator().read_barrier(deadline, is_cancelled);
 }
 
 Status HostAccess::checkpoint(Deadline deadline, const BusyHandler& busy_handler) {

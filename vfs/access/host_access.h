@@ -119,7 +119,7 @@ class HostAccess final : public NodeAccess {
   // Called by a host that resigns: its connections move to `guest`.
   void supersede(NodeAccess& guest) { successor_ = &guest; }
   // Called before the directory's lock is released.
-  void note_release() { is_released_ = true; }
+  void note_release();
   // True if this node leads or may request a lease, even during the failover grace.
   [[nodiscard]] bool can_write(bool may_lease);
   [[nodiscard]] NodeStorage& storage() { return storage_; }
@@ -145,6 +145,9 @@ class HostAccess final : public NodeAccess {
   void await_leader(Deadline deadline) override { replication_.leadership().await_leader(deadline); }
   Status commit(std::span<CommitPart> parts, const CommitTerms& terms) override;
   Status read_barrier(Deadline deadline, const Cancel& is_cancelled = {}) override;
+  void await_readers(uint64_t index) override { replication_.replicator().await_readers(index); }
+  // Does the same for the entry of a transaction that is committed.
+  void await_readers_of(std::span<const CommitPart> parts);
   Status checkpoint(Deadline deadline, const BusyHandler& busy_handler) override;
   void update_file(const std::string& name, FileUpdate cause, int timeout_ms) override;
 

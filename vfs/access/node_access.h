@@ -73,8 +73,10 @@ class NodeAccess {
   // was the newest. Releases the write locks, whatever the outcome. Codes: see Committer::commit.
   virtual Status commit(std::span<CommitPart> parts, const CommitTerms& terms) = 0;
 
-  // Returns when this node shows all that was committed anywhere before the call. Only a guest can cancel.
+  // Returns when this node shows all that was committed anywhere before the call.
   virtual Status read_barrier(Deadline deadline, const Cancel& is_cancelled = {}) = 0;
+  // See Replicator::await_readers. `commit` calls it if there are changes.
+  virtual void await_readers(uint64_t index) = 0;
   // Returns when this node has carried out a checkpoint of the whole cluster.
   virtual Status checkpoint(Deadline deadline, const BusyHandler& busy_handler) = 0;
   // See Checkpointer::update_file.

@@ -1,5 +1,5 @@
-// The hook with which a statement of a program under `dqlite-run --serve` waits for the first start of its node, instead of
-// failing with "database is locked" (extension/sql/start_wait.h). Called on the connection's thread.
+// The hooks with which a statement waits for the start of its node, instead of failing (extension/sql/start_wait.h). They are
+// set once, when the library is loaded, and called on the connection's thread.
 #pragma once
 
 #include <functional>
@@ -15,7 +15,14 @@ struct StartWait {
   void (*before_write)(const DatabaseAccess& access, const Cancel& is_cancelled);
 };
 
-// Null in all other programs. Set once, when the library is loaded.
+// Null unless the program runs under `dqlite-run --serve`.
 inline const StartWait* start_wait = nullptr;
+
+// Calls `waits` until it returns false. The extension's version also returns when a signal is meant to end the program.
+inline void (*wait_without_limit)(const std::function<bool()>& waits) =
+    [](const std::function<bool()>& waits) {
+      while (waits()) {
+      }
+    };
 
 }  // namespace dqlite::vfs

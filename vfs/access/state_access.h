@@ -11,6 +11,7 @@
 
 #include "codec/base/clock.h"
 #include "codec/base/threads/worker.h"
+#include "vfs/commit/read_lease_view.h"
 #include "vfs/database/database.h"
 
 namespace dqlite::vfs {
@@ -20,6 +21,9 @@ class StateAccess {
   virtual ~StateAccess() = default;
 
   // --- before a snapshot ---
+  // Lets a guest move to the memory of the present host.
+  virtual void follow_host() {}
+  virtual ReadLeaseView read_lease() = 0;  // cheap; also allowed during a snapshot
   // See Replication::has_state. Once it is ok for a database with pages, it stays so.
   virtual Status has_state() = 0;
   virtual bool wait_timed_out(const Cancel& is_cancelled) = 0;  // Leadership::wait_timed_out

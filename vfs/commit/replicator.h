@@ -15,8 +15,10 @@
 
 #include "codec/base/clock.h"
 #include "codec/base/status.h"
+#include "codec/base/threads/worker.h"
 #include "codec/bytes.h"
 #include "codec/fence.h"
+#include "codec/read_lease.h"
 
 namespace dqlite::vfs {
 
@@ -84,7 +86,13 @@ class Replicator {
   // Confirms that this node led `term` at a moment after the call began: a read barrier [A7].
   virtual Status confirm_leadership(uint64_t term, Deadline deadline) = 0;
   // Returns when this node has applied all that was committed anywhere before the call.
-  virtual Status read_barrier(Deadline deadline) = 0;
+  virtual Status read_barrier(Deadline deadline, const Cancel& is_cancelled = {}) = 0;
+  // Returns the node's read lease, or null if all reads are local. Cheap.
+  [[nodiscard]] virtual codec::ReadLease* read_lease() { return nullptr; }
+  // Called before a transaction is proposed for which `await_readers` follows. Never waits.
+  virtual void announce_commit() {}
+  // Returns when no read lease of any member allows a read without the committed entry `index`. Never fails.
+  virtual void await_readers(uint64_t /*index*/) {}
   // Entries up to this one are committed, and durable on this node. No checkpoint passes it.
   [[nodiscard]] virtual uint64_t durable_index() = 0;
   // The last entry that was applied, which is the start of the log before the first one. May lag.

@@ -7,6 +7,7 @@
 #include "codec/base/log/event_log.h"
 #include "codec/base/text/url_secrets.h"
 #include "codec/command.h"
+#include "codec/file_store.h"
 #include "codec/options/parameters.h"
 #include "codec/options/path_values.h"
 #include "codec/options/settings.h"
@@ -57,13 +58,20 @@ Status read_node(OpenRequest& request) {
   return read_path(request, parameter::kTls, out.tls);
 }
 
+// Waiting launchers read the store of --files all the time, and their leases would slow down every COMMIT.
+ReadMode read_mode_of(const std::optional<std::string>& word, const std::string& database) {
+  if (word == "linearizable") return ReadMode::kLinearizable;
+  if (word == "local" || codec::is_file_store(database)) return ReadMode::kLocal;
+  return word == "fresh" ? ReadMode::kFresh : ReadMode::kByRole;
+}
+
 Status read_parameters(const UriParameters& uri, OpenRequest& out) {
   codec::ParameterValues& values = out.parameters.values;
   DQLITE_TRY_VALUE(values, uri.values());
 
   out.page_size = static_cast<uint32_t>(values.amount(parameter::kPageSize).value_or(0));
   out.max_transaction_mb = values.amount(parameter::kMaxTransaction);
-  out.linearizable = values.text(parameter::kRead) == "linearizable";
+  out.read_mode = read_mode_of(values.text(parameter::kRead), out.path.name);
   out.only_reports_unchecked_commit = values.text(parameter::kUncheckedCommit) == "report";
   return read_node(out);
 }

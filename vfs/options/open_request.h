@@ -40,11 +40,19 @@ struct OpenParameters {
 // The name in a request that opens the node and no database. It is the node's own folder, so no database has it.
 constexpr std::string_view kNodeOnly = base::kNodeDirectoryName;
 
+// The parameter `read`.
+enum class ReadMode : uint8_t {
+  kByRole,  // not given: kFresh, but see codec::ReadLease::is_local_by_default
+  kFresh,
+  kLocal,
+  kLinearizable,
+};
+
 struct OpenRequest {
   base::Path path;
   OpenParameters parameters;
   uint32_t page_size = 0;  // 0: any
-  bool linearizable = false;
+  ReadMode read_mode = ReadMode::kByRole;
   bool only_reports_unchecked_commit = false;  // `unchecked_commit=report`
   bool is_read_only = false;
   bool is_import = false;  // true if a busy file is refused at once, because other files are waiting

@@ -1,6 +1,7 @@
 #include "vfs/sharing/guest_node.h"
 
 #include <algorithm>
+#include <thread>
 
 #include "codec/base/io/descriptor_table.h"
 #include "codec/base/system/address_space.h"
@@ -271,6 +272,32 @@ Status GuestNode::commit(std::span<CommitPart> parts, const CommitTerms& terms) 
   Status status = commit_remotely(lease_client_, parts, terms);
   if (status) note_answer();
   return status;
+}
+
+// If the first comparison of the clocks was slow, leases seem to end early, and the barriers correct that.
+Status GuestNode::read_barrier(Deadline deadline, const Cancel& is_cancelled) {
+  const uint64_t host = generation();
+  const Deadline asked_at = boot_time();
+  DQLITE_TRY_VALUE(const sharing::Done done, wait({sharing::Wait::kReadBarrier}, deadline, is_cancelled));
+
+  const MutexLock lock(mutex_);
+  const bool is_same_host = read_link_ != nullptr && read_link_->generation() == host && generation() == host;
+  if (SharedReadLease* lease = is_same_host ? read_link_->read_lease() : nullptr)
+    lease->narrow_clock_offset(Deadline(std::chrono::nanoseconds(done.boot_time_ns)) - asked_at);
+  return Status::ok();
+}
+
+void GuestNode::await_readers(uint64_t index) {
+  const Deadline end = Clock::now() + codec::kReadLeaseTime;
+  try {
+    if (wait({.what = sharing::Wait::kReaders, .index = index}, end, [end] {
+          return Clock::now() >= end;
+        }).is_ok())
+      return;
+  } catch (const std::bad_alloc&) {
+    // The wait below needs no memory.
+  }
+  std::this_thread::sleep_until(end);
 }
 
 // The busy handler lets other threads of an interpreter run, one of which may be the reader in the way.

@@ -96,9 +96,8 @@ class GuestNode final : public NodeAccess {
                          const Cancel& is_cancelled = {}) override;
   void await_leader(Deadline) override {}  // the host's LeaseSession does
   Status commit(std::span<CommitPart> parts, const CommitTerms& terms) override;
-  Status read_barrier(Deadline deadline, const Cancel& is_cancelled = {}) override {
-    return wait({sharing::Wait::kReadBarrier}, deadline, is_cancelled).status();
-  }
+  Status read_barrier(Deadline deadline, const Cancel& is_cancelled = {}) override;
+  void await_readers(uint64_t index) override;
   Status checkpoint(Deadline deadline, const BusyHandler& busy_handler) override;
   void update_file(const std::string& name, FileUpdate cause, int timeout_ms) override;
 

@@ -60,6 +60,7 @@ class LinkHandler {
 
   // Each of these serves one request, and returns false if the link has to be closed.
   bool serve(const sharing::Map& request);
+  bool serve(const sharing::MapReadLease& request);
   bool serve(const sharing::Release& request);
   bool serve(const sharing::Read& request);
   bool serve(const sharing::Wait& request);
@@ -72,6 +73,7 @@ class LinkHandler {
   };
 
   bool serve_outcome(const sharing::Wait& request);
+  [[nodiscard]] uint64_t boot_time_ns() const;
   Status check_hello();
   bool dispatch(const sharing::Frame& frame);
   bool refuse(const Status& reason) { return server_.refuse(link_, reason); }
@@ -163,6 +165,8 @@ bool LinkHandler::dispatch(const sharing::Frame& frame) {
       return !is_guest && decode_and_serve<sharing::Proposal>(session_, frame);
     case sharing::Kind::kMap:
       return is_guest && decode_and_serve<sharing::Map>(*this, frame);
+    case sharing::Kind::kMapReadLease:
+      return is_guest && decode_and_serve<sharing::MapReadLease>(*this, frame);
     case sharing::Kind::kRead:
       return is_guest && decode_and_serve<sharing::Read>(*this, frame);
     case sharing::Kind::kWait:
@@ -205,8 +209,21 @@ bool LinkHandler::serve(const sharing::Map& request) {
                                          !replicator.check_first_state().is_ok() || (*database)->is_withheld()
                                      ? 1
                                      : 0;
-  link_.queue(sharing::Done{last_mapping_, replicator.is_caught_up() ? Bytes{may_lack_state} : Bytes()});
+  link_.queue(sharing::Done{last_mapping_, replicator.is_caught_up() ? Bytes{may_lack_state} : Bytes(),
+                            boot_time_ns()});
   return link_.flush(Deadline::max(), std::array{(*publisher)->descriptor(), descriptor->number()}).is_ok();
+}
+
+uint64_t LinkHandler::boot_time_ns() const {
+  if (server_.read_lease() == nullptr) return 0;
+  return static_cast<uint64_t>(boot_time().time_since_epoch() / std::chrono::nanoseconds(1));
+}
+
+bool LinkHandler::serve(const sharing::MapReadLease&) {
+  if (server_.read_lease() == nullptr) return false;
+
+  link_.queue(sharing::Done{.boot_time_ns = boot_time_ns()});
+  return link_.flush(Deadline::max(), std::array{server_.read_lease()->descriptor()}).is_ok();
 }
 
 bool LinkHandler::serve(const sharing::Release& request) {
@@ -232,7 +249,10 @@ bool LinkHandler::serve_outcome(const sharing::Wait& request) {
   const Result<uint64_t> index = find_outcome_after_drop(
       databases_, storage_.applier(), request.database_id, request.name, request.sent_after,
       Clock::now() + std::chrono::milliseconds(request.timeout_ms));
-  if (index) return server_.reply<sharing::Done>(link_, sharing::Done{*index});
+  if (index) {
+    server_.node().await_readers(*index);
+    return server_.reply<sharing::Done>(link_, sharing::Done{*index});
+  }
   // The guest would retry after kUnknown.
   return refuse(Status::unexplained(index.status().code() == Code::kNotCommitted ? Code::kNotCommitted
                                                                                  : Code::kTimeout));
@@ -241,13 +261,17 @@ bool LinkHandler::serve_outcome(const sharing::Wait& request) {
 bool LinkHandler::serve(const sharing::Wait& request) {
   if (request.name != 0) return serve_outcome(request);
   const std::chrono::milliseconds timeout(request.timeout_ms);
+  const sharing::Done done{.boot_time_ns = boot_time_ns()};
   Status status;
   if (request.what == sharing::Wait::kCaughtUp) {
     const bool has_timed_out = timeout.count() != 0 && replication_.leadership().wait_timed_out(timeout);
     if (!replication_.replicator().is_caught_up())
       status = Status::unexplained(has_timed_out ? Code::kNoQuorum : Code::kBusy);
   } else if (request.what == sharing::Wait::kReadBarrier) {
-    status = server_.node().read_barrier(Clock::now() + timeout);
+    status = server_.node().read_barrier(Clock::now() + timeout,
+                                         [this] { return link_.wait_ended(Clock::now()); });
+  } else if (request.what == sharing::Wait::kReaders) {
+    server_.node().await_readers(request.index);
   } else if (request.what == sharing::Wait::kCheckpoint) {
     status = server_.node().checkpoint(Clock::now() + timeout, {});
   } else if (request.what == sharing::Wait::kFirstContent) {
@@ -266,7 +290,7 @@ bool LinkHandler::serve(const sharing::Wait& request) {
   }
   // Without a reply the guest asks the next host.
   if (!status) return !server_.is_leaving() && refuse(status);
-  return server_.reply<sharing::Done>(link_, sharing::Done{});
+  return server_.reply<sharing::Done>(link_, done);
 }
 
 bool LinkHandler::serve(const sharing::Call& request) {

@@ -14,6 +14,7 @@
 #include "vfs/sharing/guest_refusals.h"
 #include "vfs/sharing/lease_table.h"
 #include "vfs/sharing/shared_memory.h"
+#include "vfs/sharing/shared_read_lease.h"
 
 namespace dqlite::vfs {
 
@@ -57,7 +58,9 @@ class LeaseService {
 
 class LeaseServer {
  public:
-  LeaseServer(HostAccess& node, LeaseService& service) : node_(node), service_(service) {}
+  // `read_lease` is the memory of the node's read lease, if it has one.
+  LeaseServer(HostAccess& node, LeaseService& service, const SharedReadLease* read_lease = nullptr)
+      : node_(node), service_(service), read_lease_(read_lease) {}
   ~LeaseServer() { close(Deadline::max()); }
   LeaseServer(const LeaseServer&) = delete;
   LeaseServer& operator=(const LeaseServer&) = delete;
@@ -86,6 +89,7 @@ class LeaseServer {
   [[nodiscard]] HostAccess& node() { return node_; }
   [[nodiscard]] LeaseService& service() { return service_; }
   [[nodiscard]] LeaseTable& leases() { return leases_; }
+  [[nodiscard]] const SharedReadLease* read_lease() const { return read_lease_; }
   void count_guest(int change) { guests_ += change; }
   // Returns the database that a request means. `id`: see sharing::kAnyDatabase.
   Result<SharedDatabase> open_database(const std::string& name, uint64_t id, Origin origin);
@@ -119,6 +123,7 @@ class LeaseServer {
 
   HostAccess& node_;
   LeaseService& service_;
+  const SharedReadLease* const read_lease_;
   LeaseTable leases_;
   GuestRefusals refusals_;
   std::atomic<int> guests_{0};

@@ -154,6 +154,7 @@ Result<WriteGrant> LeaseSession::request_grant(LeasedLock& leased, const sharing
   if (Status served = leased.writer.database().availability(); !served)
     return Status(Code::kBusy, "the leader cannot commit: " + served.message());
   const uint64_t term = replication_.leadership().write_term();
+  DQLITE_TRY(confirm_read_lease());
   Database& database = leased.writer.database();
   replication_.committer().hurry();
   const bool sends_tip = request.takes_tip != 0 && database.proposals_fit_grant() &&
@@ -162,6 +163,26 @@ Result<WriteGrant> LeaseSession::request_grant(LeasedLock& leased, const sharing
   if (term == 0 || term != replication_.leadership().write_term()) return leader_changed();
   replication_.replicator().tell_commit();
   return WriteGrant{term};
+}
+
+// A follower's transaction reads without a lease of its own, so a deposed leader must not grant it the lock [G46].
+Status LeaseSession::confirm_read_lease() {
+  const ReadLeaseView lease{replication_.replicator().read_lease()};
+  if (lease.shared == nullptr || lease.shared->has_old_member.load()) return Status::ok();
+
+  lease.note_read();
+  if (lease.is_valid()) return Status::ok();
+
+  const LockTimings& timings = databases_.timings();
+  Deadline report_at = Clock::now() + timings.queue_report;
+  const auto is_over = [&] {
+    if (Clock::now() < report_at) return false;
+    report_at += timings.queue_report;
+    return !server_.node().leads_here() || server_.is_leaving() ||
+           !report_waiting(awaits_majority().message());
+  };
+  const Status confirmed = server_.node().read_barrier(Clock::now() + timings.lease_timeout.load(), is_over);
+  return confirmed.is_ok() ? confirmed : awaits_majority();
 }
 
 // Reads the heartbeats of a queued client, and tells it why it waits. Returns false if the link has ended.
@@ -315,7 +336,8 @@ Result<sharing::Outcome> LeaseSession::commit(const sharing::Commit& request, co
                           request.sent_after,
                           [this] { return link_.wait_ended(Clock::now()); },
                           request.named_after,
-                          request.fence};
+                          request.fence,
+                          is_member()};
   const Status status =
       upstream_leases != 0 ? server_.node().commit(parts, terms) : commit_as_leader(request, parts, terms);
   if (!status) return status;
@@ -356,6 +378,7 @@ Status LeaseSession::commit_as_leader(const sharing::Commit& request, std::span<
   grace.prolong(Clock::now());
   if (earlier != 0) {
     for (CommitPart& part : parts) part.after = {.index = earlier};
+    if (!terms.is_for_follower) server_.node().await_readers(earlier);
     return Status::ok();
   }
   const Status outcome = server_.node().commit(parts, terms);

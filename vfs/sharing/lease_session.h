@@ -42,6 +42,7 @@ class LeaseSession {
   Status wait_in_queue(LeasedLock& leased, const sharing::Acquire& request);
   Status become_writable(LeasedLock& leased, const sharing::Acquire& request);
   Result<WriteGrant> request_grant(LeasedLock& leased, const sharing::Acquire& request, Deadline deadline);
+  Status confirm_read_lease();
   sharing::Grant describe_lease(const LeasedLock& leased, bool with_proposals);
   bool report_waiting(const std::string& reason);
   bool propose(LeasedLock& leased, const sharing::Proposal& request);

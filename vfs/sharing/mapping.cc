@@ -19,6 +19,11 @@ constexpr uint64_t kPageNumbersAtOnce = 1 << 20;
 // The number of all guests' files in the PageCache. The hash tells their pages apart.
 constexpr uint64_t kGuestFiles = UINT64_MAX;
 
+Status too_many_open_files(const std::string& what) {
+  return {Code::kFull,
+          "cannot open " + what + ": too many open files; close some files or raise the limit (ulimit -n)"};
+}
+
 uint64_t next_first_epoch() {
   static std::atomic<uint64_t> count{0};
   return ++count << 32;
@@ -39,6 +44,24 @@ void ReadLink::send_releases() {
   if (!mutex_.try_lock()) return;
   const MutexLock lock(mutex_, std::adopt_lock);
   if (skip_late_answer(Clock::now()) && queue_releases()) (void)link_->flush(Clock::now());
+}
+
+Status ReadLink::map_read_lease(Deadline deadline) {
+  if (read_lease() != nullptr) return Status::ok();
+
+  const Deadline asked_at = boot_time();
+  std::vector<HeldDescriptor> descriptors;
+  DQLITE_TRY_VALUE(const sharing::Done done, call(sharing::MapReadLease{}, deadline, descriptors));
+  if (descriptors.size() != 1) return too_many_open_files("the node's read lease");
+
+  const Deadline answered_at{std::chrono::nanoseconds(done.boot_time_ns)};
+  DQLITE_TRY_VALUE(std::unique_ptr<SharedReadLease> mapped,
+                   SharedReadLease::map(descriptors[0], answered_at - asked_at));
+
+  const MutexLock lock(mutex_);
+  if (owned_lease_ == nullptr) owned_lease_ = std::move(mapped);
+  read_lease_.store(owned_lease_.get());
+  return Status::ok();
 }
 
 bool ReadLink::queue_releases() {
@@ -78,6 +101,9 @@ Result<std::shared_ptr<Mapping>> Mapping::open(Dialer& host, const std::shared_p
     return mapping;
   }
   (*mapping)->number_ = done.number;
+  descriptors.clear();
+  if (done.boot_time_ns != 0) DQLITE_TRY(link->map_read_lease(deadline));
+
   (*mapping)->is_caught_up = !done.bytes.empty();
   (*mapping)->may_be_behind = done.bytes.empty();
   (*mapping)->may_lack_state = done.bytes.empty() || done.bytes[0] != 0;
@@ -89,9 +115,7 @@ Result<std::shared_ptr<Mapping>> Mapping::map(Dialer& host, const std::shared_pt
                                               const std::string& name,
                                               const std::vector<HeldDescriptor>& descriptors,
                                               const Mapping* outdated) {
-  if (descriptors.size() != 2)
-    return Status(Code::kFull, "cannot open " + name +
-                                   ": too many open files; close some files or raise the limit (ulimit -n)");
+  if (descriptors.size() != 2) return too_many_open_files(name);
   DQLITE_TRY_VALUE(SharedMemory memory,
                    SharedMemory::map(descriptors[0], Published::kHeadBytes, Published::kWritableBytes));
   DQLITE_TRY_VALUE(SharedMemory slots, SharedMemory::map(descriptors[1], sizeof(ReaderSlots)));

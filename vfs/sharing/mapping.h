@@ -16,6 +16,7 @@
 #include "vfs/sharing/frame_run.h"
 #include "vfs/sharing/shared_layout.h"
 #include "vfs/sharing/shared_memory.h"
+#include "vfs/sharing/shared_read_lease.h"
 
 namespace dqlite::vfs {
 
@@ -46,6 +47,11 @@ class ReadLink {
   void release(uint64_t mapping) noexcept;
   void send_releases();
 
+  // Maps the read lease of this link's host, unless that is done.
+  Status map_read_lease(Deadline deadline);
+  // Null until then.
+  [[nodiscard]] SharedReadLease* read_lease() const { return read_lease_.load(); }
+
  private:
   // Returns false if the answer to an earlier call is still due at `deadline`.
   bool skip_late_answer(Deadline deadline) DQLITE_REQUIRES(mutex_);
@@ -57,6 +63,8 @@ class ReadLink {
   bool is_answer_due_ DQLITE_GUARDED_BY(mutex_) = false;
   Mutex releasing_;
   std::vector<uint64_t> released_ DQLITE_GUARDED_BY(releasing_);
+  std::unique_ptr<SharedReadLease> owned_lease_ DQLITE_GUARDED_BY(mutex_);
+  std::atomic<SharedReadLease*> read_lease_{nullptr};
 };
 
 class Mapping {

@@ -26,6 +26,14 @@ void SharedState::follow_host() {
   state_number_ = 0;
 }
 
+// A lease says nothing about the memory of another host.
+ReadLeaseView SharedState::read_lease() {
+  const ReadLink& link = *mapping().link();
+  const uint64_t host = mapping().is_current() && node_->is_writable(true) ? link.generation() + 1 : 0;
+  const SharedReadLease* shared = link.read_lease();
+  return shared != nullptr ? shared->view(host) : ReadLeaseView{.host = host};
+}
+
 // Leaves an open snapshot where it is.
 PublishedState SharedState::newest_state() {
   PublishedState state = mapping().state();

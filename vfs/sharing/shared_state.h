@@ -18,6 +18,8 @@ class SharedState final : public StateAccess {
 
   SharedState(Presence node, std::shared_ptr<GuestDatabase> database, int timeout_ms);
 
+  void follow_host() override;
+  ReadLeaseView read_lease() override;
   Status has_state() override;
   bool wait_timed_out(const Cancel& is_cancelled) override;
   Status availability() override;
@@ -59,7 +61,6 @@ class SharedState final : public StateAccess {
   }
   [[nodiscard]] bool is_unchanged() const;
   Status ask_for_state();
-  void follow_host();
   PublishedState newest_state();
   [[nodiscard]] DatabaseView view(const PublishedState& state, const CommitMark& mark) const;
   template <typename WantsTip>

@@ -168,12 +168,18 @@ int CommitGroup::confirm_leadership() {
   if (status && !own_.view().wait_until_committed()) {
     status = {Code::kNotCommitted, "an earlier transaction that it depends on was not committed"};
   }
-  if (status) return SQLITE_OK;
-  return handle_.fail(
-      codec::kNotCommitted,
-      "the transaction made no changes, but its reads may be stale because the leader could not confirm "
-      "its leadership: " +
-          status.message());
+  if (!status) {
+    return handle_.fail(
+        codec::kNotCommitted,
+        "the transaction made no changes, but its reads may be stale because the leader could not confirm "
+        "its leadership: " +
+            status.message());
+  }
+
+  // INSERT OR IGNORE may have found a row whose own COMMIT is still waiting for the readers.
+  StateAccess& state = *own_.database().state;
+  if (state.read_lease().shared != nullptr) node().await_readers(state.committed().mark.index);
+  return SQLITE_OK;
 }
 
 int CommitGroup::commit_early(const PlainDatabases& plain) {

@@ -10,6 +10,7 @@
 #include "codec/base/log/log_queue.h"
 #include "codec/big_endian.h"
 #include "codec/page.h"
+#include "vfs/access/start_wait.h"
 #include "vfs/database/dropped_error.h"
 #include "vfs/options/environment.h"
 #include "vfs/os/call_stack.h"
@@ -18,7 +19,6 @@
 #include "vfs/sqlite/error_codes.h"
 #include "vfs/sqlite/forced_error.h"
 #include "vfs/sqlite/sqlite_vfs.h"
-#include "vfs/access/start_wait.h"
 #include "vfs/sqlite/unchecked_commit.h"
 
 namespace dqlite::vfs {
@@ -56,6 +56,8 @@ Connection::Connection(const sqlite3_file* file, std::shared_ptr<void> node_owne
               [this] { return move_to(*access_.node, 0).is_ok(); }),
       lock_(access_, handle_, options_.write_timeout_ms, parts_of<LockClient, &Connection::lock_>,
             request.fence.is_set()),
+      reads_(access_, handle_, view_, lock_, parts_of<ReadCheck, &Connection::reads_>, request.read_mode,
+             options_.write_timeout_ms),
       write_(access_, handle_, view_, lock_, options_.max_transaction_mb, options_.idle_ms),
       upgrade_(access_, handle_, view_, lock_, write_),
       request_(std::move(request)) {
@@ -145,7 +147,8 @@ int Connection::read(void* out, int amount, sqlite3_int64 offset) {
   if (view_.has_read_lock()) write_.touch_lease();
   if (const int refused = check_blob_lock(); refused != SQLITE_OK) return refused;
   const int rc = view_.read(bytes, offset, done);
-  if (rc != SQLITE_OK || done == bytes.size()) return rc;
+  if (rc != SQLITE_OK) return rc;
+  if (done == bytes.size()) return check_page(bytes);
   std::fill(bytes.begin() + static_cast<ptrdiff_t>(done), bytes.end(), uint8_t{0});
   if (schema_.shows_placeholder() && view_.has_read_lock()) return schema_.read_placeholder(bytes, offset);
   const uint32_t known = access_.state->committed().page_size;
@@ -285,7 +288,10 @@ int Connection::lock_read() {
     rc = move_snapshot();
   } catch (const std::bad_alloc&) {
   }
-  if (rc != SQLITE_OK) view_.cancel();  // SQLite does not release a lock that was refused
+  if (rc != SQLITE_OK) {  // SQLite does not release a lock that was refused
+    view_.cancel();
+    reads_.cancel();
+  }
   const DatabaseView& shown = view_.snapshot();
   if (rc == SQLITE_OK && shown.mark.page_count != 0 && shown.mark.sequence <= shown.committed)
     await_first_content(shown.file_page_count != 0);
@@ -346,18 +352,21 @@ int Connection::wait_until_current() {
   const bool has_timed_out =
       access_.state->wait_timed_out([&] { return was_interrupted = handle_.is_interrupted(); });
   if (was_interrupted) return handle_.fail_interrupted();
-  if (has_timed_out) {
+  if (has_timed_out && reads_.is_local()) {
     base::queue_log(
         "no leader found since this node started: reads may be stale, and may miss transactions that "
         "this node saw before it restarted");
   }
-  // A statement that is about to write needs no read barrier, because it learns at COMMIT whether this node leads.
-  if (!options_.linearizable || lock_.is_about_to_write()) return SQLITE_OK;
-  if (schema_.awaits_state())
-    return SQLITE_OK;  // SQLite is shown no data, and statements that need any are refused
-  const Status status = access_.node->read_barrier(deadline());
-  // After SQLITE_BUSY the busy handler would repeat the whole wait again and again.
-  return status ? SQLITE_OK : handle_.fail(codec::kReadUnconfirmed, "read=linearizable: " + status.message());
+  // SQLite is shown no data, and statements that need any are refused.
+  if (schema_.awaits_state()) return SQLITE_OK;
+
+  const int rc = reads_.lock_read();
+  // A host that resigns stops its node, and another process continues it.
+  const NodeAccess* const asked = access_.node;
+  if (rc == SQLITE_OK || access_.node->successor() == nullptr || !follow_node().is_ok() ||
+      access_.node == asked)
+    return rc;
+  return reads_.lock_read();
 }
 
 // Moves to the node that this process runs by now, or is a guest of. The databases of one transaction stay
@@ -392,7 +401,10 @@ int Connection::unlock_read() {
   write_.unlock_read();
   lock_.end_snapshot();
   // After a changed header, SQLite releases the lock without having read anything.
-  if (!view_.header_has_changed()) schema_.unlock_read();
+  if (!view_.header_has_changed()) {
+    schema_.unlock_read();
+    reads_.unlock_read();
+  }
   // The application acts on what it has read, so that must be committed before SQLite returns [B15, V-A4].
   if (!view_.header_has_changed() && !lock_.has_requested_write()) write_.await_reads();
   view_.end();
@@ -543,7 +555,8 @@ int Connection::wal_read(void* out, int amount, sqlite3_int64 offset) {
   if (at.frame > view_.last_frame()) return write_.read(at, bytes);
   if (view_.must_wait_for(at.frame))
     lock_.exclude_from_think_time(view_.wait_for_frame(at.frame, [this] { lock_.renew(); }));  // [P5]
-  return view_.read_wal(at, bytes);
+  const int rc = view_.read_wal(at, bytes);
+  return rc == SQLITE_OK ? check_page(bytes) : rc;
 }
 
 int Connection::wal_write(const void* data, int amount, sqlite3_int64 offset) {

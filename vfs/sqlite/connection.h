@@ -4,7 +4,7 @@
 //
 // The state is in the connection's parts. This class calls them in the order of SQLite's calls:
 //
-//   xShmLock READ      move_snapshot     LockClient chooses a state, and WalView shows it to SQLite
+//   xShmLock READ      move_snapshot     ReadCheck allows a read, LockClient chooses a state, and WalView shows it to SQLite
 //   xShmLock WRITE     acquire_write     LockClient gets the write lock; an older snapshot needs SnapshotUpgrade
 //   xWrite on the WAL  wal_write         PendingWrite keeps each frame
 //   the commit frame   commit_phase_one  SnapshotUpgrade validates the transaction
@@ -25,6 +25,7 @@
 #include "vfs/sqlite/commit_group.h"
 #include "vfs/sqlite/joining_schema.h"
 #include "vfs/sqlite/open_mark.h"
+#include "vfs/sqlite/read_check.h"
 #include "vfs/sqlite/snapshot_upgrade.h"
 
 namespace dqlite::vfs {
@@ -34,15 +35,14 @@ namespace dqlite::vfs {
 constexpr uint64_t kRenumberAfter = 32768;
 
 struct ConnectionOptions {
-  int timeout_ms = 5000;      // timeout of COMMIT, of founding a cluster, and of catching up
-  uint32_t page_size = 0;     // wanted for a database without pages; 0: SQLite chooses
-  bool linearizable = false;  // a transaction sees all that was committed anywhere before it began
+  int timeout_ms = 5000;   // timeout of COMMIT, of founding a cluster, and of catching up
+  uint32_t page_size = 0;  // wanted for a database without pages; 0: SQLite chooses
   // The limit for the pages that a transaction changes in this database.
   uint64_t max_transaction_mb = parameter::kMaxTransaction.default_amount;
   uint64_t renumber_after = kRenumberAfter;
   uint32_t idle_ms = 0;  // idle timeout of a write transaction on a follower; 0: that of the host
-  int write_timeout_ms =
-      timeout_ms;  // replaces `timeout_ms` for COMMIT, and for the wait of a write for a leader
+  // Replaces `timeout_ms` for COMMIT, and for the waits of a write and of a read for a leader.
+  int write_timeout_ms = timeout_ms;
 };
 
 class Connection {
@@ -64,7 +64,7 @@ class Connection {
   // --- the main file: xFetch, xUnfetch ---
   // Returns a page that SQLite may read in place until `unfetch`. Null: it has to use `read`.
   const void* fetch(sqlite3_int64 offset, int amount) {
-    return write_.is_idle() ? view_.fetch(offset, amount) : nullptr;
+    return write_.is_idle() && !reads_.is_unconfirmed() ? view_.fetch(offset, amount) : nullptr;
   }
   void unfetch(const void* page) { view_.unfetch(page); }
 
@@ -162,6 +162,9 @@ class Connection {
   int move_snapshot();
   int check_available();
   int wait_until_current();
+  int check_page(std::span<uint8_t> page) {
+    return reads_.is_unconfirmed() ? reads_.check_page(page) : SQLITE_OK;
+  }
   Status follow_node();
   Status move_to(NodeAccess& node, uint64_t id);
   int unlock_read();
@@ -194,6 +197,7 @@ class Connection {
   WalView view_;
   JoiningSchema schema_;
   LockClient lock_;
+  ReadCheck reads_;
   PendingWrite write_;
   SnapshotUpgrade upgrade_;
   uint32_t first_page_size_ = 0;  // from SQLite's WAL header, for a database without pages

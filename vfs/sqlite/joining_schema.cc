@@ -4,8 +4,8 @@
 #include <string>
 
 #include "codec/page.h"
-#include "vfs/sqlite/error_codes.h"
 #include "vfs/access/start_wait.h"
+#include "vfs/sqlite/error_codes.h"
 
 namespace dqlite::vfs {
 namespace {

@@ -360,7 +360,7 @@ Status open_main(const char* name, sqlite3_file* file, int flags, int attempts =
                                 request.path.name + " has a page size of " + std::to_string(page_size) +
                                 " bytes; the page size cannot be changed after the database is created"};
   }
-  ConnectionOptions options{node->timeout_ms, request.page_size, request.linearizable};
+  ConnectionOptions options{node->timeout_ms, request.page_size};
   // Without a majority, dqlite-run --single ends its program before this timeout.
   if (request.fence.is_set() && !request.parameters.timeout_ms)
     options.write_timeout_ms = codec::kMaxTakeoverMs;

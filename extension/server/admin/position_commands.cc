@@ -75,7 +75,10 @@ Result<bool> OutcomeSearch::decide() {
   for (Deadline ask_at = Clock::now();;) {
     const uint64_t applied_before = node_.consensus().status().applied_index;
     DQLITE_TRY(search());
-    if (outcome_ == Outcome::kCommitted) DQLITE_TRY(node_.consensus().wait_applied(index_, deadline_));
+    if (outcome_ == Outcome::kCommitted) {
+      DQLITE_TRY(node_.consensus().wait_applied(index_, deadline_));
+      node_.consensus().await_readers(index_);
+    }
     if (is_decided()) return outcome_ == Outcome::kCommitted;
     if (has_gap_ && is_caught_up_)
       return Status(Code::kNotFound, "the transaction is older than this node's Raft log; try another node");

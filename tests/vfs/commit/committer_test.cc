@@ -29,7 +29,7 @@ class RecordingReplicator : public Replicator {
     changed_.notify_all();
   }
   Status confirm_leadership(uint64_t, Deadline) override { return Status::ok(); }
-  Status read_barrier(Deadline) override { return Status::ok(); }
+  Status read_barrier(Deadline, const Cancel&) override { return Status::ok(); }
   uint64_t durable_index() override { return 0; }
   bool is_caught_up() override { return true; }
   Status wait_caught_up(Deadline) override { return Status::ok(); }

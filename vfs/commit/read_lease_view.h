@@ -1,0 +1,40 @@
+// The read lease of a node, as a reader in its host or in a guest sees it at one moment. It is valid until the next call of the
+// StateAccess that returned it. Any thread.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+
+#include "codec/read_lease.h"
+
+namespace dqlite::vfs {
+
+struct ReadLeaseView {
+  codec::ReadLease* shared = nullptr;  // null if the node's version has no read leases
+  // Identifies the host whose memory the reader sees. 0: another process may run the node by now.
+  uint64_t host = 1;
+  // The host's `boot_time` is ahead of this process's by this much at most. They differ between time namespaces.
+  Clock::duration clock_offset{};
+
+  [[nodiscard]] bool is_current() const { return host != 0; }
+
+  [[nodiscard]] bool is_valid() const {
+    if (shared == nullptr || !is_current()) return false;
+    const Deadline until = shared->valid_until.load();
+    return until == Deadline::max() || boot_time() + clock_offset < until;
+  }
+
+  // Returns for how long the node has known no leader, or nothing if it knows one.
+  [[nodiscard]] std::optional<Clock::duration> leaderless_time() const {
+    const Deadline since = shared != nullptr && is_current() ? shared->leaderless_since.load() : Deadline();
+    if (since == Deadline()) return std::nullopt;
+    return boot_time() + clock_offset - since;
+  }
+
+  // Makes the node ask for a lease, or renew it.
+  void note_read() const {
+    if (shared != nullptr && !shared->was_read.load()) shared->was_read.store(true);
+  }
+};
+
+}  // namespace dqlite::vfs

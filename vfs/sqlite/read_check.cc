@@ -1,0 +1,252 @@
+#include "vfs/sqlite/read_check.h"
+
+#include <algorithm>
+#include <atomic>
+#include <string>
+#include <string_view>
+
+#include "codec/base/log/event_log.h"
+#include "vfs/access/start_wait.h"
+#include "vfs/sqlite/error_codes.h"
+
+namespace dqlite::vfs {
+namespace {
+
+constexpr std::chrono::milliseconds kBriefConfirmation{500};
+constexpr std::chrono::milliseconds kReadinessStep{200};
+// An ordinary start takes less time, and is not reported.
+constexpr std::chrono::seconds kReadinessNoticeDelay{2};
+constexpr int kBarrierAttempts = 3;
+
+constexpr std::string_view kPage1Start{"SQLite format 3\0", 16};
+constexpr size_t kSchemaVersionOffset = 40;
+
+constexpr const char* kReadLocally =
+    "to read this machine's copy, which may be out of date, use read=local (dqlite-run and dqlite-ctl: --read local)";
+
+// True for the statements with which SQLite reads a schema (prepare.c, sqlite3InitOne; analyze.c, sqlite3AnalysisLoad).
+bool reads_schema(const char* sql) {
+  return sqlite3_strglob("SELECT[*]FROM\"*\".sqlite_* ORDER BY rowid", sql) == 0 ||
+         sqlite3_strglob("SELECT * FROM '*'.sqlite_stat[14]*", sql) == 0 || first_word(sql) == "ATTACH";
+}
+
+bool runs_schema_statement(sqlite3* handle) {
+  for (sqlite3_stmt* each = next_running(handle); each != nullptr; each = next_running(handle, each)) {
+    if (sqlite3_sql(each) != nullptr && reads_schema(sqlite3_sql(each))) return true;
+  }
+  return false;
+}
+
+// sqlite_schema is left out, because a small one is on page 1, which needs no confirmation.
+bool names_own_table(sqlite3_stmt* statement) {
+  const char* sql = sqlite3_sql(statement);
+  return sql != nullptr && sqlite3_stmt_readonly(statement) != 0 &&
+         sqlite3_strlike("%dqlite\\_%", sql, '\\') == 0 && sqlite3_strlike("%sqlite\\_%", sql, '\\') != 0;
+}
+
+// True if the handle has another open database, to which a statement may write what it reads here.
+bool has_second_database(sqlite3* handle) {
+  if (!can_list_databases()) return true;
+  return sqlite3_db_name(handle, 2) != nullptr || sqlite3_db_filename(handle, "temp") != nullptr;
+}
+
+void report_readiness_wait(const std::string& directory, const Status& cause) {
+  static std::atomic<bool> is_reported{false};
+  if (is_reported.exchange(true)) return;
+
+  const std::string message =
+      "reads of " + directory +
+      " wait until this node has reached a majority of its cluster, so start the other machines (" +
+      cause.message() + "); " + kReadLocally;
+  base::log_event(base::Level::kWarning, message, {{"node", directory}});
+  base::print_error(message, Clock::now() + kReadinessStep);
+}
+
+}  // namespace
+
+// --- the start of a snapshot ---
+
+int ReadCheck::lock_read() {
+  if (mode_ == ReadMode::kLinearizable) return begin_linearizable();
+  if (allows_read()) {
+    has_seen_ready_node_ = has_seen_ready_node_ || access_.state->read_lease().is_valid();
+    return SQLITE_OK;
+  }
+
+  if (schema_ == Schema::kInDoubt && next_running(handle_.get()) == nullptr) {
+    // SQLite has forgotten the schemas of all databases that it has checked.
+    for (ReadCheck* sibling : checks_of_(handle_.get())) {
+      if (sibling->schema_ == Schema::kInDoubt) sibling->schema_ = Schema::kUnread;
+    }
+  } else if (may_read_no_table()) {
+    confirm_briefly();
+    return SQLITE_OK;
+  }
+  return confirm();
+}
+
+// A statement that is about to write needs no read barrier, because it learns at COMMIT whether this node leads.
+int ReadCheck::begin_linearizable() {
+  if (lock_.is_about_to_write()) return SQLITE_OK;
+
+  const Status status = barrier(Clock::now() + timeout_, {});
+  if (status.is_ok()) return SQLITE_OK;
+  if (handle_.is_interrupted()) return handle_.fail_interrupted();
+  return handle_.fail(codec::kReadUnconfirmed, "read=linearizable: " + status.message());
+}
+
+bool ReadCheck::is_local(const ReadLeaseView& lease) const {
+  if (mode_ == ReadMode::kLocal || mode_ == ReadMode::kLinearizable) return mode_ == ReadMode::kLocal;
+  if (lease.shared == nullptr) return lease.is_current();
+  if (mode_ == ReadMode::kByRole && lease.shared->is_local_by_default.load()) return true;
+  return lease.is_current() && lease.shared->has_old_member.load();
+}
+
+// A follower gets the write lock only under the leader's lease, and then has the leader's newest state [G46]. So a machine that
+// only writes holds no lease, for which the others would have to wait.
+bool ReadCheck::writes_on_follower(const ReadLeaseView& lease) const {
+  sqlite3* handle = handle_.get();
+  if (handle == nullptr || (lease.shared != nullptr && lease.is_current() && lease.shared->leads.load()))
+    return false;
+  return lock_.is_about_to_write() ||
+         (handle_.writing_statement() != nullptr && !has_second_database(handle));
+}
+
+// True if a snapshot may begin without a barrier. Also tells the node that it should hold a lease.
+bool ReadCheck::allows_read() const {
+  if (mode_ == ReadMode::kLocal) return true;
+
+  const ReadLeaseView lease = access_.state->read_lease();
+  if (is_local(lease)) return true;
+
+  const bool is_valid = lease.is_valid();
+  if (is_valid && lease.shared->was_read.load()) return true;
+  if (writes_on_follower(lease)) return true;
+
+  lease.note_read();
+  return is_valid;
+}
+
+bool ReadCheck::may_read_no_table() const {
+  sqlite3* handle = handle_.get();
+  if (handle == nullptr || runs_schema_statement(handle)) return true;
+
+  for (sqlite3_stmt* each = next_running(handle); each != nullptr; each = next_running(handle, each)) {
+    if (!names_own_table(each)) return false;
+  }
+  return true;
+}
+
+void ReadCheck::confirm_briefly() {
+  const Deadline deadline = Clock::now() + std::min(timeout_, kBriefConfirmation);
+  const auto is_leaderless = [this] { return access_.state->read_lease().leaderless_time().has_value(); };
+  const auto gives_up = [&] { return is_leaderless() || Clock::now() >= deadline; };
+  if (!is_leaderless() && barrier(deadline, gives_up).is_ok()) return;
+
+  is_unconfirmed_ = true;
+  is_for_schema_ = handle_.get() != nullptr && next_running(handle_.get()) == nullptr;
+  shows_other_version_ = is_for_schema_ && schema_ == Schema::kRead;
+  view_.drop_cache();
+}
+
+// --- waiting ---
+
+int ReadCheck::confirm() {
+  Status status = await_first_readiness();
+  if (status.is_ok()) {
+    const Clock::duration leaderless =
+        access_.state->read_lease().leaderless_time().value_or(Clock::duration::zero());
+    status = barrier(Clock::now() + std::max(timeout_ - leaderless, Clock::duration::zero()), {});
+  }
+  return status.is_ok() ? SQLITE_OK : refuse(status);
+}
+
+// After a power cut, a program whose first read failed would exit with its node, and no majority would ever form.
+Status ReadCheck::await_first_readiness() {
+  const auto is_starting = [this] {
+    const ReadLeaseView lease = access_.state->read_lease();
+    has_seen_ready_node_ = has_seen_ready_node_ || lease.shared == nullptr || lease.shared->was_ready.load();
+    return !has_seen_ready_node_;
+  };
+  if (!is_starting()) return Status::ok();
+
+  const Deadline notice_at = Clock::now() + kReadinessNoticeDelay;
+  Status status;
+  bool is_waiting = true;
+  wait_without_limit([&] {
+    status = barrier(Clock::now() + kReadinessStep, {});
+    const bool may_pass = status.code() == Code::kTimeout || status.code() == Code::kNoQuorum;
+    is_waiting = may_pass && is_starting() && !handle_.is_interrupted();
+    if (is_waiting && Clock::now() >= notice_at) report_readiness_wait(access_.node->directory(), status);
+    return is_waiting;
+  });
+  // A signal has ended the wait. One that came earlier leaves the ordinary timeout.
+  return is_waiting ? status : Status::ok();
+}
+
+// Ends early if the read is allowed for another reason. The barrier of a guest counts only for the memory of the host that
+// has answered it.
+Status ReadCheck::barrier(Deadline deadline, const Cancel& gives_up) {
+  const auto is_allowed = [this] { return mode_ != ReadMode::kLinearizable && allows_read(); };
+  const auto is_over = [&] { return handle_.is_interrupted() || is_allowed() || gives_up(); };
+  const auto present_host = [this] {
+    if (!view_.has_read_lock()) access_.state->follow_host();
+    return access_.state->read_lease().host;
+  };
+
+  for (int attempt = 0; attempt < kBarrierAttempts; attempt++) {
+    const uint64_t host = access_.state->read_lease().host;
+    Status status = access_.node->read_barrier(deadline, is_over);
+    if (status.is_ok() && present_host() == host && host != 0) return status;
+    if (is_allowed()) return Status::ok();
+    if (!status.is_ok()) return status;
+  }
+  return {Code::kTimeout, "this process has no access to the memory of the process that runs the node"};
+}
+
+// After SQLITE_BUSY the busy handler would repeat the whole wait again and again.
+int ReadCheck::refuse(const Status& cause) {
+  if (handle_.is_interrupted()) return handle_.fail_interrupted();
+
+  if (handle_.get() != nullptr && handle_.writing_statement() != nullptr) {
+    return handle_.fail(
+        codec::kNotCommitted,
+        "statement not executed: cannot confirm that this machine's data is current: " + cause.message());
+  }
+  return handle_.fail(codec::kReadUnconfirmed, "cannot confirm that this machine's data is current: " +
+                                                   cause.message() + "; " + kReadLocally);
+}
+
+// --- unconfirmed snapshots ---
+
+int ReadCheck::check_page(std::span<uint8_t> page) {
+  const bool is_page1 =
+      page.size() > kSchemaVersionOffset && std::ranges::equal(page.first(kPage1Start.size()), kPage1Start);
+  if (is_page1 && shows_other_version_) {
+    page[kSchemaVersionOffset] ^= 0x80;
+    view_.drop_cache();
+  }
+  if (is_page1 || runs_schema_statement(handle_.get())) return SQLITE_OK;
+
+  if (const int refused = confirm(); refused != SQLITE_OK) return refused;
+  if (!is_same_content(view_.snapshot().mark, access_.state->committed().mark)) {
+    return handle_.fail(codec::kSnapshotLost, "read snapshot lost: it began while " + access_.write->name() +
+                                                  " was out of date on this machine; retry the read");
+  }
+  is_unconfirmed_ = false;
+  return SQLITE_OK;
+}
+
+// SQLite reads a schema with a statement of its own, which is still running here. It checks a schema without one.
+void ReadCheck::unlock_read() {
+  if (!is_for_schema_) {
+    schema_ = Schema::kRead;
+  } else if (next_running(handle_.get()) == nullptr) {
+    schema_ = Schema::kInDoubt;
+  } else {
+    schema_ = shows_other_version_ ? Schema::kUnread : Schema::kRead;
+  }
+  cancel();
+}
+
+}  // namespace dqlite::vfs

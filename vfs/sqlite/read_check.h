@@ -1,0 +1,82 @@
+// Decides whether a connection may begin a snapshot under its parameter `read`, and waits until it may. A fresh read needs
+// the node's read lease (raft/reads/README.md), and otherwise a read barrier.
+//
+// SQLite also takes snapshots to read the schema, and for dqlite's own tables. Both must work without a majority, and the VFS
+// cannot tell them from other reads with certainty. So these wait only briefly, and may get an *unconfirmed* snapshot, which is
+// confirmed when a statement reads a table from it.
+//
+// A stale schema must not cause "no such table". SQLite checks the schema version before it reports that (prepare.c,
+// schemaIsValid), but ignores an error there. So an unconfirmed check sees another version. SQLite then reads the schema again,
+// which waits like any read, and can fail.
+//
+// Called on the connection's thread.
+#pragma once
+
+#include <span>
+
+#include "vfs/options/open_request.h"
+#include "vfs/sqlite/lock_client.h"
+#include "vfs/sqlite/wal_view.h"
+
+namespace dqlite::vfs {
+
+class ReadCheck {
+ public:
+  ReadCheck(const DatabaseAccess& access, SqliteHandle& handle, WalView& view, const LockClient& lock,
+            PartsOf<ReadCheck> checks_of, ReadMode mode, int timeout_ms)
+      : access_(access),
+        handle_(handle),
+        view_(view),
+        lock_(lock),
+        checks_of_(checks_of),
+        mode_(mode),
+        timeout_(timeout_ms) {}
+
+  // Called when SQLite takes a read lock, except at its second attempt. Returns SQLITE_OK if SQLite may read.
+  int lock_read();
+  // Called when SQLite releases a read lock under which it has read.
+  void unlock_read();
+  // Called when a read lock is refused.
+  void cancel() { is_unconfirmed_ = is_for_schema_ = shows_other_version_ = false; }
+  // True if reads may be stale, by the connection's choice or by the node's role.
+  [[nodiscard]] bool is_local() const { return is_local(access_.state->read_lease()); }
+
+  // While this is true, each page that SQLite reads must go through `check_page`.
+  [[nodiscard]] bool is_unconfirmed() const { return is_unconfirmed_; }
+  int check_page(std::span<uint8_t> page);
+
+ private:
+  enum class Schema : uint8_t {
+    kUnread,
+    kRead,
+    kInDoubt,  // SQLite has checked it in an unconfirmed snapshot, and reads it again next
+  };
+
+  [[nodiscard]] bool is_local(const ReadLeaseView& lease) const;
+  [[nodiscard]] bool writes_on_follower(const ReadLeaseView& lease) const;
+  [[nodiscard]] bool allows_read() const;
+  [[nodiscard]] bool may_read_no_table() const;
+  int begin_linearizable();
+  void confirm_briefly();
+  int confirm();
+  Status await_first_readiness();
+  Status barrier(Deadline deadline, const Cancel& gives_up);
+  int refuse(const Status& cause);
+
+  const DatabaseAccess& access_;
+  SqliteHandle& handle_;
+  WalView& view_;
+  const LockClient& lock_;
+  const PartsOf<ReadCheck> checks_of_;
+  const ReadMode mode_;
+  const std::chrono::milliseconds timeout_;
+
+  Schema schema_ = Schema::kUnread;
+  bool has_seen_ready_node_ = false;
+  // These describe the present snapshot.
+  bool is_unconfirmed_ = false;
+  bool is_for_schema_ = false;  // true if it is unconfirmed, and no statement was running at its start
+  bool shows_other_version_ = false;
+};
+
+}  // namespace dqlite::vfs
