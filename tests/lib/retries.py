@@ -10,7 +10,7 @@ import re
 _WITHOUT_CAUSE = re.compile("database is locked|disk I/O error|readonly database|unable to open database|out of memory")
 _FAILOVER = re.compile("|".join((
     "database is locked", "transaction not committed", "transaction outcome unknown", "read snapshot lost", "read=linearizable: ",
-    "could not confirm its leadership", "has moved from this process to another",
+    "could not confirm its leadership", "has moved from this process to another", "cannot confirm that this machine's data is current",
     # SQL functions
     "no leader is known", "the leader is unreachable", "the leader has changed", "lost leadership", "just elected leader",
     "leadership is being transferred", "leadership transfer (failed|timed out|is already)", "no other voter is reachable",
