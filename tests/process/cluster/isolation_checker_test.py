@@ -2,24 +2,39 @@
 
 import itertools
 import pathlib
+import random
+import sqlite3
 import tempfile
+import threading
 import unittest
 
-from history import BUSY_SNAPSHOT, LEADERSHIP_LOST, NOT_COMMITTED, SNAPSHOT_LOST
+from history import BUSY_SNAPSHOT, LEADERSHIP_LOST, NOMEM, NOT_COMMITTED, READ_UNCONFIRMED, SNAPSHOT_LOST
 from isolation.anomalies import find_anomalies
+from isolation.client import Client, Settings
 from isolation.conflicts import Conflicts, count_conflicts
+from isolation.partitions import MinorityRequests, Partition, Reads, count_minority_requests, count_reads
 from isolation.transactions import NO_RESULT, ROLLED_BACK, History, Operation, Transaction
+from isolation.workload import SCHEMA, Plan, Step, Workload, read_final_lists
 
 KEYS = {"x": "main.t.x", "y": "main.t.y", "z": "second.t.z"}
 TIMEOUT = 1000
+SAVEPOINT, RELEASE, ROLLBACK_TO = map(Operation, ("savepoint", "release", "rollback"))
 
 
 def read(name, elements="", at=0):
-    return Operation(False, KEYS[name], tuple(elements), at)
+    return Operation("read", KEYS[name], tuple(elements), at)
 
 
 def append(name, element, at=0):
-    return Operation(True, KEYS[name], (element,), at)
+    return Operation("append", KEYS[name], (element,), at)
+
+
+def touch(name, elements=""):
+    return Operation("touch", KEYS[name], tuple(elements), 100)
+
+
+def delete(name, elements, deletion):
+    return touch(name, elements), Operation("delete", KEYS[name], (deletion,))
 
 
 class HistoryTest(unittest.TestCase):
@@ -28,11 +43,11 @@ class HistoryTest(unittest.TestCase):
     def setUp(self):
         self.transactions = []
 
-    def add(self, *operations, code=0, mode="deferred", linearizable=False, during=(0, 100), commit=None, process=None):
+    def add(self, *operations, code=0, mode="deferred", freshness="local", during=(0, 100), commit=None, process=None):
         name = f"T{len(self.transactions) + 1}"
         process = process or f"{name}-1"
         begin, end = during
-        self.transactions.append(Transaction(name, process.partition("-")[0], process, mode, linearizable, TIMEOUT, begin,
+        self.transactions.append(Transaction(name, process.partition("-")[0], process, mode, freshness, TIMEOUT, begin,
                                              begin if commit is None else commit, end, code, operations))
 
     def anomalies(self, **final):
@@ -47,9 +62,9 @@ class HistoryTest(unittest.TestCase):
 
 class SingleAnomaliesTest(HistoryTest):
     def test_a_serial_history_is_valid(self):
-        self.add(read("x"), append("x", "a"), read("x", "a"), append("x", "b"), during=(0, 1), linearizable=True)
-        self.add(read("x", "ab"), append("z", "c"), append("x", "d"), during=(2, 3), linearizable=True)
-        self.add(read("x", "abd"), read("y"), read("z", "c"), during=(4, 5), linearizable=True)
+        self.add(read("x"), append("x", "a"), read("x", "a"), append("x", "b"), during=(0, 1), freshness="linearizable")
+        self.add(read("x", "ab"), append("z", "c"), append("x", "d"), during=(2, 3), freshness="linearizable")
+        self.add(read("x", "abd"), read("y"), read("z", "c"), during=(4, 5), freshness="linearizable")
         self.expect(x="abd", z="c")
 
     def test_aborted_read(self):
@@ -110,7 +125,7 @@ class OutcomesTest(HistoryTest):
 
     def test_an_unknown_outcome_may_take_effect_after_its_error(self):
         self.add(append("x", "a"), code=LEADERSHIP_LOST, during=(0, 1), process="n1-1")
-        self.add(read("x"), during=(2, 3), linearizable=True, process="n1-1")
+        self.add(read("x"), during=(2, 3), freshness="linearizable", process="n1-1")
         self.expect(x="a")
 
     def test_the_reads_of_an_unknown_outcome_count_if_it_took_effect(self):
@@ -121,8 +136,16 @@ class OutcomesTest(HistoryTest):
     def test_a_write_transaction_that_fails_may_have_read_anything(self):
         self.add(append("x", "a"), code=NOT_COMMITTED)
         self.add(append("y", "b"), read("x", "a"), code=NOT_COMMITTED)
-        self.add(read("x", "a"), mode="immediate", code=ROLLED_BACK)
+        self.add(read("x", "a"), mode="immediate", code=NOMEM)
         self.expect()
+
+    def test_a_successful_rollback_confirms_the_reads(self):
+        self.add(append("x", "a"), code=NOT_COMMITTED)
+        self.add(read("x", "a"), mode="immediate", code=ROLLED_BACK)
+        self.expect("aborted read")
+        self.add(append("x", "a"), read("x", "a"), code=ROLLED_BACK)
+        self.add(append("x", "b"))
+        self.expect(x="b")
 
     def test_a_read_transaction_that_fails_must_have_read_committed_data(self):
         self.add(append("x", "a"), code=NOT_COMMITTED)
@@ -192,23 +215,23 @@ class SeveralDatabasesTest(HistoryTest):
 
 
 class TimeTest(HistoryTest):
-    def test_only_a_linearizable_read_must_see_an_earlier_commit(self):
-        for kinds, linearizable, begin in ((), False, 11), ((), True, 9), (["stale read"], True, 11):
+    def test_a_linearizable_read_must_see_an_earlier_commit_and_a_local_one_need_not(self):
+        for kinds, freshness, begin in ((), "local", 11), ((), "linearizable", 9), (["stale read"], "linearizable", 11):
             self.add(append("x", "a"), during=(0, 10))
-            self.add(read("x"), during=(begin, 20), linearizable=linearizable)
+            self.add(read("x"), during=(begin, 20), freshness=freshness)
             self.expect(*kinds, x="a")
 
     def test_a_linearizable_read_must_see_what_an_earlier_read_saw(self):
         self.add(append("x", "a"))
         self.add(read("x", "a"), during=(1, 2))
-        self.add(read("x"), during=(3, 4), linearizable=True)
+        self.add(read("x"), during=(3, 4), freshness="linearizable")
         self.expect("stale read", x="a")
 
     def test_the_cycle_omits_the_transactions_in_between(self):
         self.add(append("x", "a"), during=(0, 1))
         for time in range(2, 2000, 2):
-            self.add(read("x", "a"), during=(time, time + 1), linearizable=True)
-        self.add(read("x"), during=(3000, 3001), linearizable=True)
+            self.add(read("x", "a"), during=(time, time + 1), freshness="linearizable")
+        self.add(read("x"), during=(3000, 3001), freshness="linearizable")
         anomaly, = self.anomalies(x="a")
         self.assertIn("a cycle of 2", anomaly.text)
         self.assertIn("real time: it ended before the begin of the linearizable T1001", anomaly.text)
@@ -231,6 +254,227 @@ class TimeTest(HistoryTest):
         self.add(append("x", "a"), during=(0, 1), process="n1-1")
         self.add(read("x"), during=(2, 3), process="n1-2")
         self.expect(x="a")
+
+
+class FreshnessTest(HistoryTest):
+    def test_a_fresh_read_must_see_a_commit_that_has_returned(self):
+        for kinds, begin in ((), 9), (["stale read"], 11):
+            self.add(append("x", "a"), during=(0, 10))
+            self.add(read("x"), during=(begin, 20), freshness="fresh")
+            self.expect(*kinds, x="a")
+
+    def test_a_commit_that_took_longer_than_the_timeout_is_no_exception(self):
+        self.add(append("x", "a"), during=(0, 2 * TIMEOUT))
+        self.add(read("x"), during=(3 * TIMEOUT, 4 * TIMEOUT), freshness="fresh")
+        self.expect("stale read", x="a")
+
+    def test_a_fresh_read_need_not_see_what_an_earlier_read_saw(self):
+        self.add(append("x", "a"))
+        self.add(read("x", "a"), during=(1, 2), freshness="fresh")
+        self.add(read("x"), during=(3, 4), freshness="fresh")
+        self.expect(x="a")
+
+    def test_a_fresh_read_need_not_see_an_unknown_outcome(self):
+        self.add(append("x", "a"), code=LEADERSHIP_LOST, during=(0, 1))
+        self.add(read("x"), during=(2, 3), freshness="fresh")
+        self.expect(x="a")
+
+    def test_a_fresh_read_must_see_what_a_commit_without_effect_saw(self):
+        undone = SAVEPOINT, append("y", "b"), ROLLBACK_TO, read("x", "a")
+        for mode, operations in ("autocommit", [touch("x", "a")]), ("immediate", [read("x", "a")]), ("deferred", undone):
+            for kinds, code in (["stale read"], 0), ((), ROLLED_BACK):
+                self.add(append("x", "a"))
+                self.add(*operations, mode=mode, code=code, during=(1, 2))
+                self.add(read("x"), during=(3, 4), freshness="fresh")
+                self.expect(*kinds, x="a")
+
+    def test_only_a_commit_with_effect_is_ordered_before_the_reads_of_another_database(self):
+        for kinds, write, x in ((), touch("x"), ""), (["stale read"], append("x", "b"), "b"):
+            self.add(append("z", "a"))
+            self.add(read("z", "a"), during=(1, 2))
+            self.add(write, during=(3, 4), freshness="linearizable")
+            self.add(read("z"), during=(5, 6), freshness="fresh")
+            self.expect(*kinds, x=x, z="a")
+
+    def test_a_database_that_a_deferred_writer_only_reads_counts_as_a_read(self):
+        self.add(append("z", "a"))
+        self.add(read("z", "a"), append("x", "b"), during=(1, 2))
+        self.add(read("z"), during=(3, 4), freshness="fresh")
+        self.expect(x="b", z="a")
+
+    def test_the_reads_of_a_writer_must_be_fresh_even_if_it_changes_nothing(self):
+        for code in 0, ROLLED_BACK:
+            self.add(append("x", "a"), during=(0, 1))
+            self.add(read("x"), mode="immediate", code=code, during=(2, 3), freshness="fresh")
+            self.expect("stale read", x="a")
+
+
+class DeletionsTest(HistoryTest):
+    """Capital letters stand for the deletions."""
+
+    def test_reads_begin_after_the_last_deletion(self):
+        self.add(append("x", "a"), during=(0, 1))
+        self.add(read("x", "a"), during=(2, 3), freshness="fresh")
+        self.add(append("x", "b"), *delete("x", "ab", "D"), read("x"), during=(4, 5))
+        self.add(read("x", at=7), during=(6, 7), freshness="fresh")
+        self.add(append("x", "c"), *delete("x", "c", "E"), append("x", "d"), read("x", "d"), during=(8, 9))
+        self.add(read("x", "d"), during=(10, 11), freshness="fresh")
+        self.expect(x="abDcEd")
+
+    def test_a_fresh_read_must_not_find_a_deleted_row(self):
+        self.add(append("x", "a"), during=(0, 1))
+        self.add(*delete("x", "a", "D"), during=(2, 3))
+        self.add(read("x", "a"), during=(4, 5), freshness="fresh")
+        self.expect("stale read", x="aD")
+
+    def test_an_empty_read_is_stale_unless_a_deletion_explains_it(self):
+        for kinds, deleted_at in ((), 2), (["stale read"], 6):
+            self.add(append("x", "a"), during=(0, 1))
+            self.add(*delete("x", "a", "D"), during=(deleted_at, 100))
+            self.add(read("x", at=5), during=(4, 5), freshness="fresh")
+            self.expect(*kinds, x="aD")
+
+    def test_an_empty_read_may_precede_the_first_append_of_a_deleted_list(self):
+        self.add(append("x", "a"), append("y", "b"))
+        self.add(*delete("x", "a", "D"))
+        self.add(read("x"), read("y"))
+        self.expect(x="aD", y="b")
+
+    def test_an_empty_read_precedes_the_append_after_the_deletion(self):
+        self.add(append("x", "a"))
+        self.add(*delete("x", "a", "D"))
+        self.add(append("x", "b"), append("y", "c"))
+        self.add(read("x"), read("y", "c"))
+        self.expect("not serializable", x="aDb", y="c")
+
+    def test_a_deletion_that_is_followed_by_an_append_of_its_transaction_explains_no_empty_read(self):
+        self.add(append("x", "a"), append("y", "b"))
+        self.add(*delete("x", "a", "D"), append("x", "c"))
+        self.add(read("x"), read("y", "b"))
+        self.expect("not serializable", x="aDc", y="b")
+
+    def test_a_deleted_element_must_not_return(self):
+        self.add(append("x", "a"))
+        self.add(*delete("x", "a", "D"))
+        self.add(append("x", "b"))
+        self.add(read("x", "ab"))
+        self.expect("incompatible order", x="aDb")
+
+    def test_an_element_must_not_vanish_without_a_deletion(self):
+        self.add(append("x", "a"))
+        self.add(append("x", "b"))
+        self.add(read("x", "b"))
+        self.expect("incompatible order", x="ab")
+
+    def test_a_transaction_must_not_read_what_it_has_deleted(self):
+        self.add(append("x", "a"))
+        self.add(*delete("x", "a", "D"), read("x", "a"))
+        self.expect("inconsistent read", x="aD")
+
+    def test_a_lost_deletion(self):
+        self.add(append("x", "a"))
+        self.add(*delete("x", "a", "D"))
+        self.expect("lost append", x="a")
+
+
+class SavepointsTest(HistoryTest):
+    def test_an_undone_append_must_have_no_effect(self):
+        for kinds, x in ((), "a"), (["aborted read"], "ab"):
+            self.add(append("x", "a"), SAVEPOINT, append("x", "b"), read("x", "ab"), ROLLBACK_TO, read("x", "a"))
+            self.expect(*kinds, x=x)
+
+    def test_no_transaction_may_read_an_undone_append(self):
+        self.add(SAVEPOINT, append("x", "a"), ROLLBACK_TO, read("x", "a"))
+        self.expect("inconsistent read")
+        self.add(SAVEPOINT, append("x", "a"), ROLLBACK_TO)
+        self.add(read("x", "a"))
+        self.expect("aborted read")
+
+    def test_a_released_append_counts_unless_an_outer_savepoint_is_rolled_back(self):
+        for kinds, ending in (["lost append"], RELEASE), ((), ROLLBACK_TO):
+            self.add(SAVEPOINT, append("x", "a"), SAVEPOINT, append("x", "b"), RELEASE, ending)
+            self.expect(*kinds)
+
+    def test_an_undone_deletion_restores_the_list(self):
+        for kinds, elements in ((), "a"), (["inconsistent read"], ""):
+            self.add(append("x", "a"))
+            self.add(SAVEPOINT, *delete("x", "a", "D"), read("x"), ROLLBACK_TO, read("x", elements))
+            self.expect(*kinds, x="a")
+
+    def test_a_read_within_an_undone_savepoint_is_a_dependency(self):
+        self.add(SAVEPOINT, read("x"), ROLLBACK_TO, append("y", "a"))
+        self.add(read("y"), append("x", "b"))
+        self.expect("not serializable", x="b", y="a")
+
+    def test_a_write_without_effect_serializes_a_deferred_transaction_with_its_database(self):
+        for reads_x in [touch("x")], [read("x"), SAVEPOINT, append("y", "c"), ROLLBACK_TO]:
+            self.add(*reads_x, append("z", "a"))
+            self.add(read("z"), append("x", "b"), mode="immediate")
+            self.expect("not serializable", x="b", z="a")
+
+
+class WorkloadTest(unittest.TestCase):
+    """The real workload on stock SQLite, one transaction after the other."""
+
+    def setUp(self):
+        directory = tempfile.TemporaryDirectory()
+        self.addCleanup(directory.cleanup)
+        self.history = History(pathlib.Path(directory.name))
+        self.connection = sqlite3.connect(":memory:", isolation_level=None)
+        self.connection.executescript(f"ATTACH ':memory:' AS second; {SCHEMA}")
+
+        settings = Settings(pathlib.Path(directory.name, "n1-1"), "1", "seed", 0, TIMEOUT, threading.Event())
+        self.client = Client(settings, 0, "fresh", self.connection, random.Random(1))
+        self.addCleanup(self.client.close)
+
+    def anomalies(self):
+        final = {key: tuple(elements) for key, elements in read_final_lists(self.connection).items()}
+        return [anomaly.kind for anomaly in find_anomalies(self.history.transactions(), final)]
+
+    def test_random_transactions_use_every_operation_and_have_no_anomaly(self):
+        workload = Workload(random.Random(2))
+        for _ in range(400):
+            self.client.transact(workload.plan_write(0)._replace(think_s=0))
+            self.client.transact(workload.plan_read(0))
+
+        kinds = {operation.kind for each in self.history.transactions() for operation in each.operations}
+        self.assertEqual({"read", "touch", "append", "delete", "savepoint", "release", "rollback"}, kinds)
+        self.assertEqual([], self.anomalies())
+
+    def test_a_range_that_misses_a_new_row_is_stale(self):
+        self.client.transact(Plan("autocommit", [Step("append", "main.item.2000")]))
+        self.connection.execute("UPDATE item SET key = -key")
+        self.client.transact(Plan("autocommit", [Step("read", "main.item.1000", slots=3)]))
+        self.connection.execute("UPDATE item SET key = -key")
+        self.assertEqual(["stale read"], self.anomalies())
+
+
+class PartitionsTest(HistoryTest):
+    PARTITIONS = [Partition("n1", begin_ns=10, stale_ns=20, led_ns=30, end_ns=40)]
+
+    def test_a_read_counts_if_its_machine_is_cut_off_and_stale(self):
+        for expected, freshness, process, begin in (((1, 0, 0, 1), "fresh", "n1-1", 25), ((0, 1, 0, 1), "linearizable", "n1-2", 25),
+                                                    ((0, 0, 1, 0), "local", "n1-1", 25), ((1, 0, 0, 0), "fresh", "n1-1", 35),
+                                                    ((), "fresh", "n1-1", 15), ((), "fresh", "n1-1", 45), ((), "fresh", "n2-1", 25)):
+            self.transactions = []
+            self.add(code=READ_UNCONFIRMED, freshness=freshness, process=process, during=(begin, 50))
+            self.assertEqual(MinorityRequests(*expected), count_minority_requests(self.transactions, self.PARTITIONS))
+
+    def test_a_commit_counts_if_it_has_changes_and_its_node_still_leads(self):
+        for count, write, commit in (1, append("x", "a"), 15), (0, append("x", "a"), 5), (0, append("x", "a"), 35), (0, touch("x"), 15):
+            self.transactions = []
+            self.add(write, code=NOT_COMMITTED, process="n1-1", commit=commit)
+            self.assertEqual(MinorityRequests(commits_on_deposed_leader=count), count_minority_requests(self.transactions, self.PARTITIONS))
+
+    def test_only_local_reads_must_succeed_in_a_minority(self):
+        for freshness, failed in ("fresh", 2), ("local", 3):
+            self.add(read("x"), freshness=freshness, during=(0, 1))
+            for process, during in ("n1-1", (5, 15)), ("n1-1", (45, 50)), ("n2-1", (5, 15)):
+                self.add(code=SNAPSHOT_LOST, freshness=freshness, process=process, during=during)
+            self.assertEqual(Reads(1, failed), count_reads(self.transactions, self.PARTITIONS, freshness))
+
+    def test_too_few_successful_reads_do_not_suffice(self):
+        self.assertEqual([True, False, False], [reads.reach(0.9) for reads in (Reads(9, 1), Reads(8, 2), Reads(0, 0))])
 
 
 class ConflictsTest(HistoryTest):

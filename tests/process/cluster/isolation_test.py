@@ -3,10 +3,12 @@
 import unittest
 
 from isolation.conflicts import Conflicts
+from isolation.partitions import MinorityRequests
 from isolation.run import IsolationCampaign
 from processes import IS_LONG
 
 WANTED = Conflicts(overtaken_and_committed=100, refused_at_first_write=50, refused_at_commit=30)
+IN_MINORITY = MinorityRequests(fresh_reads=6, linearizable_reads=6, local_reads=10, reads_on_deposed_leader=4, commits_on_deposed_leader=1)
 
 
 class IsolationTest(IsolationCampaign):
@@ -14,15 +16,16 @@ class IsolationTest(IsolationCampaign):
         self.run_and_check([], Conflicts(*(10 * count for count in WANTED)) if IS_LONG else WANTED)
 
     def test_isolation_under_kills_pauses_and_partitions(self):
-        troubles = [self.kill, self.kill_guest, self.kill_machine, self.pause, self.pause_guest, self.isolate_leader, self.isolate_follower]
+        partitions = [self.isolate_leader, self.isolate_paused_leader, self.isolate_follower]
+        troubles = [self.kill, self.kill_guest, self.kill_machine, self.pause_guest, *partitions]
         if IS_LONG:
-            troubles = 3 * [*self.kinds(), self.isolate_leader, self.isolate_follower, self.separate_follower, self.pause_between_databases]
-        self.run_and_check(self.dice.sample(troubles, len(troubles)), WANTED)
+            troubles = 3 * [*self.kinds(), *partitions, self.separate_follower, self.pause_between_databases]
+        self.run_and_check(self.dice.sample(troubles, len(troubles)), WANTED, IN_MINORITY)
 
     def test_B14_transactions_that_each_read_what_the_other_changes_are_serializable(self):
         self.run_and_check([self.pause_between_databases], Conflicts(0, 0, 0))
 
     @unittest.skipUnless(IS_LONG, "only with DQLITE_LONG=1")
     def test_isolation_while_members_change(self):
-        troubles = 4 * [self.replace_machine, self.demote, self.depose, self.kill, self.pause, self.isolate_leader]
-        self.run_and_check(self.dice.sample(troubles, len(troubles)), WANTED)
+        troubles = 4 * [self.replace_machine, self.demote, self.depose, self.kill, self.pause, self.isolate_leader, self.isolate_paused_leader]
+        self.run_and_check(self.dice.sample(troubles, len(troubles)), WANTED, IN_MINORITY)

@@ -60,11 +60,14 @@ def last_error(connection=None):
 
 
 def roll_back(connection):
-    """Ends an open transaction whose reads the caller does not use. The ROLLBACK fails if they are unconfirmed, but takes effect."""
+    """Ends an open transaction whose reads the caller does not use. The ROLLBACK fails if they are unconfirmed, but takes effect.
+    Returns false in that case."""
     try:
         connection.rollback()
     except MemoryError:
         assert "earlier transaction" in last_error(connection) and not connection.in_transaction
+        return False
+    return True
 
 
 def refusal(connection, text):

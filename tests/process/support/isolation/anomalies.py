@@ -1,6 +1,7 @@
 """Finds the violations of guarantees 2, 3 and 5 in a history. README.md lists the rules. Pure functions of their input.
 
 The final lists give the order of all appends. So each read shows which append it follows and which one it precedes.
+They include the deleted elements, and an element for each deletion. A read returns only the elements after the last deletion.
 """
 
 import collections
@@ -9,7 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from isolation.graph import Graph
-from isolation.transactions import Elements, Key, Operation, Transaction, database_of, show
+from isolation.transactions import ROLLED_BACK, Elements, Key, Operation, Transaction, database_of, remaining_appends, show
 
 
 class Anomaly(NamedTuple):
@@ -25,14 +26,20 @@ class Part(NamedTuple):
 
     transaction: Transaction
     databases: frozenset[str]
+    is_commit: bool  # True if the transaction has the write lock of these databases, and its COMMIT has validated its reads
 
 
 def parts_of(transaction: Transaction) -> list[Part]:
-    """A deferred transaction has a separate snapshot of each database that it only reads."""
-    used = frozenset(database_of(operation.key) for operation in transaction.operations)
-    locked = used if transaction.mode == "immediate" else frozenset(database_of(append.key) for append in transaction.appends)
-    groups = [locked, *(frozenset([database]) for database in sorted(used - locked))]
-    return [Part(transaction, databases) for databases in groups if databases]
+    """A transaction has a separate snapshot of each database, except those that it has locked when it commits."""
+    used = frozenset(database_of(operation.key) for operation in transaction.operations if operation.key)
+    locked = frozenset(database_of(operation.key) for operation in transaction.operations if operation.takes_lock)
+    if transaction.mode == "immediate":
+        locked = used
+    if transaction.code == ROLLED_BACK:
+        locked = frozenset()
+
+    snapshots = [Part(transaction, frozenset([database]), is_commit=False) for database in sorted(used - locked)]
+    return [Part(transaction, locked, is_commit=True), *snapshots] if locked else snapshots
 
 
 def is_applied(transaction: Transaction) -> bool:
@@ -53,6 +60,7 @@ def find_anomalies(transactions: Sequence[Transaction], final: Mapping[Key, Elem
         return [cycle, *anomalies]
 
     analysis.add_real_time_order()
+    analysis.add_fresh_order()
     analysis.add_process_order()
     analysis.add_machine_order()
     cycle = analysis.find_cycle("stale read")
@@ -64,10 +72,11 @@ class Analysis:
         self._final = final
         self._positions = {(key, element): position for key, elements in final.items() for position, element in enumerate(elements)}
         self._writers = {(append.key, append.elements[0]): each for each in transactions for append in each.appends}
+        self._deletions = {(append.key, append.elements[0]) for each in transactions for append in each.appends if append.kind == "delete"}
         self._committed = {each.id: each for each in transactions if self._has_committed(each)}
 
-        # The reads of a write transaction count only if it has committed.
-        self._valid = [each for each in transactions if not each.is_write or each.id in self._committed]
+        # The reads of a write transaction count only if it has committed, or if its ROLLBACK has succeeded.
+        self._valid = [each for each in transactions if not each.is_write or each.id in self._committed or each.code == ROLLED_BACK]
         self._parts = [part for each in self._valid for part in parts_of(each)]
         self._vertices = {(part.transaction.id, database): vertex for vertex, part in enumerate(self._parts) for database in part.databases}
         self._graph = Graph()
@@ -79,7 +88,14 @@ class Analysis:
 
     def _writer_vertex(self, key: Key, element: str) -> int | None:
         writer = self._writers.get((key, element))
-        return self._vertices.get((writer.id, database_of(key))) if writer else None
+        if writer is None or writer.id not in self._committed:
+            return None
+        return self._vertices[writer.id, database_of(key)]
+
+    def _is_intermediate(self, key: Key, element: str) -> bool:
+        """Returns true if the element's transaction has appended another element to this list afterwards."""
+        writer = self._writers.get((key, element))
+        return writer is not None and [append.elements[0] for append in writer.appends if append.key == key][-1] != element
 
     # Anomalies without a cycle
 
@@ -114,40 +130,71 @@ class Analysis:
     def check_reads(self) -> Iterator[Anomaly]:
         """Also adds the dependencies of the reads that are correct by themselves."""
         for transaction in self._valid:
-            appended: dict[Key, Elements] = collections.defaultdict(tuple)
-            snapshots: dict[Key, Elements] = {}
-            for operation in transaction.operations:
-                key, elements = operation.key, operation.elements
-                if operation.is_append:
-                    appended[key] += elements
-                    continue
+            yield from self._check_reads_of(transaction)
 
-                of_others = elements[:len(elements) - len(appended[key])]
-                has_future_append = bool(of_others) and self._writers.get((key, of_others[-1])) is transaction
-                if of_others + appended[key] != elements or snapshots.setdefault(key, of_others) != of_others or has_future_append:
-                    yield Anomaly("inconsistent read", f"'{operation}' contradicts the other operations of\n  {transaction}")
-                else:
-                    yield from self._check_snapshot(transaction, operation._replace(elements=of_others))
+    def _check_reads_of(self, transaction: Transaction) -> Iterator[Anomaly]:
+        own_elements = {operation.elements[0] for operation in transaction.operations if operation.is_append}
+        snapshots: dict[Key, Elements] = {}
+        for index, operation in enumerate(transaction.operations):
+            if not operation.is_read:
+                continue
+
+            key, elements = operation.key, operation.elements
+            appended: Elements = ()
+            has_deleted = False
+            for append in remaining_appends(transaction.operations[:index]):
+                if append.key == key:
+                    has_deleted |= append.kind == "delete"
+                    appended = () if append.kind == "delete" else appended + append.elements
+
+            # After its own deletion, a transaction sees nothing of its snapshot.
+            if has_deleted and elements == appended:
+                continue
+
+            of_others = elements[:len(elements) - len(appended)]
+            is_repeatable = snapshots.setdefault(key, of_others) == of_others
+            if has_deleted or of_others + appended != elements or not is_repeatable or not own_elements.isdisjoint(of_others):
+                yield Anomaly("inconsistent read", f"'{operation}' contradicts the other operations of\n  {transaction}")
+            else:
+                yield from self._check_snapshot(transaction, operation._replace(elements=of_others))
+
+    def _start_of(self, read: Operation) -> int:
+        """Returns the position in the final list at which the result of a read begins.
+
+        An empty result may precede the first append, or follow any deletion whose COMMIT had begun. It gets the last of these
+        positions, because the append at that position follows the read in every case."""
+        key = read.key
+        final = self._final.get(key, ())
+        if read.elements:
+            first = self._positions.get((key, read.elements[0]), 0)
+            return max((position + 1 for position in range(first) if (key, final[position]) in self._deletions), default=0)
+
+        def may_have_seen(element: str) -> bool:
+            is_deletion = (key, element) in self._deletions
+            return is_deletion and self._writers[key, element].commit_ns <= read.end_ns and not self._is_intermediate(key, element)
+        return max((position + 1 for position, element in enumerate(final) if may_have_seen(element)), default=0)
 
     def _check_snapshot(self, reader: Transaction, read: Operation) -> Iterator[Anomaly]:
         key, seen = read.key, read.elements
         final = self._final.get(key, ())
-        if final[:len(seen)] != seen:
-            same = sum(1 for _ in itertools.takewhile(lambda pair: pair[0] == pair[1], zip(seen, final)))
-            difference = f"from position {same}, {key} has {show(final[same:same + 4])} in the end, but {show(seen[same:same + 4])} in"
+        start = self._start_of(read)
+        end = start + len(seen)
+        if final[start:end] != seen:
+            same = sum(1 for _ in itertools.takewhile(lambda pair: pair[0] == pair[1], zip(seen, final[start:])))
+            difference = f"from position {start + same}, {key} has {show(final[start + same:][:4])} in the end, but {show(seen[same:][:4])} in"
             yield from list(self._check_elements(key, seen, str(reader))) or [Anomaly("incompatible order", f"{difference}\n  {reader}")]
             return
 
-        last_writer = self._writers.get((key, seen[-1])) if seen else None
-        if last_writer and [append.elements[0] for append in last_writer.appends if append.key == key][-1] != seen[-1]:
-            yield Anomaly("intermediate read", f"{key} ends with {seen[-1]} in\n  {reader}\n  which is not the last append of {last_writer}")
+        if seen and self._is_intermediate(key, seen[-1]):
+            writer = self._writers[key, seen[-1]]
+            yield Anomaly("intermediate read", f"{key} ends with {seen[-1]} in\n  {reader}\n  which is not the last append of {writer}")
             return
 
         vertex = self._vertices[reader.id, database_of(key)]
         if seen and (before := self._writer_vertex(key, seen[-1])) is not None:
             self._graph.add(before, vertex, f"wr: its append {seen[-1]} to {key} was read by")
-        if len(seen) < len(final) and (after := self._writer_vertex(key, final[len(seen)])) is not None:
-            self._graph.add(vertex, after, f"rw: it read {key} without the append {final[len(seen)]} of")
+        if end < len(final) and (after := self._writer_vertex(key, final[end])) is not None:
+            self._graph.add(vertex, after, f"rw: it read {key} without the append {final[end]} of")
 
     # Orders
 
@@ -159,11 +206,28 @@ class Analysis:
                     self._graph.add(before, after, f"ww: its append {first} to {key} precedes the append {second} of")
 
     def add_real_time_order(self) -> None:
-        """A transaction with read=linearizable follows all that have ended. A COMMIT with an unknown outcome may take effect later."""
+        """A transaction with read=linearizable follows all that have ended. A COMMIT with an unknown outcome may take effect later.
+        A writer confirms its reads only in its COMMIT, so one that is rolled back is exempt."""
         transactions = [part.transaction for part in self._parts]
         ends = [(each.end_ns, vertex) for vertex, each in enumerate(transactions) if not each.is_unknown]
-        begins = [(each.begin_ns, vertex) for vertex, each in enumerate(transactions) if each.is_linearizable]
+        begins = [(each.begin_ns, vertex) for vertex, each in enumerate(transactions) if each.read == "linearizable" and each.code != ROLLED_BACK]
         self._graph.add_time_order(ends, begins, "real time: it ended before the begin of the linearizable")
+
+    def add_fresh_order(self) -> None:
+        """A transaction with read=fresh follows the write transactions whose COMMIT has succeeded, but no read."""
+        label = "freshness: its COMMIT returned before the begin of the fresh"
+        commits = [(vertex, part) for vertex, part in enumerate(self._parts) if part.is_commit and part.transaction.code == 0]
+        fresh = [(vertex, part) for vertex, part in enumerate(self._parts) if part.transaction.read == "fresh"]
+
+        ends = [(part.transaction.end_ns, vertex) for vertex, part in commits if part.transaction.appends]
+        begins = [(part.transaction.begin_ns, vertex) for vertex, part in fresh]
+        self._graph.add_time_order(ends, begins, label)
+
+        # A COMMIT without effect has no position in the Raft log. It waits only for what it may have read in its own databases.
+        for database in sorted({database for _, part in commits for database in part.databases}):
+            ends = [(part.transaction.end_ns, vertex) for vertex, part in commits if database in part.databases and not part.transaction.appends]
+            begins = [(part.transaction.begin_ns, vertex) for vertex, part in fresh if database in part.databases]
+            self._graph.add_time_order(ends, begins, label)
 
     def add_process_order(self) -> None:
         """Within a process, reads never go back in time."""
@@ -188,7 +252,7 @@ class Analysis:
     def _group_by(self, field: str) -> list[list[tuple[int, Transaction]]]:
         """Returns the vertices and their transactions for each database and each value of the field."""
         groups = collections.defaultdict(list)
-        for vertex, (transaction, databases) in enumerate(self._parts):
+        for vertex, (transaction, databases, _) in enumerate(self._parts):
             for database in sorted(databases):
                 groups[getattr(transaction, field), database].append((vertex, transaction))
         return list(groups.values())

@@ -1,56 +1,44 @@
-"""A host or a guest that runs the workload in four threads: a writer and a reader, each with and without read=linearizable.
+"""A host or a guest that runs the workload in five threads: two writers, and a reader for each value of the parameter `read`.
 
     application.py EXTENSION URI HISTORY GENERATION SEED START_NS
 
 Its first arguments and its commands are those of pipeline_node (tests/process/support/pipeline/main.cc). It has more commands:
-`lists` is answered with all lists as JSON, and `expect-removal` allows the error NOT_LEADER. `cross DATABASE [stop]` runs a transaction
-that reads only this database and changes only the other, and is answered with its result code.
+
+    lists                   is answered with all lists as JSON
+    expect-removal          allows the error NOT_LEADER
+    cross DATABASE [stop]   runs a transaction that reads only this database and changes only the other, and is answered with its
+                            result code. With `stop`, the process suspends itself before the change
+    prepare-reads           prepares a fresh and a linearizable read of the list that `cross second` changes
+    prepare-commit          begins a write transaction, and is answered when that has the write locks
+    probe                   lets the prepared transactions run, and does not wait for them
+    finish-probes           waits for them
 
 After an error that the manual does not allow, the process prints it and exits with 1.
 """
 
 import functools
+import itertools
 import json
 import os
 import pathlib
 import random
 import signal
 import sqlite3
-import string
 import sys
 import threading
 import time
 import traceback
 import urllib.parse
 from collections.abc import Callable
-from typing import NamedTuple, TypeVar
+from typing import TypeVar
 
 import child
-from history import BUSY, BUSY_SNAPSHOT, LEADERSHIP_LOST, NO_QUORUM, NOT_COMMITTED, NOT_LEADER, READ_UNCONFIRMED, SNAPSHOT_LOST
-from isolation.transactions import NO_RESULT, ROLLED_BACK, Operation, Transaction
-from isolation.workload import Plan, Workload, plan_crossing, read_final_lists
+from isolation.client import Client, Settings
+from isolation.transactions import READS, Read
+from isolation.workload import plan_crossing, plan_scripted_read, read_final_lists
 from retries import check_retry
 
-PERIOD_NS = 10 * 10**9  # with longer periods, the lists and the history get long
-WRITE_ERRORS = (BUSY, BUSY_SNAPSHOT, NO_QUORUM, NOT_COMMITTED)
-# Pauses between transactions. They limit the size of the history on a fast machine.
-WRITER_PAUSE_S = 0.02
-READER_PAUSE_S = 0.08
-
 Result = TypeVar("Result")
-
-
-class Settings(NamedTuple):
-    uri: str
-    history: pathlib.Path  # its name is MACHINE-GENERATION
-    generation: str
-    seed: str
-    start_ns: int
-    may_be_removed: threading.Event
-
-    @property
-    def timeout_ms(self) -> int:
-        return int(urllib.parse.parse_qs(self.uri)["timeout"][0])
 
 
 def insist(attempt: Callable[[], Result], connection: sqlite3.Connection | None = None) -> Result:
@@ -65,111 +53,70 @@ def insist(attempt: Callable[[], Result], connection: sqlite3.Connection | None 
             time.sleep(0.02)
 
 
-def connect(settings: Settings, is_linearizable: bool) -> sqlite3.Connection:
-    uri = settings.uri + ("&read=linearizable" if is_linearizable else "")
+def connect(uri: str, settings: Settings, read: Read) -> sqlite3.Connection:
+    if read != "fresh":  # which must be the default
+        uri += f"&read={read}"
     connection: sqlite3.Connection = insist(functools.partial(child.connect, uri, timeout=settings.timeout_ms / 1000))
     insist(lambda: connection.execute("ATTACH ? AS second", (uri.replace("app.db", "second.db"),)), connection)
     return connection
 
 
-class Client:
-    """A thread with its connection and its file of the history."""
+def open_client(uri: str, settings: Settings, number: int, read: Read) -> Client:
+    connection = connect(uri, settings, read)
+    dice = random.Random(f"{settings.seed}.{settings.generation}.{number}")
+    if dice.random() < 0.25:  # SQLite then writes pages before the COMMIT, and reads them again
+        for database in ("main", "second"):
+            insist(lambda: connection.execute(f"PRAGMA {database}.cache_size = 4"), connection)
+    return Client(settings, number, read, connection, dice)
 
-    def __init__(self, settings: Settings, number: int, is_writer: bool, is_linearizable: bool) -> None:
-        self.in_transaction = threading.Lock()
-        self._settings = settings
-        self._name = f"{settings.generation}.{number}"
-        self._count = 0
-        self._is_writer = is_writer
-        self._is_linearizable = is_linearizable
-        self._dice = random.Random(f"{settings.seed}.{self._name}")
-        self._workload = Workload(self._dice)
-        self._file = open(f"{settings.history}.{number}", "wb", buffering=0)
-        self._connection = connect(settings, is_linearizable)
-        if self._dice.random() < 0.25:  # SQLite then writes pages before the COMMIT, and reads them again
-            for database in ("main", "second"):
-                insist(lambda: self._connection.execute(f"PRAGMA {database}.cache_size = 4"), self._connection)
 
-    def work(self, running: threading.Event) -> None:
-        while running.wait():
-            period = self._now() // PERIOD_NS
-            plan = self._workload.plan_write(period) if self._is_writer else self._workload.plan_read(period)
-            with self.in_transaction:
-                if running.is_set():
-                    self.transact(plan)
-            time.sleep(self._dice.uniform(0, WRITER_PAUSE_S if self._is_writer else READER_PAUSE_S))
+class Probes:
+    """Transactions that run at a chosen moment of a partition. They have their own threads, because those of the workload are
+    blocked by then. Their connections are opened before the partition, because an open may need a majority."""
 
-    def _now(self) -> int:
-        return time.monotonic_ns() - self._settings.start_ns
+    def __init__(self, new_client: Callable[[Read], Client]) -> None:
+        self._reader = functools.cache(new_client)
+        self._writer = functools.cache(lambda: new_client("fresh"))
+        self._may_run = threading.Event()
+        self._prepared: list[threading.Thread] = []
+        self._running: list[threading.Thread] = []
 
-    def transact(self, plan: Plan) -> int:
-        """Runs the plan, adds it to the history, and returns its result code."""
-        self._count += 1
-        name = f"{self._name}.{self._count}"
-        process = self._settings.history.name
-        self._current = Transaction(name, process.partition("-")[0], process, plan.mode, self._is_linearizable,
-                                    self._settings.timeout_ms * 10**6, self._now(), 0, 0, NO_RESULT, ())
-        try:
-            code = self._run(plan)
-        except sqlite3.Error as error:
-            code = error.sqlite_errorcode
-            if not self._is_allowed(code):
-                cause = child.last_error(self._connection)
-                raise AssertionError(f"unexpected error {code} ({error}; last error: {cause}) in {self._current}") from None
+    def prepare_reads(self) -> None:
+        def read_later(client: Client) -> None:
+            self._may_run.wait()
+            client.transact(plan_scripted_read("main"))
 
-        child.roll_back(self._connection)
-        self._file.write(self._current._replace(end_ns=self._now(), code=code).encode())
-        return code
+        self._prepare(functools.partial(read_later, self._reader("fresh")))
+        self._prepare(functools.partial(read_later, self._reader("linearizable")))
 
-    def _run(self, plan: Plan) -> int:
-        if plan.mode != "autocommit":
-            self._connection.execute(f"BEGIN {plan.mode}")
+    def prepare_commit(self) -> None:
+        has_locks = threading.Event()
 
-        for letter, (is_append, key) in zip(string.ascii_lowercase, plan.steps):
-            if not is_append:
-                elements = self._workload.read(self._connection, key, plan.label)
-                self._add(Operation(False, key, elements, self._now()))
-                continue
+        def pause() -> None:
+            has_locks.set()
+            self._may_run.wait()
 
-            if self._current.operations and not self._current.appends and plan.think_s:
-                time.sleep(plan.think_s)
-            if plan.stops:
-                signal.raise_signal(signal.SIGSTOP)
-            self._append(Operation(True, key, (self._current.id + letter,)))
+        def commit_later() -> None:
+            while not has_locks.is_set():
+                self._writer().transact(plan_crossing("second"), pause)
 
-        if plan.mode == "autocommit":
-            return 0
-        if not plan.commits:
-            return ROLLED_BACK
-        self._announce_commit()
-        self._connection.execute("COMMIT")
-        return 0
+        self._prepare(commit_later)
+        has_locks.wait()
 
-    def _add(self, operation: Operation) -> None:
-        self._current = self._current._replace(operations=(*self._current.operations, operation))
+    def run(self) -> None:
+        self._running, self._prepared = self._prepared, []
+        self._may_run.set()
 
-    def _append(self, operation: Operation) -> None:
-        earlier = self._current.operations
-        self._add(operation)
-        if self._current.mode == "autocommit":
-            self._announce_commit()
-        self._workload.append(self._connection, operation.key, operation.elements[0])
-        self._current = self._current._replace(operations=(*earlier, operation._replace(end_ns=self._now())))
+    def finish(self) -> None:
+        """Waits for the transactions that were allowed to run."""
+        while self._running:
+            self._running.pop().join()
+        self._may_run.clear()
 
-    def _announce_commit(self) -> None:
-        self._current = self._current._replace(commit_ns=self._now())
-        if self._current.appends:
-            self._file.write(self._current.encode())
-
-    def _is_allowed(self, code: int) -> bool:
-        """Returns true if the table of errors in docs/reference.md allows this code for the current transaction."""
-        if code == LEADERSHIP_LOST:
-            return self._current.commit_ns != 0 and bool(self._current.appends)
-        if code == READ_UNCONFIRMED:
-            return self._is_linearizable
-        if code == NOT_LEADER:
-            return self._settings.may_be_removed.is_set() and self._current.is_write
-        return code == SNAPSHOT_LOST or (code in WRITE_ERRORS and self._current.is_write)
+    def _prepare(self, work: Callable[[], None]) -> None:
+        self.finish()
+        self._prepared.append(threading.Thread(target=work, daemon=True))
+        self._prepared[-1].start()
 
 
 def ask(connection: sqlite3.Connection, sql: str) -> str:
@@ -187,20 +134,27 @@ def exit_after_failure(failure: threading.ExceptHookArgs) -> None:
 
 def main() -> None:
     _, uri, history, generation, seed, start_ns = sys.argv[1:]
-    settings = Settings(uri, pathlib.Path(history), generation, seed, int(start_ns), threading.Event())
+    timeout_ms = int(urllib.parse.parse_qs(uri)["timeout"][0])
+    settings = Settings(pathlib.Path(history), generation, seed, int(start_ns), timeout_ms, threading.Event())
     threading.excepthook = exit_after_failure
-    connection = connect(settings, is_linearizable=False)
+    connection = connect(uri, settings, "local")  # it must answer without a majority
     running = threading.Event()
     clients: list[Client] = []
 
-    def start_client(number: int) -> None:
-        client = Client(settings, number, is_writer=number < 2, is_linearizable=number % 2 == 1)
+    def start_client(number: int, read: Read, is_writer: bool) -> None:
+        client = open_client(uri, settings, number, read)
         clients.append(client)
-        client.work(running)
+        client.work(running, is_writer)
 
-    crossing_client = functools.cache(lambda: Client(settings, 4, is_writer=True, is_linearizable=False))
-    for number in range(4):
-        threading.Thread(target=start_client, args=(number,), daemon=True).start()
+    # A third writer would make the run slower, so the processes differ in their second writer.
+    second_writer: Read = "linearizable" if int(generation) % 2 else "local"
+    roles = [("fresh", True), (second_writer, True), *((read, False) for read in READS)]
+    for number, role in enumerate(roles):
+        threading.Thread(target=start_client, args=(number, *role), daemon=True).start()
+
+    numbers = itertools.count(len(roles))
+    probes = Probes(lambda read: open_client(uri, settings, next(numbers), read))
+    crossing_client = functools.cache(lambda: open_client(uri, settings, next(numbers), "fresh"))
     print("up", flush=True)
 
     for line in sys.stdin:
@@ -210,6 +164,7 @@ def main() -> None:
             running.set()
         elif command == "rest":
             running.clear()
+            probes.finish()
             for client in clients:
                 with client.in_transaction:
                     pass
@@ -217,7 +172,16 @@ def main() -> None:
             settings.may_be_removed.set()
         elif command == "cross":
             database, _, stop = argument.partition(" ")
-            answer = str(crossing_client().transact(plan_crossing(database, stops=bool(stop))))
+            pause = functools.partial(signal.raise_signal, signal.SIGSTOP) if stop else None
+            answer = str(crossing_client().transact(plan_crossing(database), pause))
+        elif command == "prepare-reads":
+            probes.prepare_reads()
+        elif command == "prepare-commit":
+            probes.prepare_commit()
+        elif command == "probe":
+            probes.run()
+        elif command == "finish-probes":
+            probes.finish()
         elif command == "ask":
             answer = ask(connection, argument)
         elif command == "lists":

@@ -37,8 +37,8 @@ def was_overtaken(transaction: Transaction, commits: dict[str, Commits]) -> bool
     """Returns true if a whole COMMIT lies between the results of its first read and of its first write in one database."""
     for database in {database_of(append.key) for append in transaction.appends}:
         operations = [operation for operation in transaction.operations if database_of(operation.key) == database]
-        first_append = next(operation for operation in operations if operation.is_append)
-        if commits[database].has_one_within(operations[0].end_ns, first_append.end_ns):
+        first_write = next(operation for operation in operations if operation.takes_lock)
+        if commits[database].has_one_within(operations[0].end_ns, first_write.end_ns):
             return True
     return False
 

@@ -7,10 +7,12 @@ import re
 import shutil
 import signal
 import subprocess
+import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 
 from campaign import NAMES
+from isolation.partitions import Partition
 from isolation.workload import DATABASES
 from processes import wait_until
 from troubles import GuestTroubles
@@ -50,6 +52,12 @@ class Faults(GuestTroubles):
         self._pool = ThreadPoolExecutor()
         self.addCleanup(self._pool.shutdown)  # after the proxies have ended
         super().setUp()
+        self.start_ns = time.monotonic_ns()
+        self.partitions: list[Partition] = []
+
+    def now_ns(self) -> int:
+        """Returns the time as the history has it."""
+        return time.monotonic_ns() - self.start_ns
 
     @contextlib.contextmanager
     def partition(self, name: str, others: list[str]) -> Iterator[None]:
@@ -66,15 +74,55 @@ class Faults(GuestTroubles):
             for proxy in self.proxies.values():
                 proxy.hold(None)
 
-    def isolate_leader(self, leader: str, others: list[str]) -> None:
-        with self.partition(leader, others):
+    def _isolate(self, name: str, others: list[str], is_paused: bool = False) -> None:
+        """Cuts a machine off, and lets each of its processes read a list that the majority has changed since then."""
+        host = self.nodes[name]
+        writer = self.dice.choice(self.processes(others))
+        for process in self.processes([name]):
+            process.tell("prepare-reads")
+        if is_paused:
+            host.tell("prepare-commit")
+            host.signal(signal.SIGSTOP)
+
+        with self.partition(name, others):
+            begin_ns = self.now_ns()
+            wait_until(lambda: writer.tell("cross second") == "0", "a commit of the majority")
+            stale_ns = self.now_ns()
+
+            if is_paused:
+                host.signal(signal.SIGCONT)
+            for process in self.processes([name]):
+                process.tell("probe")
+
+            led_ns = self._wait_for_step_down(name)
             self.wait_for_progress(others)
-            wait_until(lambda: not self.leads(leader), f"{leader} to step down")
+            self.partitions.append(Partition(name, begin_ns, stale_ns, led_ns, self.now_ns()))
+
+    def _wait_for_step_down(self, name: str) -> int:
+        """Returns the last time at which the node was seen to lead, or 0."""
+        led_ns = 0
+
+        def has_stepped_down() -> bool:
+            nonlocal led_ns
+            asked_ns = self.now_ns()
+            if not self.leads(name):
+                return True
+            led_ns = asked_ns
+            return False
+        wait_until(has_stepped_down, f"{name} to step down")
+        return led_ns
+
+    def isolate_leader(self, leader: str, others: list[str]) -> None:
+        self._isolate(leader, others)
+
+    def isolate_paused_leader(self, leader: str, others: list[str]) -> None:
+        """A running leader usually steps down before its successor commits. A paused one counts no ticks, so it still leads for an
+        election timeout after it resumes. It is paused within a transaction, because a follower might otherwise have the write lock."""
+        self._isolate(leader, others, is_paused=True)
 
     def isolate_follower(self, leader: str, others: list[str]) -> None:
         follower, connected = self.dice.sample(others, 2)
-        with self.partition(follower, [leader, connected]):
-            self.wait_for_progress([leader, connected])
+        self._isolate(follower, [leader, connected])
 
     def separate_follower(self, leader: str, others: list[str]) -> None:
         """The third machine still reaches both the leader and the follower."""
@@ -112,15 +160,18 @@ class Faults(GuestTroubles):
         name = self.dice.choice(NAMES[1:])
         for process in self.processes([name]):
             process.tell("expect-removal")
+        begin_ns = self.now_ns()
 
         def is_removed() -> bool:
             self.nodes["n1"].ask(f"SELECT dqlite_remove('{self.address(name)}')")
             return bool(self.nodes["n1"].ask("SELECT count(*) FROM dqlite_cluster") == ["2"])
         wait_until(is_removed, f"{name} to be removed")
         self.wait_for_progress([other for other in NAMES if other != name])
+        stale_ns = self.now_ns()
 
         for process in self.processes([name]):
             process.end()
+        self.partitions.append(Partition(name, begin_ns, stale_ns, 0, self.now_ns()))
         shutil.rmtree(self.directory / name)
         self.begin(name).tell("go")
         for node in self.nodes.values():

@@ -6,8 +6,7 @@ import os
 import pathlib
 import signal
 import sys
-import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 
 import campaign
 from campaign import NAMES
@@ -15,11 +14,16 @@ from isolation import workload
 from isolation.anomalies import find_anomalies
 from isolation.conflicts import Conflicts, count_conflicts
 from isolation.faults import Faults, Trouble
-from isolation.transactions import Elements, History, Key
+from isolation.partitions import MinorityRequests, count_minority_requests, count_reads
+from isolation.transactions import READS, Elements, History, Key
 from processes import IS_LONG, PYTHON, SUPPORT, wait_until
 
 # A run fails if it lacks the wanted conflicts after this many write transactions for each of them.
 WRITES_PER_CONFLICT = 50
+# It fails if it lacks the wanted requests on the minority's side after this many additional partitions.
+ADDITIONAL_PARTITIONS = 5
+# It fails if a smaller share of the reads succeeds, for any value of the parameter `read`.
+SUCCESSFUL_READS = 0.9
 REPORTED_ANOMALIES = 5
 
 
@@ -52,18 +56,20 @@ class IsolationCampaign(Faults):
 
     def setUp(self) -> None:
         super().setUp()
-        self.LOAD = self.seed, time.monotonic_ns()
+        self.LOAD = self.seed, self.start_ns
         self.history = History(self.directory / "histories")
 
-    def run_and_check(self, troubles: Iterable[Trouble], wanted: Conflicts) -> None:
-        """Causes the troubles, continues until the history has the wanted conflicts, and checks it."""
+    def run_and_check(self, troubles: Iterable[Trouble], wanted: Conflicts, in_minority: MinorityRequests = MinorityRequests()) -> None:
+        """Causes the troubles, continues until the history has the wanted conflicts and requests in a minority, and checks it."""
         print(f"(DQLITE_SEED={self.seed}", end="", flush=True)
         try:
             self.form()
             self.inflict(troubles)
+            self._repeat_partitions(in_minority)
             self._wait_for_conflicts(wanted)
             final = self._final_lists()
-            self._check_history(final[NAMES[0]], wanted)
+            self._check_history(final[NAMES[0]])
+            self._check_counts(wanted, in_minority)
             self._check_replicas(final)
         except Exception as error:
             # A crash makes some later command fail, so it is the more useful report.
@@ -83,21 +89,22 @@ class IsolationCampaign(Faults):
 
     # Waiting
 
-    def _wait_for_commit_in_each(self, groups: Sequence[Sequence[Application]]) -> None:
-        now_ns = time.monotonic_ns() - self.LOAD[1]
+    def _has_committed(self, process: Application, since_ns: int) -> bool:
+        return self.history.last_commit_ns.get(process.history.name, 0) > since_ns
 
-        def has_committed(process: Application) -> bool:
-            return self.history.last_commit_ns.get(process.history.name, 0) > now_ns
+    def _has_read(self, process: Application, since_ns: int) -> bool:
+        return all(self.history.last_read_ns.get((process.history.name, read), 0) > since_ns for read in READS)
 
-        def have_all_committed() -> bool:
+    def _wait_for_each(self, groups: Sequence[Sequence[Application]], condition: Callable[[Application], bool], what: str) -> None:
+        """Waits until one process of each group meets the condition."""
+        def stalled() -> list[Application]:
             self._check_processes()
             self.history.update()
-            return all(any(map(has_committed, group)) for group in groups)
+            return [process for group in groups if not any(map(condition, group)) for process in group]
         try:
-            wait_until(have_all_committed, "commits")
+            wait_until(lambda: not stalled(), what)
         except TimeoutError as error:
-            stalled = [process for group in groups if not any(map(has_committed, group)) for process in group]
-            raise TimeoutError("\n".join([f"{error} of these processes:", *map(self._describe, stalled)])) from None
+            raise TimeoutError("\n".join([f"{error} of these processes:", *map(self._describe, stalled())])) from None
 
     def _describe(self, process: Application) -> str:
         status = process.ask("SELECT name, value FROM dqlite_status WHERE name IN ('state', 'term', 'warning', 'fault') OR name LIKE '%waits_for'")
@@ -106,12 +113,26 @@ class IsolationCampaign(Faults):
         return f"  {process.history.name}: {', '.join(status)}; its last write: {last}"
 
     def wait_for_commits(self, processes: Iterable[Application]) -> None:
-        self._wait_for_commit_in_each([[process] for process in processes])
+        """Also waits for reads. A process whose reads all time out makes too few of them to lower the share of successful reads."""
+        groups = [[process] for process in processes]
+        now_ns = self.now_ns()
+        self._wait_for_each(groups, lambda process: self._has_committed(process, now_ns), "commits")
+        self._wait_for_each(groups, lambda process: self._has_read(process, now_ns), "successful reads")
 
     def wait_for_progress(self, names: Sequence[str] = NAMES) -> None:
         """Waits for several commits on each machine, so that a machine that misses them has time for stale reads."""
         for _ in range(3):
-            self._wait_for_commit_in_each([self.processes([name]) for name in names])
+            now_ns = self.now_ns()
+            self._wait_for_each([self.processes([name]) for name in names], lambda process: self._has_committed(process, now_ns), "commits")
+
+    def _repeat_partitions(self, wanted: MinorityRequests) -> None:
+        """On a busy machine, a leader can lose its leadership before the partition, or step down before the requests begin."""
+        for _ in range(ADDITIONAL_PARTITIONS):
+            for process in self.processes():
+                process.tell("finish-probes")
+            if count_minority_requests(self.history.transactions(), self.partitions).reach(wanted):
+                return
+            self.inflict([self.isolate_paused_leader])
 
     def _wait_for_conflicts(self, wanted: Conflicts) -> None:
         while True:
@@ -130,16 +151,24 @@ class IsolationCampaign(Faults):
         answers = {name: json.loads(self.nodes[name].tell("lists")) for name in NAMES}
         return {name: {key: tuple(map(sys.intern, elements)) for key, elements in lists.items()} for name, lists in answers.items()}
 
-    def _check_history(self, final: dict[Key, Elements], wanted: Conflicts) -> None:
-        transactions = self.history.transactions()
-        conflicts = count_conflicts(transactions)
-        codes = collections.Counter(each.code for each in transactions)
-        print(f", {len(transactions)} transactions, results {dict(codes)}, {conflicts}) ", end="", flush=True)
-
-        if anomalies := find_anomalies(transactions, final):
+    def _check_history(self, final: dict[Key, Elements]) -> None:
+        if anomalies := find_anomalies(self.history.transactions(), final):
             kinds = collections.Counter(anomaly.kind for anomaly in anomalies)
             self.fail("\n".join(map(str, [f"anomalies {dict(kinds)}", *anomalies[:REPORTED_ANOMALIES]])))
+
+    def _check_counts(self, wanted: Conflicts, in_minority: MinorityRequests) -> None:
+        """Fails if the history proves too little."""
+        transactions = self.history.transactions()
+        codes = collections.Counter(each.code for each in transactions)
+        conflicts = count_conflicts(transactions)
+        requests = count_minority_requests(transactions, self.partitions)
+        print(f", {len(transactions)} transactions, results {dict(codes)}, {conflicts}, {requests}) ", end="", flush=True)
+
         self.assertTrue(conflicts.reach(wanted), f"too few deferred writers met another commit: {conflicts}, expected at least {wanted}")
+        self.assertTrue(requests.reach(in_minority), f"too few requests were made in a minority: {requests}, expected at least {in_minority}")
+        for read in READS:
+            reads = count_reads(transactions, self.partitions, read)
+            self.assertTrue(reads.reach(SUCCESSFUL_READS), f"too few reads with read={read} succeeded: {reads}")
 
     def _check_replicas(self, final: dict[str, dict[Key, Elements]]) -> None:
         for name in NAMES:

@@ -7,17 +7,24 @@ COMMIT, so that it is known if the process is killed. All times are those of the
 import json
 import pathlib
 import sys
+from collections.abc import Iterable
 from typing import Literal, NamedTuple
 
 from history import LEADERSHIP_LOST
 
 # Results beside SQLite's extended result codes.
-ROLLED_BACK = -1
+ROLLED_BACK = -1  # the ROLLBACK has succeeded
 NO_RESULT = -2  # the COMMIT has not returned
 
 Key = str  # DATABASE.TABLE.NUMBER
 Elements = tuple[str, ...]  # each element is appended only once in a run
 Mode = Literal["deferred", "immediate", "autocommit"]
+Read = Literal["fresh", "linearizable", "local"]  # the parameter of a connection
+READS: tuple[Read, ...] = ("fresh", "linearizable", "local")
+
+# A "touch" is a read by a statement that takes the write lock. A "delete" empties a list, and counts as the append of an element
+# that no read returns. "release" and "rollback" end the innermost savepoint.
+Kind = Literal["read", "touch", "append", "delete", "savepoint", "release", "rollback"]
 
 
 def database_of(key: Key) -> str:
@@ -25,15 +32,47 @@ def database_of(key: Key) -> str:
 
 
 class Operation(NamedTuple):
-    is_append: bool
-    key: Key
-    elements: Elements  # the appended element, or the list that was read
+    kind: Kind
+    key: Key = ""
+    elements: Elements = ()  # the appended element, or the list that was read
     end_ns: int = 0
 
+    @property
+    def is_read(self) -> bool:
+        return self.kind in ("read", "touch")
+
+    @property
+    def is_append(self) -> bool:
+        return self.kind in ("append", "delete")
+
+    @property
+    def takes_lock(self) -> bool:
+        return self.kind == "touch" or self.is_append
+
     def __str__(self) -> str:
-        if self.is_append:
+        if self.is_read:
+            return f"{self.kind} {self.key} = {show(self.elements)}"
+        if self.kind == "append":
             return f"append {self.elements[0]} to {self.key}"
-        return f"read {self.key} = {show(self.elements)}"
+        if self.kind == "delete":
+            return f"delete {self.key} as {self.elements[0]}"
+        return self.kind
+
+
+def remaining_appends(operations: Iterable[Operation]) -> list[Operation]:
+    """Returns the appends that no ROLLBACK TO has undone."""
+    appends: list[Operation] = []
+    savepoints: list[int] = []
+    for operation in operations:
+        if operation.is_append:
+            appends.append(operation)
+        elif operation.kind == "savepoint":
+            savepoints.append(len(appends))
+        elif operation.kind == "release":
+            savepoints.pop()
+        elif operation.kind == "rollback":
+            del appends[savepoints.pop():]
+    return appends
 
 
 class Transaction(NamedTuple):
@@ -41,21 +80,22 @@ class Transaction(NamedTuple):
     machine: str
     process: str
     mode: Mode
-    is_linearizable: bool  # True if its connection has read=linearizable
+    read: Read
     timeout_ns: int
     begin_ns: int
     commit_ns: int  # when its COMMIT began, or 0
     end_ns: int
     code: int
-    operations: tuple[Operation, ...]  # includes an append that has failed
+    operations: tuple[Operation, ...]  # includes a write that has failed
 
     @property
     def appends(self) -> list[Operation]:
-        return [operation for operation in self.operations if operation.is_append]
+        return remaining_appends(self.operations)
 
     @property
     def is_write(self) -> bool:
-        return self.mode == "immediate" or bool(self.appends)
+        """True if it may write, even if it has no effect."""
+        return self.mode == "immediate" or any(operation.takes_lock for operation in self.operations)
 
     @property
     def is_unknown(self) -> bool:
@@ -63,10 +103,9 @@ class Transaction(NamedTuple):
 
     def __str__(self) -> str:
         outcome = {0: "committed", ROLLED_BACK: "rolled back", NO_RESULT: "no result"}.get(self.code, f"error {self.code}")
-        read = "linearizable" if self.is_linearizable else "local"
         end = "" if self.code == NO_RESULT else f"{self.end_ns / 1e9:.6f}"
         operations = "; ".join(map(str, self.operations))
-        return f"{self.id} ({self.process}, {self.mode}, read={read}, {self.begin_ns / 1e9:.6f}..{end} s, {outcome}): {operations}"
+        return f"{self.id} ({self.process}, {self.mode}, read={self.read}, {self.begin_ns / 1e9:.6f}..{end} s, {outcome}): {operations}"
 
     def encode(self) -> bytes:
         return json.dumps(self).encode() + b"\n"
@@ -81,7 +120,7 @@ def show(elements: Elements) -> str:
 def decode(line: bytes) -> Transaction:
     stored = Transaction(*json.loads(line))
     # Many reads have the same elements, which would otherwise take most of the memory.
-    operations = (Operation(is_append, key, tuple(map(sys.intern, elements)), end_ns) for is_append, key, elements, end_ns in stored.operations)
+    operations = (Operation(kind, key, tuple(map(sys.intern, elements)), end_ns) for kind, key, elements, end_ns in stored.operations)
     return stored._replace(operations=tuple(operations))
 
 
@@ -93,6 +132,7 @@ class History:
         self._offsets: dict[pathlib.Path, int] = {}
         self._by_id: dict[str, Transaction] = {}
         self.last_commit_ns: dict[str, int] = {}  # by process: the begin of its newest transaction that has committed an append
+        self.last_read_ns: dict[tuple[str, Read], int] = {}  # likewise for successful read transactions
 
     def update(self) -> None:
         for path in self._directory.iterdir():
@@ -105,6 +145,9 @@ class History:
                 self._by_id[transaction.id] = transaction
                 if transaction.code == 0 and transaction.appends:
                     self.last_commit_ns[transaction.process] = max(transaction.begin_ns, self.last_commit_ns.get(transaction.process, 0))
+                if transaction.code == 0 and not transaction.is_write:
+                    reader = transaction.process, transaction.read
+                    self.last_read_ns[reader] = max(transaction.begin_ns, self.last_read_ns.get(reader, 0))
 
     def transactions(self) -> list[Transaction]:
         self.update()

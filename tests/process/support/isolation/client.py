@@ -1,0 +1,155 @@
+"""Runs transactions on one connection, writes them to a file of the history, and rejects the errors that the manual does not allow."""
+
+import pathlib
+import random
+import sqlite3
+import threading
+import time
+from collections.abc import Callable
+from typing import NamedTuple
+
+import child
+from history import BUSY, BUSY_SNAPSHOT, LEADERSHIP_LOST, NO_QUORUM, NOMEM, NOT_COMMITTED, NOT_LEADER, READ_UNCONFIRMED, SNAPSHOT_LOST
+from isolation.transactions import NO_RESULT, ROLLED_BACK, Elements, Operation, Read, Transaction
+from isolation.workload import Plan, Step, Workload
+
+PERIOD_NS = 10 * 10**9  # with longer periods, the lists and the history get long
+WRITE_ERRORS = (BUSY, BUSY_SNAPSHOT, NO_QUORUM, NOT_COMMITTED)
+# Pauses between transactions. They limit the size of the history on a fast machine.
+WRITER_PAUSE_S = 0.02
+READER_PAUSE_S = 0.1
+
+SAVEPOINT_STATEMENTS = {"savepoint": ["SAVEPOINT s"], "release": ["RELEASE s"], "rollback": ["ROLLBACK TO s", "RELEASE s"]}
+
+
+class Settings(NamedTuple):
+    history: pathlib.Path  # its name is MACHINE-GENERATION
+    generation: str
+    seed: str
+    start_ns: int
+    timeout_ms: int
+    may_be_removed: threading.Event
+
+
+class Client:
+    """One thread at a time uses it."""
+
+    def __init__(self, settings: Settings, number: int, read: Read, connection: sqlite3.Connection, dice: random.Random) -> None:
+        self.in_transaction = threading.Lock()
+        self._settings = settings
+        self._name = f"{settings.generation}.{number}"
+        self._count = 0
+        self._read = read
+        self._connection = connection
+        self._dice = dice
+        self._workload = Workload(dice)
+        self._file = open(f"{settings.history}.{number}", "wb", buffering=0)
+
+    def close(self) -> None:
+        self._file.close()
+        self._connection.close()
+
+    def work(self, running: threading.Event, is_writer: bool) -> None:
+        while running.wait():
+            period = self._now() // PERIOD_NS
+            plan = self._workload.plan_write(period) if is_writer else self._workload.plan_read(period)
+            with self.in_transaction:
+                if running.is_set():
+                    self.transact(plan)
+            time.sleep(self._dice.uniform(0, WRITER_PAUSE_S if is_writer else READER_PAUSE_S))
+
+    def _now(self) -> int:
+        return time.monotonic_ns() - self._settings.start_ns
+
+    def transact(self, plan: Plan, pause: Callable[[], None] | None = None) -> int:
+        """Runs the plan, adds it to the history, and returns its result code. Calls `pause` before the first write."""
+        self._count += 1
+        name = f"{self._name}.{self._count}"
+        process = self._settings.history.name
+        self._current = Transaction(name, process.partition("-")[0], process, plan.mode, self._read,
+                                    self._settings.timeout_ms * 10**6, self._now(), 0, 0, NO_RESULT, ())
+        try:
+            code = self._run(plan, pause)
+        except sqlite3.Error as error:
+            code = error.sqlite_errorcode
+            if not self._is_allowed(code):
+                cause = child.last_error(self._connection)
+                raise AssertionError(f"unexpected error {code} ({error}; last error: {cause}) in {self._current}") from None
+            child.roll_back(self._connection)
+
+        self._file.write(self._current._replace(end_ns=self._now(), code=code).encode())
+        return code
+
+    def _run(self, plan: Plan, pause: Callable[[], None] | None) -> int:
+        if plan.mode != "autocommit":
+            self._connection.execute(f"BEGIN {plan.mode}")
+
+        first_write = next((index for index, step in enumerate(plan.steps) if step.takes_lock), None)
+        for index, step in enumerate(plan.steps):
+            if index == first_write and self._current.operations and plan.think_s:
+                time.sleep(plan.think_s)
+            if index == first_write and pause:
+                pause()
+            self._run_step(step, plan.label)
+
+        if plan.mode == "autocommit":
+            return 0
+        if not plan.commits:
+            return ROLLED_BACK if child.roll_back(self._connection) else int(NOMEM)
+        self._announce_commit()
+        self._connection.execute("COMMIT")
+        return 0
+
+    def _run_step(self, step: Step, label: str) -> None:
+        if step.kind in SAVEPOINT_STATEMENTS:
+            for statement in SAVEPOINT_STATEMENTS[step.kind]:
+                self._connection.execute(statement)
+            self._add(Operation(step.kind))
+            return
+
+        if step.kind == "read":
+            for key, elements in self._workload.read(self._connection, step, label).items():
+                self._add(Operation("read", key, elements, self._now()))
+            return
+
+        # The operation is added before its statement runs, so that a transaction whose first write fails counts as a writer.
+        earlier = self._current.operations
+        attempt = Operation("append", step.key, self._new_element()) if step.kind == "append" else Operation("touch", step.key)
+        self._add(attempt)
+        if self._current.mode == "autocommit":
+            self._announce_commit()
+
+        if step.kind == "append":
+            self._workload.append(self._connection, step.key, attempt.elements[0])
+            self._current = self._current._replace(operations=(*earlier, attempt._replace(end_ns=self._now())))
+            return
+
+        lists = self._workload.read(self._connection, step, label)
+        self._current = self._current._replace(operations=earlier)
+        for key, elements in lists.items():
+            self._add(Operation("touch", key, elements, self._now()))
+            if step.kind == "delete" and elements:
+                deletion = self._new_element()
+                self._add(Operation("delete", key, deletion, self._now()))
+                self._workload.keep_deleted(self._connection, key, elements + deletion)
+
+    def _new_element(self) -> Elements:
+        return (f"{self._current.id}/{len(self._current.operations)}",)
+
+    def _add(self, operation: Operation) -> None:
+        self._current = self._current._replace(operations=(*self._current.operations, operation))
+
+    def _announce_commit(self) -> None:
+        self._current = self._current._replace(commit_ns=self._now())
+        if self._current.appends:
+            self._file.write(self._current.encode())
+
+    def _is_allowed(self, code: int) -> bool:
+        """Returns true if the table of errors in docs/reference.md allows this code for the current transaction."""
+        if code == LEADERSHIP_LOST:  # a write without effect, or one that was undone, can leave pages to commit
+            return self._current.commit_ns != 0 and any(operation.takes_lock for operation in self._current.operations)
+        if code == READ_UNCONFIRMED:
+            return self._read != "local"
+        if code == NOT_LEADER:
+            return self._settings.may_be_removed.is_set() and self._current.is_write
+        return code == SNAPSHOT_LOST or (code in WRITE_ERRORS and self._current.is_write)
