@@ -93,7 +93,7 @@ class Demonstration:
     def write_elsewhere(self):
         other = next(name for name in NODES if name != self.leader)
         expect(self.cluster.run(other, "UPDATE character SET comment = 'melts' WHERE code = '2603';"), [], f"UPDATE on {other}")
-        self.cluster.wait_answer(self.leader, "SELECT name FROM character WHERE comment = 'melts';", ["SNOWMAN"])
+        expect(self.ask("SELECT name FROM character WHERE comment = 'melts';"), ["SNOWMAN"], "the next read on the leader")
         expect(self.cluster.run(other, "SELECT dqlite_leader();"), [self.cluster.address(self.leader)], "the leader's address")
 
     def kill_leader(self):

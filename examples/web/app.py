@@ -12,8 +12,8 @@ import sqlite3
 from collections.abc import Callable, Iterable
 
 DATABASE = os.environ.get("DQLITE_DATABASE", "/var/lib/app/app.db")  # a plain path, which dqlite-run sets from --database
-# These errors mean that nothing was written, so a retry is safe: NOT_LEADER, NO_QUORUM, NOT_COMMITTED, SQLITE_BUSY.
-WITHOUT_EFFECT = (10248, 10245, 10762, 5)
+# These errors mean that nothing was written, so a retry is safe: NOT_LEADER, NO_QUORUM, NOT_COMMITTED, READ_UNCONFIRMED, SQLITE_BUSY.
+WITHOUT_EFFECT = (10248, 10245, 10762, 11530, 5)
 
 
 def run(sql: str, *values: str) -> list[tuple]:
@@ -21,7 +21,7 @@ def run(sql: str, *values: str) -> list[tuple]:
         return database.execute(sql, values).fetchall()
 
 
-# Like most applications, this one reads its database when it starts. On a new machine, that waits until the data has arrived.
+# Like most applications, this one reads its database when it starts. That waits until the node has caught up with a majority.
 run("SELECT count(*) FROM sqlite_master")
 
 

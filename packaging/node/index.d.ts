@@ -6,7 +6,8 @@ export interface Parameters {
   tls?: string;
   /** A directory, a file of settings or s3://bucket/prefix, from which any moment can be restored. */
   archive?: string;
-  read?: 'local' | 'linearizable';
+  /** 'fresh', the default, sees every earlier commit of any machine. 'local' may be stale, but works without a majority. */
+  read?: 'fresh' | 'local' | 'linearizable';
   /** How long a commit waits for the cluster, such as '30s'. A number means milliseconds. */
   timeout?: string | number;
   [name: string]: string | number | readonly string[] | undefined;
