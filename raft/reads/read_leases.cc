@@ -116,6 +116,9 @@ void ReadLeases::handle_report(NodeId from, const LeaseReport& report, Deadline 
 
 void ReadLeases::send_reply(NodeId to, const LeaseReply& reply) {
   if (to == core_.self()) return holder_.handle(reply, parts_.loop.boot_time());
+
+  // A member may have been downgraded since its report [F10].
+  if (is_old(to)) return;
   parts_.network.send({core_.self(), to, core_.term(), reply});
 }
 
@@ -142,8 +145,12 @@ void ReadLeases::after_outputs(bool was_ready) {
 }
 
 void ReadLeases::publish() {
-  const Deadline valid_until = holder_.valid_until(parts_.shared.applied.load());
-  const bool needs_no_lease = is_only_member() && parts_.shared.caught_up.load();
+  const Index applied = parts_.shared.applied.load();
+  const Deadline valid_until = holder_.valid_until(applied);
+
+  // COMMITs have returned on former members that this one may not have applied yet [F8].
+  const bool needs_no_lease =
+      is_only_member() && parts_.shared.caught_up.load() && applied >= core_.committed_configuration_index();
   store_if_changed(published_.valid_until, needs_no_lease ? Deadline::max() : valid_until);
 }
 
