@@ -96,6 +96,17 @@ const char* Counters::name(Count count) {
       "switchovers",
       "fenced writes committed",
       "fenced writes refused",
+      "reads under a lease",
+      "reads after a barrier",
+      "local reads beside an old member",
+      "COMMITs released",
+      "COMMITs returned by timeout",
+      "COMMITs without changes",
+      "early commits",
+      "read leases refused",
+      "removals refused for a read lease",
+      "write locks granted after a barrier",
+      "changes to or from the previous release",
   };
   return kNames.at(static_cast<size_t>(count));
 }

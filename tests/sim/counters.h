@@ -100,6 +100,17 @@ enum class Count : uint8_t {
   kSwitchovers,
   kFencedCommitted,
   kFencedRefused,
+  kLeaseReads,
+  kBarrierReads,
+  kLocalReads,
+  kCommitsReleased,
+  kCommitsTimedOut,
+  kUnchangedCommits,
+  kEarlyCommits,
+  kLeasesRefused,
+  kRemovalsDelayed,
+  kGrantsAfterBarrier,
+  kReleasesChanged,
   kEnd,
 };
 

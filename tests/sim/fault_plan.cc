@@ -49,6 +49,8 @@ constexpr std::array<const char*, kFaults> kNames{
     "lose-file",
     "replica",
     "single",
+    "fresh-read",
+    "previous-release",
 };
 
 // Range of the mean time between two events of a class, and how many seeds of a thousand have that class.
@@ -58,7 +60,7 @@ struct Usual {
   Micros most;
   uint64_t seeds;
 };
-constexpr std::array<Usual, 32> kUsual{{
+constexpr std::array<Usual, 34> kUsual{{
     {Fault::kKill, 2 * kSecond, 15 * kSecond, 400},
     {Fault::kPowerLoss, 2 * kSecond, 15 * kSecond, 400},
     {Fault::kCrashInTheMiddle, 2 * kSecond, 15 * kSecond, 500},
@@ -91,12 +93,14 @@ constexpr std::array<Usual, 32> kUsual{{
     {Fault::kLoseFile, 300 * kMillisecond, 3 * kSecond, 400},
     {Fault::kReplica, 1 * kSecond, 4 * kSecond, 300},
     {Fault::kSingle, 200 * kMillisecond, 1500 * kMillisecond, 350},
+    {Fault::kFreshRead, 100 * kMillisecond, 1500 * kMillisecond, 800},
+    {Fault::kPreviousRelease, 500 * kMillisecond, 3 * kSecond, 200},
 }};
 
 // Faults that a seed with restore-many may have besides. With hosts that are away as well, or members that
 // come and go, there would be no promise left to check.
-constexpr std::array<Fault, 5> kBesideRestoreMany{Fault::kRestoreMany, Fault::kTransfer, Fault::kCheckpoint,
-                                                  Fault::kForward, Fault::kRead};
+constexpr std::array<Fault, 6> kBesideRestoreMany{Fault::kRestoreMany, Fault::kTransfer, Fault::kCheckpoint,
+                                                  Fault::kForward,     Fault::kRead,     Fault::kFreshRead};
 
 void leave_only_restores(FaultPlan& plan) {
   for (size_t i = 0; i < kFaults; i++) {

@@ -60,6 +60,8 @@ enum class Fault : uint8_t {
   kLoseFile,       // one file is deleted, emptied, flipped, reverted or made unreadable
   kReplica,        // hosts have weights and failure domains; a replica joins, or stands still
   kSingle,  // the hosts have launchers; one is paused, killed, stopped, cut off or switched over, or its program exits or hangs
+  kFreshRead,        // a host reads once or for some seconds, and commits a transaction without changes
+  kPreviousRelease,  // a host is restarted with or without read leases
   kEnd,
 };
 

@@ -179,6 +179,12 @@ void InvariantChecker::sent(int host, const Message& message, const Log& log) {
     fail("acknowledged before durable: " + host_name(host) + " says " + std::to_string(append->match) +
          ", its disk ends at " + std::to_string(log.last_index()));
   }
+
+  const auto* stored = std::get_if<LeaderStored>(&message.body);
+  if (stored == nullptr) return;
+  highest_stored_told_ = std::max(highest_stored_told_, stored->index);
+  if (is_of_now && stored->index > log.last_index())
+    fail("announced before durable: " + host_name(host) + " says " + std::to_string(stored->index));
 }
 
 // --- versions ---
@@ -241,6 +247,7 @@ void InvariantChecker::lose(Index kept, EntryId newest, Term term) {
   }
   std::erase_if(acked_, [&](const auto& item) { return item.second > left; });
   highest_acked_ = std::min(highest_acked_, left);
+  owed_by_leader_ = std::min(owed_by_leader_, left);
 }
 
 void InvariantChecker::forget_votes(NodeId node, Term after) {

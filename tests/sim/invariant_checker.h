@@ -16,6 +16,7 @@
 //   order                      a transaction is applied to the content that it read (SimStateMachine), and
 //                              after all that was acknowledged before it began (SimLeaseClient)
 //   readers                    they see what the log has, and no proposal (SimDatabase)
+//   freshness                  a valid read lease covers every COMMIT that has returned (FreshnessChecker)
 //   one state                  after the replay of a start, no database is ahead of the others (SimProcess)
 //   a leader's tip             it has only what this leader proposed in this term (SimLeaseServer)
 //   drops                      no entry of a stream follows its end, and no end precedes level 2 (SimStateMachine)
@@ -83,6 +84,13 @@ class InvariantChecker {
   [[nodiscard]] Index highest_commit() const { return committed_.empty() ? 0 : committed_.rbegin()->first; }
   [[nodiscard]] size_t commit_count() const { return committed_.size(); }
   [[nodiscard]] Index highest_acked() const { return highest_acked_; }
+  // A leader that confirms its leadership must have applied these entries, also without a read lease [G71].
+  void owe_on_leader(Index index) {
+    owed_by_leader_ = std::max(owed_by_leader_, std::min(index, highest_acked_));
+  }
+  [[nodiscard]] Index owed_by_leader() const { return owed_by_leader_; }
+  // True if a follower may have committed the entry before its leader.
+  [[nodiscard]] bool may_be_early(Index index) const { return index <= highest_stored_told_; }
 
   // --- promises; `log` is the sender's, which knows what is synced ---
   void sent(int host, const Message& message, const Log& log);
@@ -148,6 +156,8 @@ class InvariantChecker {
   std::map<uint64_t, uint32_t> supported_;  // by instance
   uint64_t next_write_ = 1;
   Index highest_acked_ = 0;
+  Index owed_by_leader_ = 0;
+  Index highest_stored_told_ = 0;
   bool allows_one_voter_ = false;
 };
 

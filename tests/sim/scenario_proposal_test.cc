@@ -54,6 +54,10 @@ TEST_GROUP_BASE(SimProposals, SimScenario) {
   }
   // Raft's messages stay behind the first one that is held up, while the links of leases are not affected.
   void hold_up_the_log() {
+    // Without a read lease, the leader would grant no write lock [G46].
+    leader->process()->reads().read();
+    CHECK(cluster.run_until([this] { return leader->process()->reads().has_lease(); }));
+
     for (const SimHost* host : {follower, other})
       network.clog(leader->number(), host->number(), 20 * kSecond);
     leader->process()->write(0, 0);

@@ -10,6 +10,11 @@ namespace {
 constexpr char kDirectory[] = "n";
 constexpr Micros kOpening = 10 * kMillisecond;  // until a process that takes over has opened the node
 
+// Returns the time of a host's boot clock at the start of the simulation. No two are equal.
+Deadline first_boot_time(int host) {
+  return Deadline(std::chrono::hours(host));
+}
+
 LogOptions log_options(const NodeOptions& options, const ClusterId& cluster) {
   LogOptions result;
   result.segment_bytes = options.segment_bytes;
@@ -189,6 +194,7 @@ void SimHost::end(End how, bool in_the_middle) {
     const auto survival = static_cast<FaultDisk::Survival>(random.below(3));
     disk.power_loss(survival, random.next());
   }
+  world.freshness.note_lease(number_, 0, 0);
   world.network.detach(*process_, is_stopping_ && how == End::kKill);
   if (std::exchange(has_successor_, false)) world.timeline.after(kOpening, [this] { start(); });
   ended_.push_back(std::move(process_));
@@ -216,6 +222,13 @@ void SimHost::change_version(uint32_t supported_level) {
   plan.supported_level = supported_level;
 }
 
+void SimHost::change_release(bool has_read_leases) {
+  if (has_read_leases == plan.has_read_leases) return;
+  end(End::kKill, false);
+  world.counters[Count::kReleasesChanged]++;
+  plan.has_read_leases = has_read_leases;
+}
+
 void SimHost::resume() {
   if (!std::exchange(is_paused_, false)) return;
   for (auto& [generation, event] : std::exchange(deferred_, {})) schedule(0, generation, std::move(event));
@@ -233,6 +246,7 @@ void SimHost::run(uint64_t generation, const std::function<void()>& event) {
   }
   event();
   if (is_up() && disk.is_off()) end(End::kPowerLoss, false);
+  if (is_up()) process_->reads().advance();
 }
 
 // True if this host gave the node a reason to fail. On a full disk a log may find no segment to begin behind
@@ -253,6 +267,21 @@ Micros SimHost::latency(Micros usual) {
 Micros SimHost::disk_latency() {
   const Micros now = world.timeline.now();
   return latency(plan.disk) + (disk_hangs_until_ > now ? disk_hangs_until_ - now : 0);
+}
+
+uint64_t SimHost::boot_clock_per_thousand() const {
+  return std::clamp<uint64_t>(plan.clock_per_thousand, 957, 1043);
+}
+
+Deadline SimHost::boot_time() const {
+  return first_boot_time(number_) +
+         std::chrono::microseconds(world.timeline.now() * boot_clock_per_thousand() / 1000);
+}
+
+Micros SimHost::true_time_of(Deadline boot_time) const {
+  if (boot_time == Deadline::max()) return UINT64_MAX;
+  if (boot_time < first_boot_time(number_)) return 0;
+  return micros_of(boot_time - first_boot_time(number_)) * 1000 / boot_clock_per_thousand();
 }
 
 void SimHost::hang_disk(Micros duration) {

@@ -12,6 +12,7 @@
 
 #include "raft/recovery/member_files.h"
 #include "tests/lib/fault_file_system.h"
+#include "tests/sim/freshness_checker.h"
 #include "tests/sim/lock_checker.h"
 #include "tests/sim/sim_network.h"
 #include "tests/sim/sim_state_machine.h"
@@ -30,6 +31,7 @@ struct World {
   Trace trace;
   InvariantChecker checker;
   LockChecker locks{checker, timeline, counters};
+  FreshnessChecker freshness{checker, timeline};
   SimNetwork network;
   uint64_t next_generation = 1;
   uint64_t next_lease = 1;
@@ -47,6 +49,7 @@ struct HostPlan {
   size_t snapshot_bytes = 100;
   bool is_older_version = false;                      // which neither sends nor takes proposals under a lease
   uint32_t supported_level = kSupportedFeatureLevel;  // the feature level of its version
+  bool has_read_leases = true;                        // false for the previous release
 };
 
 class SimHost {
@@ -74,6 +77,8 @@ class SimHost {
   // Kills the process, and installs a version that supports this feature level. Does nothing if that version would
   // refuse the directory.
   void change_version(uint32_t supported_level);
+  // Kills the process, and installs this release or the previous one.
+  void change_release(bool has_read_leases);
   void pause() { is_paused_ = true; }
   void resume();
   void move_to(const std::string& place) { next_address_ = place; }
@@ -120,6 +125,11 @@ class SimHost {
   void schedule(Micros delay, uint64_t generation, std::function<void()> event);
   [[nodiscard]] Micros latency(Micros usual);
   [[nodiscard]] Micros disk_latency();
+  // The clock of the read leases runs on while the host is paused, and never jumps. Those of two hosts are 9 % apart at most,
+  // because the margin of a lease covers no more.
+  [[nodiscard]] uint64_t boot_clock_per_thousand() const;
+  [[nodiscard]] Deadline boot_time() const;
+  [[nodiscard]] Micros true_time_of(Deadline boot_time) const;
   // Checks that a copy of the disk, as a power failure would leave it, holds all that `log` says is durable.
   void prove_durable(const Log& log);
 

@@ -159,6 +159,7 @@ void SimLeaseClient::commit() {
   if (before_commit) before_commit();
   deadline_ = now() + transaction_.timeout;
   if (transaction_.kind == SimTransaction::Kind::kRollback) return finish(Status(Code::kNotCommitted, ""));
+  if (process() != nullptr) process()->reads().announce_commit();
   if (lease_ == nullptr) return commit_here();
   lease_->is_active = false;
   if (!send_proposal()) return commit_pages();
@@ -293,6 +294,7 @@ void SimLeaseClient::finish(Result<Index> outcome) {
     index_ = *outcome;
     world_.counters[Count::kLeasedAcked]++;
     world_.checker.acked(write, index_);
+    await_readers();
     if (index_ <= acked_before_)
       world_.checker.fail("write " + std::to_string(write) +
                           " precedes what was acknowledged before it began");
@@ -300,6 +302,17 @@ void SimLeaseClient::finish(Result<Index> outcome) {
     world_.counters[Count::kLeasedRefused]++;
     world_.checker.dropped(write);
   }
+}
+
+// Any process of the host does the waiting. After an early commit, only the release shows that the leader has applied the entry.
+void SimLeaseClient::await_readers() {
+  InvariantChecker& checker = world_.checker;
+  if (!checker.may_be_early(index_)) checker.owe_on_leader(index_);
+  if (!host_.is_up()) return;
+
+  host_.process()->reads().await_readers(index_, [&checker, index = index_](bool is_released) {
+    if (is_released) checker.owe_on_leader(index);
+  });
 }
 
 }  // namespace dqlite::raft::sim

@@ -81,6 +81,7 @@ class SimLeaseClient : public vfs::LockOwner, public std::enable_shared_from_thi
   void finish_attempt(const vfs::CommitAttempt& attempt);
   void lease_again();
   void finish(Result<Index> outcome);
+  void await_readers();
 
   SimHost& host_;
   World& world_;

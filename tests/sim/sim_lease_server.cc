@@ -68,6 +68,7 @@ void SimLeaseServer::acquire(const SimLink::Handle& link, const sharing::Acquire
   Session& session = sessions_.emplace_back();
   session.link = link;
   session.reported_at = now();
+  session.owed = world_.freshness.owed();
   heartbeat(link);
   session.takes_tip = request.takes_tip != 0 && !is_older_version_;
   vfs::WriteLock& lock = database_.write_lock();
@@ -88,16 +89,39 @@ void SimLeaseServer::serve_queue() {
     }
     if (lock.state(&session) != vfs::LockState::kReserved) continue;
     lock.end_wait(&session);
+    if (!confirm_read_lease(session)) continue;
     const bool sends_tip = session.takes_tip && database_.proposals().fits_grant() && !has_overdue();
     if ((sends_tip || database_.is_drained()) && lock.acquire(&session, now(), false)) grant(session);
   }
   check();
 }
 
+// Returns false until this leader has confirmed that it is not deposed [G46]. After a failure it tries again.
+bool SimLeaseServer::confirm_read_lease(Session& session) {
+  SimReads& reads = process_.reads();
+  if (reads.is_local()) {
+    session.owed = 0;
+    return true;
+  }
+
+  const bool begins = session.is_confirmed == nullptr || *session.is_confirmed == false;
+  if (begins) {
+    session.is_confirmed = std::make_shared<std::optional<bool>>();
+    reads.read([this, outcome = session.is_confirmed, uses_barrier = !reads.has_lease()](bool is_confirmed) {
+      *outcome = is_confirmed;
+      if (!is_confirmed || !uses_barrier) return;
+      world_.counters[Count::kGrantsAfterBarrier]++;
+      process_.request_iteration();
+    });
+  }
+  return *session.is_confirmed == true;
+}
+
 void SimLeaseServer::grant(Session& session) {
   sharing::Grant& grant = session.grant;
   grant = {world_.next_lease++, database_.write_term(), process_.state_machine().state().last.index,
            database_.committed().index};
+  world_.freshness.check_read(process_.host(), "write grant", grant.applied, session.owed);
   if (session.takes_tip) {
     grant.takes_proposals = 1;
     grant.tip_checksum = database_.tip().checksum;

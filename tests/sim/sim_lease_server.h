@@ -57,6 +57,9 @@ class SimLeaseServer {
     Deadline reported_at;  // that it is queued
     bool is_shut_down = false;
     size_t proposal_count = 0;
+    Index owed = 0;  // see FreshnessChecker; as of its request
+    std::shared_ptr<std::optional<bool>>
+        is_confirmed;  // by the leader's read lease or a barrier; null until it asks
   };
   struct Proposed {
     Term term = 0;
@@ -67,6 +70,7 @@ class SimLeaseServer {
   [[nodiscard]] Deadline now() const { return now_in(world_); }
   Session* find(const SimLink::Handle& link);
   void end_sessions(const std::function<bool(const Session&)>& ends);
+  bool confirm_read_lease(Session& session);
   void grant(Session& session);
   void shut_down(const SimLink::Handle& link);
   void check();

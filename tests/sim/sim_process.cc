@@ -32,10 +32,25 @@ std::string describe(const Message& message) {
     text += ack->installed ? " installed"
             : ack->failed  ? " failed"
                            : " stored " + std::to_string(ack->next_offset);
+  } else if (const auto* stored = std::get_if<LeaderStored>(&message.body)) {
+    text += " leader stored " + std::to_string(stored->index);
+  } else if (const auto* report = std::get_if<LeaseReport>(&message.body)) {
+    text += " report " + std::to_string(report->sequence) + " applied " + std::to_string(report->applied) +
+            (report->holds ? " holds" : "") + (report->needs_reply ? " asks" : "");
+  } else if (const auto* reply = std::get_if<LeaseReply>(&message.body)) {
+    text += " reply " + std::to_string(reply->sequence) + " verdict " +
+            std::to_string(static_cast<int>(reply->verdict)) + " index " + std::to_string(reply->index) +
+            " released " + std::to_string(reply->released);
   } else {
     text += " something else";
   }
   return text;
+}
+
+bool needs_read_leases(const Message& message) {
+  return std::holds_alternative<LeaderStored>(message.body) ||
+         std::holds_alternative<LeaseReport>(message.body) ||
+         std::holds_alternative<LeaseReply>(message.body);
 }
 
 }  // namespace
@@ -227,6 +242,8 @@ void SimProcess::refuse_members(const std::function<Status(const net::Hello&)>& 
 }
 
 void SimProcess::reply(net::ConnectionId to, const net::MemberReply& reply) {
+  if (reply.status.message().find("read lease") != std::string::npos)
+    host_.world.counters[Count::kRemovalsDelayed]++;
   if (!poisoned_) host_.world.network.reply(*this, to, net::encode(reply));
 }
 
@@ -237,11 +254,29 @@ void SimProcess::reply(net::ConnectionId to, const net::LockReply& reply) {
 bool SimProcess::send(const Message& message) {
   const auto peer = peers_.find(message.to);
   if (poisoned_ || peer == peers_.end()) return false;
+  if (needs_read_leases(message)) {
+    if (!host_.plan.has_read_leases) return true;
+    check_lease_message(message, peer->second);
+  }
   host_.world.checker.sent(host(), message, *log_);
   if (std::holds_alternative<ReturnedEntries>(message.body)) host_.world.counters[Count::kEntriesReturned]++;
   if (host_.world.trace.is_printed()) host_.world.trace.line(host(), describe(message));
   host_.world.network.send(*this, peer->second, message.to, net::encode(message), false);
   return true;
+}
+
+void SimProcess::check_lease_message(const Message& message, const std::string& address) {
+  World& world = host_.world;
+  const std::string who = "h" + std::to_string(host());
+  if (world.network.is_connected(*this, address) &&
+      !world.network.process_at(address)->make_hello(0).has_read_leases)
+    world.checker.fail(who + " sends a message that the previous release cannot read: " + describe(message));
+
+  const auto* reply = std::get_if<LeaseReply>(&message.body);
+  if (reply == nullptr) return;
+  if (reply->verdict == LeaseVerdict::kRefused) world.counters[Count::kLeasesRefused]++;
+  if (reply->released > state_machine_.state().last.index)
+    world.checker.fail("[G71] " + who + " releases an entry that it has not applied: " + describe(message));
 }
 
 void SimProcess::wake(NodeId to) {
@@ -288,6 +323,7 @@ void SimProcess::arrive(Micros delay, std::function<void()> job) {
 net::Hello SimProcess::make_hello(NodeId peer) {
   net::Hello hello = handshake_.make_hello(peer);
   hello.feature_level = host_.plan.supported_level;
+  if (!host_.plan.has_read_leases) hello.has_read_leases = false;
   return hello;
 }
 
@@ -357,6 +393,8 @@ Status SimProcess::check_level(const net::Hello& hello, Status judged) {
 // False for a message that an older version cannot read, and of which it stores nothing. A member that was
 // downgraded may get one over a connection from before the level rose.
 bool SimProcess::understands(const Message& message) const {
+  if (needs_read_leases(message)) return host_.plan.has_read_leases;
+
   const uint32_t supported = host_.plan.supported_level;
   if (supported == kSupportedFeatureLevel) return true;
   const auto is_known = [supported](const Entry& entry) { return feature_level_of(entry) <= supported; };

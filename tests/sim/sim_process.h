@@ -15,6 +15,7 @@
 #include "tests/sim/sim_executor.h"
 #include "tests/sim/sim_host.h"
 #include "tests/sim/sim_lease_client.h"
+#include "tests/sim/sim_reads.h"
 
 namespace dqlite::raft::sim {
 
@@ -29,6 +30,7 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   bool post(Job job) override;
   void call_soon(int delay_ms) override;
   [[nodiscard]] Deadline now() const override;
+  [[nodiscard]] Deadline boot_time() const override { return host_.boot_time(); }
 
   // --- net::Network ---
   void set_peer(NodeId peer, const base::Address& address) override { peers_[peer] = address.text(); }
@@ -96,6 +98,8 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   // Does what extension/server/admin/lock_commands.cc does for a launcher. `done` is not called if the process ends first.
   void ask_about_lock(const codec::LockRequest& request, Micros timeout, LockCallback done);
   void confirm_leadership();
+  IndexCompletion read_index();
+  [[nodiscard]] SimReads& reads() { return fresh_reads_; }
   void hand_over();
   void change_members(const MemberChange& change, Micros timeout);
   // Changes the leader's core at once, for scenarios.
@@ -159,6 +163,7 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   void poison(const Status& reason);
   Status check_level(const net::Hello& hello, Status judged);
   [[nodiscard]] bool understands(const Message& message) const;
+  void check_lease_message(const Message& message, const std::string& address);
   Status raise_directory_level(uint32_t level);
   void check_directory_level(uint32_t needed);
   void propose_anywhere(const Write& write, size_t padding, Micros timeout, const codec::Fence& fence);
@@ -245,6 +250,8 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   SimDatabase database_{host_.world, state_machine_};
   SimLeaseServer lease_server_{host_.world, *this, database_, host_.plan.is_older_version};
   SimFollower follower_;
+
+  SimReads fresh_reads_{host_, *this};
 };
 
 }  // namespace dqlite::raft::sim

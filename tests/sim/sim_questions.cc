@@ -92,6 +92,7 @@ void SimProcess::propose_anywhere(const Write& write, size_t padding, Micros tim
   auto completion = std::make_shared<Completion<Result<Index>>>();
   commands_.push_back({write.id, completion, is_drop ? Count::kDropsAcked : Count::kForwardsAcked});
   host_.world.locks.proposed(write.id, fence);
+  fresh_reads_.announce_commit();
 
   const Proposal command{.payload = std::make_shared<const Bytes>(encode(write, padding)),
                          .ended_stream = is_drop ? write.stream : 0,
@@ -125,10 +126,19 @@ void SimProcess::confirm_leadership() {
   const Term term = state_machine_.leads();
   if (!member_ || poisoned_ || term == 0) return;
   auto completion = std::make_shared<Completion<Status>>();
-  reads_.push_back({host_.world.checker.highest_acked(), completion});
+  reads_.push_back({host_.world.checker.owed_by_leader(), completion});
   post([this, term, completion] {
     if (!poisoned_) member_->confirm_leadership(term, completion);
   });
+}
+
+IndexCompletion SimProcess::read_index() {
+  auto completion = std::make_shared<IndexCompletion::element_type>();
+  post([this, completion] {
+    if (poisoned_) return completion->complete(*poisoned_);
+    member_->read_index(completion);
+  });
+  return completion;
 }
 
 void SimProcess::hand_over() {
@@ -244,6 +254,8 @@ void SimProcess::handle_own_outcome(uint64_t write, const Result<Index>& outcome
   if (outcome) {
     counters[Count::kWritesAcked]++;
     checker.acked(write, *outcome);
+    checker.owe_on_leader(*outcome);
+    fresh_reads_.await_readers(*outcome);
   } else if (code == Code::kUnknown || code == Code::kPoisoned || code == Code::kTimeout) {
     counters[Count::kWritesUnknown]++;
   } else {

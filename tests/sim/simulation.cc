@@ -129,6 +129,8 @@ void Simulation::happen(Fault fault, Random& random) {
   if (fault == Fault::kLoseFile) return lose_file(host, random);
   if (fault == Fault::kReplica) return add_or_pause_replica(host, random);
   if (fault == Fault::kSingle) return disturb_launcher(host, random);
+  if (fault == Fault::kFreshRead) return begin_reads(host, random);
+  if (fault == Fault::kPreviousRelease) return change_release(host, random);
   if (fault == Fault::kRestoreMany) return restore_many(random);
   if (fault == Fault::kReplace) return host.replace_process(random.below(3) == 0);
   if (fault == Fault::kChangeVersion) {
@@ -472,6 +474,7 @@ void Simulation::calm() {
     // A member that was downgraded while the level rose is refused until it is upgraded.
     if (plan_.interval_of(Fault::kDrop) != 0 || !launchers_.empty())
       host->change_version(kSupportedFeatureLevel);
+    host->change_release(true);
     host->crash_next_start(0);
     host->plan.disk = 500;
     host->plan.full_installs = 0;
@@ -517,6 +520,7 @@ void Simulation::live() {
     check_transactions_end();
     if (cluster_.settle(limit)) check_every_member_writes();
   }
+  if (plan_.interval_of(Fault::kFreshRead) != 0 && cluster_.settle(limit)) check_leases_work();
   if (!cluster_.settle(limit)) return cluster_.world.checker.fail("not settled:" + cluster_.describe());
   if (SimHost* leads = cluster_.leader())
     cluster_.world.checker.check_acked_are_there(leads->process()->state_machine().state().last.index);

@@ -57,6 +57,8 @@ class Simulation {
   void add_launcher(SimHost& host);
   SimLauncher& any_launcher(Random& random);
   void disturb_launcher(SimHost& host, Random& random);
+  void begin_reads(SimHost& host, Random& random);
+  void change_release(SimHost& host, Random& random);
   [[nodiscard]] bool is_whole();
   [[nodiscard]] bool may_be_damaged();
   [[nodiscard]] bool others_know_all(SimHost& host);
@@ -69,6 +71,7 @@ class Simulation {
   void live();
   void check_transactions_end();
   void check_every_member_writes();
+  void check_leases_work();
   void check_loss_is_told();
   [[nodiscard]] bool programs_run();
   void check_programs_run(Micros limit);

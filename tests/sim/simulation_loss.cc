@@ -66,6 +66,7 @@ void Simulation::note_loss(const std::set<int>& gone_back) {
   kept = std::max(kept, ends.at(ends.size() / 2).index);
   if (heard <= ends.front().index) kept = std::max(kept, heard);
   checker.lose(kept, ends.front(), term);
+  cluster_.world.freshness.lose(checker.highest_commit());
   is_loss_known_ = heard > kept;
   for (const int number : gone_back) cluster_.host(number).give_up_behind(kept);
 }

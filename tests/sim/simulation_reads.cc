@@ -1,0 +1,69 @@
+// Part of the simulation in which the hosts read under leases: the classes `fresh-read` and `previous-release`.
+#include <algorithm>
+
+#include "tests/sim/simulation.h"
+
+namespace dqlite::raft::sim {
+
+// A host keeps its lease for LeaseHolder::kIdleTime after its last read. So most phases are short, or it would never be idle.
+void Simulation::begin_reads(SimHost& host, Random& random) {
+  if (host.is_running() && random.below(2) == 0) host.process()->reads().commit_unchanged();
+
+  const Micros interval = (20 + random.below(400)) * kMillisecond;
+  const Micros duration = random.below(3) == 0 ? random.below(4 * kSecond) : 0;
+  keep_reading(host, interval, duration);
+}
+
+// Upgrades are more frequent, so that there are times without an old member.
+void Simulation::change_release(SimHost& host, Random& random) {
+  if (random.below(3) == 0) return host.change_release(false);
+
+  for (const auto& [number, each] : cluster_.hosts()) {
+    if (!each->plan.has_read_leases) return each->change_release(true);
+  }
+}
+
+// Checks that each member that gets the log gets a lease, and that the COMMITs of all are then released in time.
+void Simulation::check_leases_work() {
+  World& world = cluster_.world;
+  std::vector<SimHost*> hosts;
+  for (const Member& member : cluster_.leader()->process()->core().configuration().members) {
+    SimHost* host = cluster_.find(member.id);
+    if (member.role != MemberRole::kSpare && host != nullptr && host->is_running()) hosts.push_back(host);
+  }
+
+  // The leader may make a standby a spare at any time.
+  const auto is_served = [this](SimHost* host) {
+    SimHost* leads = cluster_.leader();
+    if (leads == nullptr) return true;
+    const Member* member = leads->process()->core().configuration().find(host->identity.node_id);
+    return member != nullptr && member->role != MemberRole::kSpare;
+  };
+  const auto have_leases = [&] {
+    std::erase_if(hosts, [&](SimHost* host) { return !is_served(host); });
+    for (SimHost* host : hosts) host->process()->reads().read();
+    return std::ranges::all_of(hosts, [](SimHost* host) { return host->process()->reads().has_lease(); });
+  };
+  if (!cluster_.run_until(have_leases))
+    return world.checker.fail("a reader gets no lease:" + cluster_.describe());
+
+  // The leader may change as well, which costs one round.
+  constexpr int kRounds = 3;
+  for (int round = 0; round < kRounds; round++) {
+    const uint64_t acked = world.counters[Count::kForwardsAcked] + hosts.size();
+    const uint64_t timed_out = world.counters[Count::kCommitsTimedOut];
+    for (SimHost* host : hosts) host->process()->write_anywhere(0, kSecond);
+
+    const auto is_waiting = [](SimHost* host) { return host->process()->reads().has_waiting_commits(); };
+    const auto have_returned = [&] {
+      return world.counters[Count::kForwardsAcked] >= acked && std::ranges::none_of(hosts, is_waiting);
+    };
+    if (cluster_.run_until(have_returned, 2 * kSecond) &&
+        world.counters[Count::kCommitsTimedOut] == timed_out)
+      return;
+    cluster_.run_until(have_leases);
+  }
+  world.checker.fail("COMMITs are not released:" + cluster_.describe());
+}
+
+}  // namespace dqlite::raft::sim
