@@ -60,6 +60,7 @@ void Observer::committed(const TestMember& member, Index index, const Entry& ent
   highest_commit = std::max(highest_commit, index);
   const auto [found, is_new] =
       canonical.try_emplace(index, Committed{entry.term, hash_of(entry), member.core->term()});
+  if (is_new && member.core->role() == Role::kFollower && entry.term == member.core->term()) early_commits++;
   if (found->second.term != entry.term || found->second.payload_hash != hash_of(entry)) {
     fail("state machine safety: " + name(member) + " committed " + name(entry.id()) + ", another " +
          name(EntryId{index, found->second.term}));
@@ -100,6 +101,8 @@ void Observer::sent(const TestMember& member, const Message& message) {
            std::to_string(found->second));
     }
   }
+  const auto* told = std::get_if<LeaderStored>(&message.body);
+  if (told != nullptr && told->index > member.disk.last_index()) fail("announced before durable: " + who());
   if (const auto* response = std::get_if<AppendResponse>(&message.body)) {
     if (stored.term < message.term) fail("an answer before its term was durable: " + who());
     if (!response->rejected && response->match > member.disk.last_index()) {

@@ -35,6 +35,7 @@ class Observer {
   std::string violation;  // the first violation, or empty
   std::map<Index, Committed> canonical;
   Index highest_commit = 0;
+  int early_commits = 0;  // entries that a follower was the first to commit
 
  private:
   struct Appended {

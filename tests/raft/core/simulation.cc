@@ -28,6 +28,7 @@ void Simulation::Counts::add(const Counts& other) {
   log_reads += other.log_reads;
   corruptions += other.corruptions;
   repairs += other.repairs;
+  early_commits += other.early_commits;
 }
 
 Simulation::Simulation(uint64_t seed)
@@ -50,6 +51,7 @@ Simulation::Simulation(uint64_t seed)
   shape_.storm = rate(60);
   shape_.network_speed = 1 + static_cast<int>(random_.below(3 * members.size() + 1));
   shape_.tell_commit = rate(1000);
+  shape_.leases = rate(500);
   shape_.corrupt = chance(500) ? 0 : static_cast<int>(random_.below(600));
   if (chance(300)) {
     // Leaders change faster than messages arrive, and each one leaves some uncommitted entries.
@@ -126,6 +128,20 @@ void Simulation::move_disks(TestMember& m) {
     }
     collect(m);
   }
+}
+
+// Early commits must be safe with any holders, also with those that are no voters or no members.
+void Simulation::grant_leases(TestMember& m) {
+  if (m.core->role() != Role::kLeader) return;
+
+  LeaseHolders holders;
+  for (const auto& [id, other] : members) {
+    if (chance(650)) holders.members.push_back(id);
+  }
+  holders.has_unknown = chance(50);
+  holders.may_commit_early = chance(900);  // no member is of the previous release
+  m.core->set_lease_holders(std::move(holders));
+  collect(m);
 }
 
 // At a crash the disk may have more than the core was told, and its last write may be torn.
@@ -358,6 +374,7 @@ void Simulation::step() {
     if (!m->core || frozen_.contains(id)) continue;
     move_disks(*m);
     if (chance(shape_.tell_commit)) tell_commit(*m);
+    if (chance(shape_.leases)) grant_leases(*m);
     if (chance(clock_speed_.try_emplace(id, 30 + static_cast<int>(random_.below(250))).first->second))
       tick(id);
   }
@@ -382,6 +399,7 @@ std::string Simulation::run(int steps) {
     for (const LeadershipEvent& event : m->leadership) counts_.elections += event.gained ? 1 : 0;
   }
   counts_.repairs = counts_.corruptions - (is_any_damaged() ? 1 : 0);
+  counts_.early_commits = observer.early_commits;
   counts_.commits += static_cast<int>(observer.highest_commit - kFirstBase);
   return observer.violation;
 }

@@ -25,7 +25,7 @@ class Simulation : private Cluster {
   struct Counts {
     int elections = 0, commits = 0, crashes = 0, proposals = 0, refused_bases = 0, membership_changes = 0,
         transfers = 0, transfers_done = 0, reads = 0, reads_done = 0, snapshots = 0, installs = 0,
-        log_reads = 0, corruptions = 0, repairs = 0;
+        log_reads = 0, corruptions = 0, repairs = 0, early_commits = 0;
     void add(const Counts& other);
   };
   [[nodiscard]] const Counts& counts() const { return counts_; }
@@ -34,7 +34,7 @@ class Simulation : private Cluster {
   struct Shape {
     int loss = 0, duplicate = 0, disk_speed = 0, crash = 0, partition = 0, membership = 0, transfer = 0,
         read = 0, compact = 0, propose = 0, pause = 0, wake = 0, storm = 0, network_speed = 0, corrupt = 0,
-        tell_commit = 0;
+        tell_commit = 0, leases = 0;
   };
   struct Read {
     NodeId member;
@@ -48,6 +48,7 @@ class Simulation : private Cluster {
   void step();
   void move_network();
   void move_disks(TestMember& m);
+  void grant_leases(TestMember& m);
   void fault();
   void partition(TestMember& m);
   void storm();

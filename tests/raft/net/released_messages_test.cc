@@ -85,6 +85,9 @@ std::map<std::string, Body> bodies() {
       {"read_request", ReadRequest{.number = 0x54}},
       {"read_response", ReadResponse{.number = 0x55, .index = 0x56}},
       {"vote_consent", VoteConsent{.pre_vote = true}},
+      {"leader_stored", LeaderStored{.index = 0xc1}},
+      {"read_lease_report", LeaseReport{0xc2, 0xc3, 0xc4, 0xc5, true, false, true}},
+      {"read_lease_reply", LeaseReply{0xc6, 0xc7, LeaseVerdict::kGranted, 0xc8, 0xc9}},
       {"returned_entries", ReturnedEntries{append.previous, append.entries}},
       {"promise_report", PromiseReport{{{0x57, 0x58}, 0x5c}, {{0x59, {0x5a, 0x5b}}}}}};
 }
@@ -115,6 +118,9 @@ std::map<std::string, Bytes> present_frames() {
   frames["greeting_with_release"] = encode(of_member);
   of_member.feature_level = 2;
   frames["greeting_with_level"] = encode(of_member);
+  Hello with_leases = of_member;
+  with_leases.has_read_leases = true;
+  frames["greeting_with_read_leases"] = encode(with_leases);
   of_member.peer_record.reset();
   frames["greeting_of_joiner_with_level"] = encode(of_member);
   frames["forward_request_with_end"] = encode(ForwardRequest{0x67, {1, 2, 3}, 0x6a});

@@ -54,6 +54,9 @@ std::vector<Message> all_messages() {
           message(ReadRequest{9}),
           message(ReadResponse{9, 10}),
           message(VoteConsent{true}),
+          message(LeaderStored{11}),
+          message(LeaseReport{1, 2, 3, 4, true, false, true}),
+          message(LeaseReply{1, 2, LeaseVerdict::kTooFar, 3, 4}),
           message(ReturnedEntries{{5, 2}, {{6, 2, EntryKind::kNoop, nullptr}}}),
           message(PromiseReport{{{5, 2}, 4}, {{1, {2, 5}}, {3, {1, 4}}}})};
 }
@@ -174,6 +177,35 @@ TEST(Wire, a_hello_of_a_member_keeps_what_follows_the_peer_record) {
     CHECK(decoded->has_archive == has_archive && decoded->feature_level == 6);
     CHECK(decoded->url == hello.url && decoded->release == hello.release);
   }
+}
+
+TEST(Wire, F10_a_hello_says_whether_its_sender_has_read_leases) {
+  for (const bool has_read_leases : {false, true}) {
+    Hello hello;
+    hello.peer_record = PeerRecord();
+    hello.has_read_leases = has_read_leases;
+
+    CHECK_EQUAL(has_read_leases, decode_hello(body_of(encode(hello)))->has_read_leases);
+  }
+}
+
+TEST(Wire, the_messages_of_the_read_leases_keep_each_field) {
+  const auto decoded = [](const Body& body) { return decode_message(body_of(encode(message(body)))); };
+  LONGS_EQUAL(11, std::get<LeaderStored>(decoded(LeaderStored{11})->body).index);
+
+  for (const int flag : {0, 1, 2}) {
+    const auto report =
+        std::get<LeaseReport>(decoded(LeaseReport{1, 2, 3, 4, flag == 0, flag == 1, flag == 2})->body);
+    CHECK(report.boot == 1 && report.sequence == 2 && report.applied == 3 && report.older_silence_us == 4);
+    CHECK(report.holds == (flag == 0) && report.awaits_releases == (flag == 1) &&
+          report.needs_reply == (flag == 2));
+  }
+
+  const auto reply = std::get<LeaseReply>(decoded(LeaseReply{1, 2, LeaseVerdict::kGranted, 3, 4})->body);
+  CHECK(reply.boot == 1 && reply.sequence == 2 && reply.verdict == LeaseVerdict::kGranted);
+  CHECK(reply.index == 3 && reply.released == 4);
+  for (const int unknown : {0, 5})
+    CHECK_FALSE(decoded(LeaseReply{.verdict = static_cast<LeaseVerdict>(unknown)}).is_ok());
 }
 
 TEST(Wire, a_hello_that_ends_before_the_release_and_the_level_is_read_and_counts_as_too_old) {
