@@ -38,6 +38,10 @@ from isolation.transactions import READS, Read
 from isolation.workload import plan_crossing, plan_scripted_read, read_final_lists
 from retries import check_retry
 
+# The prepared reads get a head start, because later ones would wait for the COMMIT's entry, whether or not they are confirmed.
+# The COMMIT must still begin within the shortest election timeout.
+COMMIT_DELAY_S = 0.2
+
 Result = TypeVar("Result")
 
 
@@ -95,6 +99,7 @@ class Probes:
         def pause() -> None:
             has_locks.set()
             self._may_run.wait()
+            time.sleep(COMMIT_DELAY_S)
 
         def commit_later() -> None:
             while not has_locks.is_set():

@@ -19,6 +19,8 @@ from troubles import GuestTroubles
 
 Trouble = Callable[[str, list[str]], None]  # takes the name of the leader and those of the other machines
 
+UNCOMMITTED_ENTRIES = "SELECT max(value) - min(value) FROM dqlite_status WHERE name IN ('commit_index', 'last_index')"
+
 
 def has_connection(pids: list[int], remote_port: int, local_port: int) -> bool:
     """Returns true if one of these processes has a TCP socket with these ports. Other programs search, because each system call of this
@@ -82,6 +84,8 @@ class Faults(GuestTroubles):
             process.tell("prepare-reads")
         if is_paused:
             host.tell("prepare-commit")
+            # An uncommitted entry would make the reads wait for a majority, even if the leader did not confirm them.
+            wait_until(lambda: host.ask(UNCOMMITTED_ENTRIES) == ["0"], f"{name} to commit its entries")
             host.signal(signal.SIGSTOP)
 
         with self.partition(name, others):
