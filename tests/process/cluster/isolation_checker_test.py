@@ -30,7 +30,7 @@ def append(name, element, at=0):
 
 
 def touch(name, elements=""):
-    return Operation("touch", KEYS[name], tuple(elements), 100)
+    return Operation("touch", KEYS[name], tuple(elements))
 
 
 def delete(name, elements, deletion):
@@ -316,7 +316,7 @@ class DeletionsTest(HistoryTest):
         self.add(append("x", "a"), during=(0, 1))
         self.add(read("x", "a"), during=(2, 3), freshness="fresh")
         self.add(append("x", "b"), *delete("x", "ab", "D"), read("x"), during=(4, 5))
-        self.add(read("x", at=7), during=(6, 7), freshness="fresh")
+        self.add(read("x"), during=(6, 7), freshness="fresh")
         self.add(append("x", "c"), *delete("x", "c", "E"), append("x", "d"), read("x", "d"), during=(8, 9))
         self.add(read("x", "d"), during=(10, 11), freshness="fresh")
         self.expect(x="abDcEd")
@@ -331,7 +331,7 @@ class DeletionsTest(HistoryTest):
         for kinds, deleted_at in ((), 2), (["stale read"], 6):
             self.add(append("x", "a"), during=(0, 1))
             self.add(*delete("x", "a", "D"), during=(deleted_at, 100))
-            self.add(read("x", at=5), during=(4, 5), freshness="fresh")
+            self.add(read("x"), during=(4, 5), freshness="fresh")
             self.expect(*kinds, x="aD")
 
     def test_an_empty_read_may_precede_the_first_append_of_a_deleted_list(self):
@@ -339,6 +339,12 @@ class DeletionsTest(HistoryTest):
         self.add(*delete("x", "a", "D"))
         self.add(read("x"), read("y"))
         self.expect(x="aD", y="b")
+
+    def test_an_empty_read_of_a_writer_stays_valid_if_the_list_is_empty_again_at_its_commit(self):
+        for code, end in (0, 5), (NO_RESULT, 0):
+            self.add(append("x", "a"), *delete("x", "a", "D"), during=(2, 3))
+            self.add(read("x", at=1), append("x", "b", at=4), code=code, during=(0, end))
+            self.expect(x="aDb")
 
     def test_an_empty_read_precedes_the_append_after_the_deletion(self):
         self.add(append("x", "a"))

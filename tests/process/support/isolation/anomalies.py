@@ -158,11 +158,12 @@ class Analysis:
             else:
                 yield from self._check_snapshot(transaction, operation._replace(elements=of_others))
 
-    def _start_of(self, read: Operation) -> int:
+    def _start_of(self, reader: Transaction, read: Operation) -> int:
         """Returns the position in the final list at which the result of a read begins.
 
-        An empty result may precede the first append, or follow any deletion whose COMMIT had begun. It gets the last of these
-        positions, because the append at that position follows the read in every case."""
+        An empty result may precede the first append, or follow any deletion whose COMMIT began before the reader ended. That includes
+        deletions after the read itself, because a writer's reads need to be valid only at its COMMIT. The result gets the last of
+        these positions, because the append at that position follows the reader in every case."""
         key = read.key
         final = self._final.get(key, ())
         if read.elements:
@@ -170,14 +171,15 @@ class Analysis:
             return max((position + 1 for position in range(first) if (key, final[position]) in self._deletions), default=0)
 
         def may_have_seen(element: str) -> bool:
-            is_deletion = (key, element) in self._deletions
-            return is_deletion and self._writers[key, element].commit_ns <= read.end_ns and not self._is_intermediate(key, element)
+            if (key, element) not in self._deletions or self._is_intermediate(key, element):
+                return False
+            return reader.is_unknown or self._writers[key, element].commit_ns <= reader.end_ns
         return max((position + 1 for position, element in enumerate(final) if may_have_seen(element)), default=0)
 
     def _check_snapshot(self, reader: Transaction, read: Operation) -> Iterator[Anomaly]:
         key, seen = read.key, read.elements
         final = self._final.get(key, ())
-        start = self._start_of(read)
+        start = self._start_of(reader, read)
         end = start + len(seen)
         if final[start:end] != seen:
             same = sum(1 for _ in itertools.takewhile(lambda pair: pair[0] == pair[1], zip(seen, final[start:])))
