@@ -119,6 +119,8 @@ mutation("the leader counts its own entry before it is durable", LEADER,
 mutation("what is not durable here is applied", "raft/core/core.cc",
          "const Index ready = std::min(commit, storage.durable_index());", "const Index ready = commit;")
 mutation("a learner counts in the commit's majority", LEADER, "    if (member.role != MemberRole::kVoter) continue;\n", "")
+mutation("isolation: a leader commits without a majority", LEADER, "matches[configuration().quorum() - 1]", "matches[0]",
+         process_test="test_isolation_under_kills_pauses_and_partitions")
 mutation("a leader with a hung disk goes on", LEADER, "return since && now", "return since && false && now")
 mutation("a leader without a majority goes on", LEADER, "if (!alive || is_stalled())", "if (is_stalled())")
 mutation("a leader that removed itself goes on", LEADER, "  if (changes_members) sync_peers();\n  leave_if_removed();",
@@ -237,6 +239,8 @@ mutation("a read begins no round of its own", "raft/core/reads.cc", "  round_++;
 mutation("any answer confirms a read", "raft/core/replication.cc",
          "std::max(peer.acknowledged_round, response.read_round);", "reads.round();")
 mutation("a standby confirms a read", "raft/core/read_index.cc", "    if (member.role != MemberRole::kVoter) continue;\n", "")
+mutation("isolation: a deposed leader confirms its reads alone", "raft/core/read_index.cc", "rounds[configuration().quorum() - 1]", "rounds[0]",
+         process_test="test_isolation_under_kills_pauses_and_partitions")
 ASKED = "raft/core/reads"
 mutation("the answer to an old question serves a new read", ASKED + ".cc", "position + 1);", "UINT64_MAX);")
 mutation("questions are numbered from 1 in every life", ASKED + ".h", "first_number_(first_number)", "first_number_(first_number ? 1 : 1)")
