@@ -49,7 +49,6 @@ HIDDEN int fstat(int descriptor, struct stat* out) {
 HIDDEN int lstat(const char* path, struct stat* out) {
   return old_lxstat(STAT_VERSION, path, out);
 }
-#ifdef DQLITE_PROGRAM
 #if defined(__x86_64__)
 __asm__(".symver old_fxstatat,__fxstatat@GLIBC_2.4");
 #else
@@ -59,7 +58,6 @@ int old_fxstatat(int, int, const char*, struct stat*, int);
 HIDDEN int fstatat(int directory, const char* path, struct stat* out, int flags) {
   return old_fxstatat(STAT_VERSION, directory, path, out, flags);
 }
-#endif
 HIDDEN int stat64(const char* path, struct stat64* out) {
   return old_xstat(STAT_VERSION, path, (struct stat*)out);
 }
