@@ -79,7 +79,8 @@ Result<OpenedLog> open_damaged(Disk& disk, const NodeOptions& options, const Ide
     OpenedLog opened = as_far_as_readable(
         std::move(*readable), "No other member exists to repair it",
         std::string("Restore the file from a copy of the same Raft log and restart the node; otherwise, ") +
-            kForceNewCluster + ". You can first save the readable data with .backup or VACUUM INTO");
+            kForceNewCluster +
+            ". You can first save the readable data with .backup or VACUUM INTO, on a connection with read=local");
     opened.is_alone = true;
     return opened;
   }

@@ -62,6 +62,10 @@ class DamageTest(ScratchTest):
         fault = cluster.run("n1", "SELECT value FROM dqlite_status WHERE name = 'fault';")[0]
         self.assertIn(str(segment), fault)
         self.assertIn("are affected", fault)
+        # Its data lacks acknowledged transactions.
+        self.assertIn("disk I/O error", cluster.run("n1", "SELECT count(*) FROM t;")[0])
+        self.assertIn("read=local", fault)
+        cluster.run("n1", ".open 'file:n1/app.db?vfs=dqlite&read=local'")
         left = int(cluster.run("n1", "SELECT count(*) FROM t;")[0])
         self.assertTrue(0 < left < ROWS, left)
         self.assertIn("disk I/O error", "\n".join(cluster.run("n1", "INSERT INTO t VALUES(1000, 'never');")))
