@@ -43,8 +43,10 @@ class InterruptTest(ScratchTest):
         uri, insert = self.cluster.uri("n1", timeout="1h"), "INSERT INTO t VALUES('interrupted')"
         self.assertEqual(sqlite3.SQLITE_INTERRUPT, host.run(interrupted, uri, 0, insert))
         for program in (host, guest):
-            for statements in ([insert], ["BEGIN IMMEDIATE"], ["BEGIN", "SELECT x FROM t", insert]):
+            for statements in ([insert], ["BEGIN IMMEDIATE"]):
                 self.assertEqual(sqlite3.SQLITE_INTERRUPT, program.run(interrupted, uri, HOUR_S, *statements), statements)
+            deferred = ["BEGIN", "SELECT x FROM t", insert]
+            self.assertEqual(sqlite3.SQLITE_INTERRUPT, program.run(interrupted, uri + "&read=local", HOUR_S, *deferred))
 
         # A restarted node waits for a leader before it reads the schema.
         guest.kill()

@@ -65,7 +65,7 @@ class RecoverTest(ScratchTest):
         cluster.run("n1", "INSERT INTO t VALUES('last');")
         cluster.kill("n1")
         self.assertIn("is now a single-node cluster", cluster.run("n2", "SELECT dqlite_recover('force');")[0])
-        cluster.open("n1", "timeout=200")
+        cluster.open("n1", "timeout=200&read=local")
         for name, words in (("n1", "accepts no writes"), ("n2", "former cluster is still running")):
             cluster.wait_answer(name, f"SELECT value LIKE '%{words}%' FROM dqlite_status WHERE name = 'warning';", ["1"])
         cluster.wait_answer("n1", "SELECT state, is_ready FROM dqlite_health WHERE is_self;", ["leaderless|0"])
@@ -116,6 +116,7 @@ class RecoverTest(ScratchTest):
         segment.write_bytes(content)
         cluster.reopen("n1")
         self.assertEqual("failed", self.cluster.status("n1", "state"))
+        cluster.run("n1", ".open 'file:n1/app.db?vfs=dqlite&read=local'")
         left = cluster.run("n1", "SELECT count(*) FROM t;")
         report = "\n".join(cluster.run("n1", "SELECT dqlite_recover('force');"))
         self.assertIn("are affected", report)

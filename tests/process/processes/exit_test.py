@@ -47,7 +47,7 @@ class ExitTest(ScratchTest):
 
     def test_a_node_that_was_stopped_keeps_neither_threads_nor_the_files_of_its_log(self):
         def program():
-            node = connect("file:n1/app.db?vfs=dqlite")
+            node = connect("file:n1/app.db?vfs=dqlite&read=local")
             node.execute("CREATE TABLE t(x)")
 
             def kept():

@@ -133,7 +133,7 @@ class GuestLifetime(SharingTest):
         self.assertLess(max(shared_mappings(guest), shared_mappings(host)), 50 + 3 * 256 // 8)
         wait_until(lambda: max(shared_mappings(guest), shared_mappings(host)) < 50, "the recent databases to expire")
         guest.kill()
-        wait_until(lambda: shared_mappings(host) + descriptors_of(host, "memfd") == 0, "the host to free the memory")
+        wait_until(lambda: (shared_mappings(host), descriptors_of(host, "memfd")) == (1, 1), "the host to keep only its read lease")
 
     def test_a_guest_keeps_little_more_than_the_name_of_a_closed_database(self):
         host, guest = self.found(), self.enter()

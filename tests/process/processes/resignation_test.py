@@ -46,7 +46,7 @@ class ContainersTest(SharingTest):
 
     def test_a_host_that_cannot_be_called_says_so_and_gives_the_node_to_a_guest_in_another_network(self):
         leader, _, web = self.form()
-        workers = [self.enter(self.uri(3), prefix=self.worker) for _ in range(2)]
+        workers = [self.enter(self.uri(3, "&read=local"), prefix=self.worker) for _ in range(2)]
         workers[0].insert(1)
         web.end()
         host = self.host_among(*workers)
@@ -119,7 +119,7 @@ class ResignationTest(SharingTest):
 
         host = self.found()
         self.assertIn("already running the node", host.fails(connect, URI + "&may_host=0")[1])
-        never = self.enter(before=lambda: os.environ.update(DQLITE_MAY_HOST="no"))
+        never = self.enter(before=lambda: os.environ.update(DQLITE_MAY_HOST="no", DQLITE_READ="local"))
         never.insert(1)
         host.end()
         self.assertEqual(["1"], self.stock("n1/app.db", "SELECT x FROM t"))

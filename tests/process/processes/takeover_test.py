@@ -281,7 +281,7 @@ class Ending(SharingTest):
         self.assertEqual(["1"], self.stock("n1/app.db", "SELECT x FROM t"))
 
     def test_G29_G30_a_former_host_neither_shows_nor_repairs_the_pages_of_the_next(self):
-        host, guest = self.found(), self.enter()
+        host, guest = self.found(URI + "&read=local"), self.enter()
         guest.sql(FILL)
         guest.sql("SELECT dqlite_checkpoint()")
         host.sql("SELECT dqlite_stop()")

@@ -184,7 +184,7 @@ class NodesTest(ClusterTest):
         expiry = time.time()
         wait_until(lambda: time.time() > expiry + 1.1, "the certificate to expire")
         first.insert(2)
-        third = self.enter("file:n3/app.db?vfs=dqlite&timeout=500")
+        third = self.enter("file:n3/app.db?vfs=dqlite&timeout=500&read=local")
         ended = r" expired on \d{4}-\d\d-\d\d \d\d:\d\d UTC; replace it with a new certificate \(no restart is needed\)$"
         self.assertRegex(third.status("warning"), f"^the certificate {self.directory}/n3-tls/tls.crt{ended}")
         self.assertEqual([1], third.rows())

@@ -25,6 +25,12 @@ class ChangedMemberTest(ScratchTest):
         self.cluster.wait_answer(name, "SELECT count(*) FROM t;", [str(rows)])
         self.cluster.quit(name)
 
+    def stop_all(self):
+        for name in NAMES:
+            self.cluster.wait_answer(name, "SELECT count(*) FROM t;", ["1"])
+        for name in NAMES:
+            self.cluster.quit(name)
+
     def check_served(self, name, rows):
         self.cluster.wait_answer(name, "SELECT count(*) FROM t;", [str(rows)], also=REPAIR)
         self.cluster.wait_answer(name, "SELECT DISTINCT result FROM dqlite_verify;", ["ok"])
@@ -70,8 +76,7 @@ class ChangedMemberTest(ScratchTest):
 
     def test_wal_mode_on_all_members_with_a_program_that_keeps_the_file_open(self):
         self.begin(NAMES)
-        for name in NAMES:
-            self.stop(name)
+        self.stop_all()
         for name in NAMES:
             plain = sqlite3.connect(self.directory / name / "app.db")
             self.addCleanup(plain.close)
@@ -85,11 +90,10 @@ class ChangedMemberTest(ScratchTest):
     def test_without_the_others_nothing_is_served_and_a_restart_does_not_forget_that(self):
         self.begin(NAMES)
         cluster = self.cluster
-        for name in NAMES:
-            self.stop(name)
+        self.stop_all()
         self.stock("n1/app.db", "DELETE FROM t")
         for _ in range(2):
-            cluster.open("n1", "timeout=100")
+            cluster.open("n1", "timeout=100&read=local")
             self.assertIn("disk I/O error", cluster.run("n1", "SELECT count(*) FROM t;")[0])
             self.assertIn("was changed or deleted while this node was down", cluster.run("n1", "SELECT dqlite_last_error();")[0])
             cluster.kill("n1")

@@ -198,7 +198,7 @@ class FullDiskTest(ScratchTest):
         names = ("n1", "n2", "n3")
         self.make_disks(n1=64, n2=200, n3=200)
         ports = {name: free_port() for name in names}
-        nodes = {name: self.node(name, f"&listen=127.0.0.1:{ports[name]}") for name in names}
+        nodes = {name: self.node(name, f"&listen=127.0.0.1:{ports[name]}&read=local") for name in names}
         nodes["n1"].ask("CREATE TABLE t(id INTEGER PRIMARY KEY, x)")
         for name in ("n2", "n3"):
             nodes[name].ask(f"SELECT dqlite_join('127.0.0.1:{ports['n1']}')")

@@ -11,7 +11,7 @@ BOTH = "SELECT x FROM main.t UNION ALL SELECT x FROM other"
 
 class TwoDatabasesTest(ScratchTest):
     def attach(self, name):
-        self.cluster.node(name).insist(f"ATTACH 'file:{name}/second.db?vfs=dqlite' AS second")
+        self.cluster.node(name).insist(f"ATTACH 'file:{name}/second.db?vfs=dqlite&read=local' AS second")
 
     def crash_between_the_files(self, name):
         node = self.cluster.node(name)
@@ -43,7 +43,7 @@ class TwoDatabasesTest(ScratchTest):
         self.assertEqual(["second.db"], node.sql("SELECT name FROM dqlite_databases WHERE state = 'unavailable'"))
 
     def restart_alone(self, name):
-        node = self.cluster.nodes[name] = self.idle().enter(self.cluster.uri(name, timeout="200ms"), busy_s=0.1)
+        node = self.cluster.nodes[name] = self.idle().enter(self.cluster.uri(name, timeout="200ms") + "&read=local", busy_s=0.1)
         self.attach(name)
         return node
 
@@ -58,7 +58,7 @@ class TwoDatabasesTest(ScratchTest):
         self.lose_the_entry()
         node = self.restart_alone("n3")
         self.assert_withheld(node)
-        guest = self.idle().enter("file:n3/second.db?vfs=dqlite&timeout=5s", busy_s=0)
+        guest = self.idle().enter("file:n3/second.db?vfs=dqlite&timeout=5s&read=local", busy_s=0)
         self.assertEqual(NO_QUORUM, guest.fails("SELECT x FROM other")[0])
 
         self.cluster.start("n1", "n2")

@@ -16,7 +16,7 @@ BUSY, BUSY_SNAPSHOT, NOMEM, CONSTRAINT = 5, 5 | 2 << 8, 7, 19
 NOT_LEADER, NO_QUORUM = 8 | 40 << 8, 5 | 40 << 8
 LEADERSHIP_LOST, NOT_COMMITTED = 10 | 41 << 8, 10 | 42 << 8
 SNAPSHOT_LOST, READ_UNCONFIRMED = 10 | 44 << 8, 10 | 45 << 8
-REFUSALS = {BUSY, BUSY_SNAPSHOT, NOT_LEADER, NO_QUORUM, NOT_COMMITTED}
+REFUSALS = {BUSY, BUSY_SNAPSHOT, NOT_LEADER, NO_QUORUM, NOT_COMMITTED, READ_UNCONFIRMED}
 
 Intent = collections.namedtuple("Intent", "id kind begin before a b amount read_a read_b")
 End = collections.namedtuple("End", "id kind begin end code position")
@@ -52,7 +52,7 @@ class Histories:
                 self.linearizable.append(Read(*numbers))
         elif word == "unshown":
             self.warned_at[process] = numbers[0]
-        elif thread != "l" or numbers[2] != READ_UNCONFIRMED:
+        elif thread == "r" or numbers[2] != READ_UNCONFIRMED:
             self.unread.append((process, numbers))
 
 

@@ -57,7 +57,8 @@ void start_threads(const std::string& uri, const std::string& history, const Loa
     });
   }
   const std::chrono::milliseconds pause(64 / load.writers);  // leaves the processors to the writers
-  start(gate, [&gate, uri, history, pause] { read_on(uri, history + "-r", pause, gate); });
+  start(gate, [&gate, uri, history, pause] { read_on(uri + "&read=local", history + "-r", pause, gate); });
+  start(gate, [&gate, uri, history, pause] { read_on(uri, history + "-f", pause, gate); });
   start(gate,
         [&gate, uri, history, pause] { read_on(uri + "&read=linearizable", history + "-l", pause, gate); });
 }
@@ -73,7 +74,7 @@ int main(int argc, char** argv) {
   sqlite3_config(SQLITE_CONFIG_LOG, note_unshown, new History(std::string(argv[3]) + "-warnings"));
   dqlite::bench::load_extension(argv[1]);
   Gate& gate = *new Gate;  // never destroyed: threads wait at it while the process exits
-  Session session(argv[2], true);
+  Session session(std::string(argv[2]) + "&read=local", true);
   std::cout << "up" << std::endl;
   bool started = false;
   for (std::string line; std::getline(std::cin, line);) {
