@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "vfs/commit/read_lease_view.h"
+
 namespace dqlite::vfs {
 namespace {
 
@@ -32,9 +34,13 @@ bool Leadership::wait_timed_out(std::chrono::milliseconds timeout, const Cancel&
   const Deadline first = first_of(first_wait_, now);
   const NodeState node_state = replicator_->node_state();
   const bool is_led = node_state == NodeState::kLeader || node_state == NodeState::kFollower;
-  const Deadline deadline = (is_led ? now : first) + timeout;
+  const ReadLeaseView lease{replicator_->read_lease()};
+  const Deadline leaderless_since = now - lease.leaderless_time().value_or(Clock::duration::zero());
+  const Deadline deadline = (is_led ? now : std::min(first, leaderless_since)) + timeout;
+  if (deadline <= now) return first == now;
+
   const auto catch_up = [this](Deadline step) { return replicator_->wait_caught_up(step).is_ok(); };
-  return deadline > now && !wait_unless_cancelled(deadline, is_cancelled, catch_up);
+  return !wait_unless_cancelled(deadline, is_cancelled, catch_up);
 }
 
 bool Leadership::may_lead_soon() {

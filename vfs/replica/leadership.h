@@ -40,8 +40,8 @@ class Leadership {
   // Waits until this node may write, or `may_lead` is false. Returns false at `deadline`, or if Raft is not running.
   bool await_leader(Deadline deadline);
   // Waits after a restart until this node knows as much as it had acknowledged before, for at most `timeout`
-  // [A2]. While nobody leads, that time is granted once and not to every caller, since SQLite repeats a
-  // refused statement as long as its busy handler likes. True if there was a wait, and it timed out or was cancelled.
+  // [A2]. While nobody leads, that time counts from the loss of the leader or the start, because SQLite repeats a refused
+  // statement as long as its busy handler likes. True if a wait timed out or was cancelled, or if the first caller is too late.
   bool wait_timed_out(std::chrono::milliseconds timeout, const Cancel& is_cancelled = {});
 
   // --- the applier thread ---
