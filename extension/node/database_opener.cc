@@ -13,6 +13,7 @@
 #include "extension/node/start/backoff.h"
 #include "extension/node/start/provisional_restore.h"
 #include "extension/node/start/start_inspection.h"
+#include "vfs/access/name_check.h"
 #include "vfs/os/launcher.h"
 #include "vfs/replica/repairer.h"
 #include "vfs/sqlite/sqlite_vfs.h"
@@ -81,6 +82,8 @@ Status DatabaseOpener::prepare_and_open(const vfs::OpenRequest& request, bool cr
   if (request.path.name == vfs::kNodeOnly) return find_cluster(request.parameters);
 
   DQLITE_TRY(make_restore_final());
+  if (!create && base::inode_at(node_.directory() + "/" + request.path.name) == 0)
+    vfs::refresh_missing_name(node_.access(), request.read_mode, timeout_ms);
   DQLITE_TRY(prepare_file(request.path.name, deadline_for(request.parameters)));
   DQLITE_TRY(adopt(request, timeout_ms));
   return vfs::open_on_node(set_, request, create, timeout_ms, prepare);

@@ -145,6 +145,7 @@ class HostAccess final : public NodeAccess {
   void await_leader(Deadline deadline) override { replication_.leadership().await_leader(deadline); }
   Status commit(std::span<CommitPart> parts, const CommitTerms& terms) override;
   Status read_barrier(Deadline deadline, const Cancel& is_cancelled = {}) override;
+  codec::ReadLease* hosted_read_lease() override { return replication_.replicator().read_lease(); }
   void await_readers(uint64_t index) override { replication_.replicator().await_readers(index); }
   // Does the same for the entry of a transaction that is committed.
   void await_readers_of(std::span<const CommitPart> parts);

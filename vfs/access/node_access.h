@@ -75,6 +75,8 @@ class NodeAccess {
 
   // Returns when this node shows all that was committed anywhere before the call.
   virtual Status read_barrier(Deadline deadline, const Cancel& is_cancelled = {}) = 0;
+  // Returns the node's read lease, or null in a guest, which sees it through a database (StateAccess::read_lease).
+  [[nodiscard]] virtual codec::ReadLease* hosted_read_lease() { return nullptr; }
   // See Replicator::await_readers. `commit` calls it if there are changes.
   virtual void await_readers(uint64_t index) = 0;
   // Returns when this node has carried out a checkpoint of the whole cluster.

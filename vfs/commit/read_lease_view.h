@@ -9,6 +9,14 @@
 
 namespace dqlite::vfs {
 
+// The parameter `read`.
+enum class ReadMode : uint8_t {
+  kByRole,  // not given: kFresh, but see codec::ReadLease::is_local_by_default
+  kFresh,
+  kLocal,
+  kLinearizable,
+};
+
 struct ReadLeaseView {
   codec::ReadLease* shared = nullptr;  // null if the node's version has no read leases
   // Identifies the host whose memory the reader sees. 0: another process may run the node by now.
@@ -36,5 +44,13 @@ struct ReadLeaseView {
     if (shared != nullptr && !shared->was_read.load()) shared->was_read.store(true);
   }
 };
+
+// True if reads may be stale: by the connection's choice, by the node's role, or because a member has no read leases.
+inline bool reads_locally(ReadMode mode, const ReadLeaseView& lease) {
+  if (mode == ReadMode::kLocal || mode == ReadMode::kLinearizable) return mode == ReadMode::kLocal;
+  if (lease.shared == nullptr) return lease.is_current();
+  if (mode == ReadMode::kByRole && lease.shared->is_local_by_default.load()) return true;
+  return lease.is_current() && lease.shared->has_old_member.load();
+}
 
 }  // namespace dqlite::vfs

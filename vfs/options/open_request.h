@@ -13,6 +13,7 @@
 #include "codec/base/status.h"
 #include "codec/fence.h"
 #include "codec/options/parameter_values.h"
+#include "vfs/commit/read_lease_view.h"
 
 namespace dqlite::vfs {
 
@@ -39,14 +40,6 @@ struct OpenParameters {
 
 // The name in a request that opens the node and no database. It is the node's own folder, so no database has it.
 constexpr std::string_view kNodeOnly = base::kNodeDirectoryName;
-
-// The parameter `read`.
-enum class ReadMode : uint8_t {
-  kByRole,  // not given: kFresh, but see codec::ReadLease::is_local_by_default
-  kFresh,
-  kLocal,
-  kLinearizable,
-};
 
 struct OpenRequest {
   base::Path path;

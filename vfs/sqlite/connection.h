@@ -99,6 +99,7 @@ class Connection {
   bool ask_busy_handler() { return handle_.call_busy_handler(); }
   [[nodiscard]] NodeAccess& node() { return *access_.node; }
   [[nodiscard]] const std::string& name() const { return access_.write->name(); }
+  [[nodiscard]] const DatabaseAccess& access() const { return access_; }
   // Makes writes fail unless this node leads, as the clients of the gateway expect.
   void write_on_leader_only() { lock_.forbid_leases(); }
   // Declares that the caller checks the result of sqlite3_reset, so that none of its commits is reported as unchecked.

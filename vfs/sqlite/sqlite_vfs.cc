@@ -8,12 +8,14 @@
 #include <utility>
 
 #include "codec/base/fork.h"
+#include "codec/base/io/node_files.h"
 #include "codec/base/threads/memory_retry.h"
 #include "codec/cluster_lock.h"
 #include "codec/command.h"
 #include "codec/options/parameters.h"
 #include "codec/options/path_values.h"
 #include "codec/options/settings.h"
+#include "vfs/access/name_check.h"
 #include "vfs/options/environment.h"
 #include "vfs/options/open_request.h"
 #include "vfs/options/uri_parameters.h"
@@ -334,7 +336,13 @@ base::Path locate(const std::string& path) {
 bool is_passed_on(const char* name) {
   const UriParameters uri(name);
   if (uri.find("vfs") || uri.find("listen") || uri.find("join") || environment_names(name)) return false;
-  return !is_replicated_here(name) && !is_mistaken_uri(name) && ConnectionRegistry::inside_attach();
+  if (is_replicated_here(name) || is_mistaken_uri(name) || !ConnectionRegistry::inside_attach()) return false;
+  if (base::inode_at(name) != 0) return true;
+
+  // Otherwise a plain file would take the place of a database that another member has just created.
+  const std::shared_ptr<NodeAccess> node = node_provider->find(node_provider->split_at_node(name).directory);
+  if (node != nullptr) refresh_missing_name(*node, ReadMode::kByRole, parameter::kTimeout.default_amount);
+  return !is_replicated_here(name);
 }
 
 // Opens a main database: starts its node if necessary, opens the database there, and joins or adopts as the
@@ -353,6 +361,11 @@ Status open_main(const char* name, sqlite3_file* file, int flags, int attempts =
   if (create && attempts > 1 && access.status().code() == Code::kNotFound)
     return open_main(name, file, flags, attempts - 1);
   DQLITE_TRY(access);
+
+  // Another member may have dropped the database before this open began, and may have created another of that name.
+  refresh_names(*access, request.read_mode, node->timeout_ms);
+  if (attempts > 1 && access->write->is_dropped()) return open_main(name, file, flags, attempts - 1);
+
   uint32_t page_size = access->state->committed().page_size;
   if (request.page_size != 0 && page_size != 0 && page_size != request.page_size) {
     const std::string source = source_of("page_size", request.variables.contains("page_size"));

@@ -28,9 +28,10 @@ struct OpenCall {
   codec::Fence fence{};
   uint32_t only_attaches =
       0;  // 1 if the guest must not wait for the start of the node, because it reports on it
+  uint32_t reads_locally = 0;  // 1 for read=local
   static void fields(auto& m, auto& each) {
     each(m.name, m.create, m.parameter_error, m.listen, m.join, m.timeout_ms, m.tls, m.is_read_only,
-         m.is_standby, m.remove_after_ms, m.fence, m.only_attaches);
+         m.is_standby, m.remove_after_ms, m.fence, m.only_attaches, m.reads_locally);
   }
 };
 
@@ -92,6 +93,7 @@ Result<HostSettings> open_at_host(vfs::GuestNode& guest, const vfs::OpenRequest&
   call.fence = request.fence;
   call.only_attaches = codec::kCtlTimeout && call.name == vfs::kNodeOnly ? 1 : 0;
   call.is_read_only = request.is_read_only ? 1 : 0;
+  call.reads_locally = request.read_mode == vfs::ReadMode::kLocal ? 1 : 0;
   call.is_standby = parameters.values.text(parameter::kRole) == "standby" ? 1 : 0;
   if (const auto remove_after_ms = parameters.values.amount(parameter::kRemoveAfter))
     call.remove_after_ms.push_back(*remove_after_ms);
@@ -114,6 +116,7 @@ Result<Bytes> answer_open(LocalNode& node, ByteView rest) {
   if (!call.tls.empty()) request.parameters.tls = call.tls.front();
   request.fence = call.fence;
   request.is_read_only = call.is_read_only != 0;
+  if (call.reads_locally != 0) request.read_mode = vfs::ReadMode::kLocal;
   if (call.is_standby != 0) request.parameters.values.set(parameter::kRole, "standby");
   if (!call.remove_after_ms.empty())
     request.parameters.values.set(parameter::kRemoveAfter, call.remove_after_ms.front());
