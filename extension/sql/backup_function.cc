@@ -194,6 +194,18 @@ Result<uint64_t> fetch_backup(const std::string& location, const raft::tls::Secu
   return size;
 }
 
+// A fresh backup always uses a read barrier, because a lease for one read would slow down the writers for seconds.
+Status confirm_copy(const vfs::Connection& connection, const vfs::DatabaseAccess& access,
+                    const Cancel& is_cancelled) {
+  if (vfs::reads_locally(connection.request().read_mode, access.state->read_lease())) return Status::ok();
+
+  const std::chrono::milliseconds timeout(connection.options().timeout_ms);
+  const Clock::duration leaderless =
+      access.state->read_lease().leaderless_time().value_or(Clock::duration::zero());
+  return await_newest_data(*access.node, std::max(timeout - leaderless, Clock::duration::zero()),
+                           is_cancelled);
+}
+
 Result<BackupTarget> resolve_target(const BackupTarget& given) {
   if (given.unnamed != nullptr) return given;
   DQLITE_TRY_VALUE(std::string path, check_backup_target(given.path));
@@ -212,8 +224,7 @@ Result<bool> read_stale_argument(const SqlRow& arguments, size_t index) {
 }
 
 Status check_newest(const ConnectionNode& node, const Cancel& is_cancelled) {
-  const std::chrono::milliseconds timeout(node.connection->options().timeout_ms);
-  return await_newest_data(node.connection->node(), timeout, is_cancelled);
+  return confirm_copy(*node.connection, node.connection->access(), is_cancelled);
 }
 
 Result<std::string> check_backup_target(const std::string& path) {
@@ -269,10 +280,7 @@ Result<uint64_t> back_up(sqlite3* handle, const BackupTarget& given, const std::
   // As any read after a start, this waits until the node shows what it had acknowledged before.
   (void)access.state->wait_timed_out({});
   DQLITE_TRY(access.state->has_state());
-  if (!target.allows_stale) {
-    const std::chrono::milliseconds timeout(connection->options().timeout_ms);
-    DQLITE_TRY(await_newest_data(*access.node, timeout, is_cancelled));
-  }
+  if (!target.allows_stale) DQLITE_TRY(confirm_copy(*connection, access, is_cancelled));
 
   if (access.state->committed().mark.page_count == 0 && access.state->availability())
     return refuse_unwritten(connection->node().directory(), connection->name());

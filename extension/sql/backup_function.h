@@ -1,5 +1,5 @@
-// The work of the SQL functions dqlite_backup() and dqlite_backup_all(). Each waits until its node has the newest data,
-// checks the target path, and has the backup written (vfs/database/backup.h). Called on application threads,
+// The work of the SQL functions dqlite_backup() and dqlite_backup_all(). Each waits until its node has the data that the
+// connection's `read` requires, checks the target path, and has the backup written (vfs/database/backup.h). Called on application threads,
 // inside a call of SQLite.
 #pragma once
 
@@ -42,7 +42,7 @@ Result<uint64_t> back_up_remote(sqlite3* handle, const BackupTarget& given, cons
 // Writes all databases of the node, at one position, to the new directory that the call names. Returns a JSON object.
 Result<SqlRows> back_up_all(const ConnectionNode& node, const CommandCall& call);
 
-// Fails as a backup would unless the connection's node has all that the cluster has committed.
+// Fails as a backup would unless the node has the data that the connection's `read` requires.
 Status check_newest(const ConnectionNode& node, const Cancel& is_cancelled);
 
 // Returns true for 'host:port/name' and 'host/name'.

@@ -62,8 +62,7 @@ void remove_old_dumps(const std::string& node_directory) {
   }
 }
 
-Status await_newest_data(vfs::NodeAccess& node, std::chrono::milliseconds timeout,
-                         const Cancel& is_cancelled) {
+Status await_newest_data(vfs::NodeAccess& node, Clock::duration timeout, const Cancel& is_cancelled) {
   const Status confirmed = node.read_barrier(Clock::now() + timeout, is_cancelled);
   if (confirmed.is_ok()) return Status::ok();
   return {

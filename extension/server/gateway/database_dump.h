@@ -23,8 +23,7 @@ void remove_old_dumps(const std::string& node_directory);
 Failure send_dump(LocalNode& node, ClientSocket& socket, const codec::ClientRequest& request);
 
 // Waits until `node` has applied all that the cluster has committed. The failure says how to accept a stale backup. Any thread.
-Status await_newest_data(vfs::NodeAccess& node, std::chrono::milliseconds timeout,
-                         const Cancel& is_cancelled);
+Status await_newest_data(vfs::NodeAccess& node, Clock::duration timeout, const Cancel& is_cancelled);
 
 // The refusal to back up a database that was never written. An empty backup would hide a misspelt name.
 
