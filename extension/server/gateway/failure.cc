@@ -15,6 +15,7 @@ uint64_t code_for_clients(int code) {
     case codec::kNotLeader:
     case codec::kNoQuorum:
     case codec::kNotCommitted:
+    case codec::kReadUnconfirmed:  // the client should look for another leader
       return kNotLeaderFailure;
     case codec::kLeadershipLost:
       return kOutcomeUnknown;
@@ -25,8 +26,7 @@ uint64_t code_for_clients(int code) {
 
 bool is_of_this_vfs(int code) {
   return code == codec::kLeadershipLost || code == codec::kNodeFailed || code == codec::kSnapshotLost ||
-         code == codec::kReadUnconfirmed || code == codec::kDropped ||
-         code_for_clients(code) != static_cast<uint64_t>(code);
+         code == codec::kDropped || code_for_clients(code) != static_cast<uint64_t>(code);
 }
 
 // The VFS can fail a rollback only with SQLITE_NOMEM, but a client can be told the real cause.
