@@ -15,6 +15,7 @@
 #include "extension/sql/interrupt_probe.h"
 #include "extension/sql/key_functions.h"
 #include "extension/sql/read_only_table.h"
+#include "vfs/access/name_check.h"
 #include "vfs/sqlite/error_codes.h"
 
 namespace dqlite::extension {
@@ -85,7 +86,9 @@ constexpr const char* kStatusNames[] = {"directory",
                                         "archive_problem",
                                         "last_term",
                                         "files",
-                                        "failover"};
+                                        "failover",
+                                        "reads",
+                                        "read_lease"};
 
 Result<SqlRows> rows_of_cluster(sqlite3*, const ConnectionNode& node) {
   return node.run(kClusterCommand);
@@ -96,6 +99,10 @@ Result<SqlRows> rows_of_locks(sqlite3*, const ConnectionNode& node) {
 }
 
 Result<SqlRows> rows_of_databases(sqlite3*, const ConnectionNode& node) {
+  // SQLite has taken a snapshot for this table, unless the replicated database is an attached one.
+  const vfs::Connection& connection = *node.connection;
+  if (!connection.has_snapshot())
+    vfs::refresh_names(connection.access(), connection.request().read_mode, connection.options().timeout_ms);
   return node.run(kDatabasesCommand);
 }
 
@@ -130,6 +137,12 @@ Result<SqlRows> rows_of_status(sqlite3*, const ConnectionNode& node) {
   Result<SqlRows> rows =
       watcher == nullptr ? node.run(kStatusCommand) : node.run(kStatusCommand, {.is_cancelled = has_fault});
   if (!rows) rows = describe_without_host(node, fault.empty() ? rows.status().message() : fault);
+  const auto is_reads = [](const SqlRow& row) { return text_at(row, 0) == "reads"; };
+  if (std::ranges::none_of(*rows, is_reads)) {
+    status_value(*rows, "reads") = reads_with_old_version("this machine");
+    status_value(*rows, "read_lease") = int64_t{0};
+  }
+
   SqlValue& process = status_value(*rows, "process");
   if (!node.is_stopped()) process = node.local() != nullptr ? "host" : "guest";
   status_value(*rows, "host_changes") =
@@ -252,7 +265,7 @@ struct HealthTable : ReadOnlyTable {
         std::string(kHealthHead) + (kIsForCtl ? "timeout_ms HIDDEN, " : "") + kHealthTail +
         (kIsForCtl
              ? ", is_current INTEGER, copy_progress TEXT, copy_obstacle TEXT, files TEXT, failover TEXT, "
-               "feature_level INTEGER, feature_level_reason TEXT)"
+               "feature_level INTEGER, feature_level_reason TEXT, reads TEXT)"
              : ")");
     if (int rc = sqlite3_declare_vtab(handle, declaration.c_str()); rc != SQLITE_OK) return rc;
     return sqlite3_vtab_config(handle, SQLITE_VTAB_DIRECTONLY);

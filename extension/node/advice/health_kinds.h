@@ -30,6 +30,11 @@ enum class AdviceKind : uint8_t { kOther, kRecover, kFound, kChangeRole, kImport
 // The column `failover` if the cluster would survive the loss of the active machine. Any other text names an obstacle.
 constexpr const char* kFailoverWorks = "yes";
 
+// The column `reads` if a read with default settings sees every transaction whose COMMIT has returned.
+constexpr const char* kReadsAreFresh = "fresh";
+// Otherwise, the column has this prefix, and then the cause.
+constexpr std::string_view kReadsAreLocal = "local: ";
+
 ReportedState reported_state(std::string_view state);
 ReportedRole reported_role(std::string_view role);
 // `command` is Advice::command.

@@ -226,6 +226,20 @@ void advise_on_own_role(const raft::NodeStatus& status, AdviceList& all) {
                  role_command(self->member.address, "voter")});
 }
 
+// A replica that is read with read=fresh has the recommended role already.
+void advise_on_distance(const raft::NodeStatus& status, AdviceList& all) {
+  for (const MemberStatus& member : status.members) {
+    if (!member.is_too_far_for_lease || raft::is_replica(member.member, member.replica)) continue;
+
+    all.push_back(
+        {.text = member.member.address +
+                 " is too far from the leader for a read lease, so each of its reads takes a round trip; if "
+                 "stale reads are acceptable there, restart it with role=standby",
+         .is_about_other_member = !member.is_self,
+         .may_be_transient = true});
+  }
+}
+
 // One member suffices to archive, so the others are only a notice while it runs. Replicas are not expected to archive.
 void advise_on_archive(const HealthFacts& facts, AdviceList& all) {
   const raft::NodeStatus& status = facts.status;
@@ -295,6 +309,7 @@ std::vector<Advice> advise(const HealthFacts& facts, const std::vector<Advice>& 
   advise_on_only_member(facts, all);
   advise_on_only_voter(facts, all);
   advise_on_own_role(facts.status, all);
+  advise_on_distance(facts.status, all);
   advise_on_archive(facts, all);
   advise_on_data(facts, all);
   advise_on_programs(facts.status, all);

@@ -4,6 +4,7 @@
 
 #include "codec/base/text/lists.h"
 #include "codec/base/text/megabytes.h"
+#include "extension/node/advice/health_kinds.h"
 #include "raft/net/mtu_probes.h"
 
 namespace dqlite::extension {
@@ -225,6 +226,23 @@ std::vector<std::string> abridged(std::vector<std::string> messages) {
 
 std::string joined(const std::vector<std::string>& messages) {
   return base::join(messages, "; ");
+}
+
+std::string reads_with_old_version(const std::string& machines) {
+  return std::string(kReadsAreLocal) + "a version without read leases runs on " + machines + "; upgrade it";
+}
+
+std::string reads_text(const raft::NodeStatus& status) {
+  std::string old_members;
+  for (const raft::MemberStatus& member : status.members) {
+    if (member.lacks_read_leases) base::append_item(old_members, member.member.address);
+  }
+  if (!old_members.empty()) return reads_with_old_version(old_members);
+  if (!status.reads_locally_by_default) return kReadsAreFresh;
+
+  const std::string local(kReadsAreLocal);
+  if (status.replica.is_standby) return local + "role=standby makes read=local the default";
+  return local + "the standby of a sole voter has read=local by default";
 }
 
 }  // namespace dqlite::extension

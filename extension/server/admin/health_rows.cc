@@ -31,12 +31,13 @@ enum HealthColumn : uint8_t {
   kIsReplica,
   kAdvice,
   kIsCurrent,     // only in the node's own row, and shown only by dqlite_ctl_health
-  kCopyProgress,  // these six are shown only by dqlite_ctl_health
+  kCopyProgress,  // these seven are shown only by dqlite_ctl_health
   kCopyObstacle,
   kFiles,
   kFailover,
   kFeatureLevel,
   kFeatureLevelReason,
+  kReads,
   kHealthColumnCount,
 };
 
@@ -147,6 +148,7 @@ SqlRows own_view(LocalNode& node, const HealthFacts& facts) {
   own[kFailover] = failover_text(health.failover_obstacle);
   own[kFeatureLevel] = int64_t{facts.status.feature_level};
   own[kFeatureLevelReason] = text_or_null(raft::feature_level_reason(facts.status.feature_level));
+  own[kReads] = reads_text(facts.status);
   if (!health.is_ready && !is_spare(facts.status)) add_problem(own, health.summary);
   for (const Advice& each : health.advice) {
     if (each.is_warning && !each.is_about_other_member) add_problem(own, advice_text(each, health.context));
@@ -238,7 +240,7 @@ SqlRows ask_member(LocalNode& node, SqlRow& member, const Cancel& is_cancelled) 
     return {};
   }
   for (const HealthColumn column : {kMemberState, kVersion, kIsReady, kDatabases, kAdvice, kFiles, kFailover,
-                                    kFeatureLevel, kFeatureLevelReason})
+                                    kFeatureLevel, kFeatureLevelReason, kReads})
     member[column] = (*own)[column];
   if ((*own)[kCopyProgress] != SqlValue() || (*own)[kIsReady] == flag(true)) {
     for (const HealthColumn column : {kCopyProgress, kCopyObstacle}) member[column] = (*own)[column];

@@ -279,6 +279,8 @@ SqlRows status_rows(LocalNode& node, const raft::NodeStatus& status, const Healt
   rows.number("last_term", status.last_term);
   rows.text("files", files_summary(node.directory()));
   rows.text("failover", failover_text(health.failover_obstacle));
+  rows.text("reads", reads_text(status));
+  rows.number("read_lease", status.has_read_lease ? 1 : 0);
   return std::move(rows.all);
 }
 

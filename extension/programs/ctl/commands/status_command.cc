@@ -1,6 +1,7 @@
 // The subcommand that shows the members of a cluster, their problems, and the locks of `dqlite-run --single`.
 #include <algorithm>
 #include <iostream>
+#include <map>
 
 #include "codec/base/io/node_names.h"
 #include "codec/base/io/small_file.h"
@@ -217,6 +218,26 @@ void print_failover_note(const HealthReport& health) {
       << "note: two machines have no failover: writes stop while a voter is down; failover needs three voters\n";
 }
 
+// Prints one note for each cause.
+void print_stale_reads(const HealthReport& health) {
+  // A node of the previous release reports nothing about reads, and drops what the other members report.
+  const auto is_old = [](const MemberHealth& member) { return member.has_reported && member.reads.empty(); };
+  if (std::ranges::any_of(health.members, is_old)) {
+    std::cout
+        << "note: reads may be stale on every member until all are upgraded to a version with read leases\n";
+    return;
+  }
+
+  std::map<std::string, std::string> members_by_cause;
+  for (const MemberHealth& member : health.members) {
+    if (member.reads.starts_with(extension::kReadsAreLocal))
+      base::append_item(members_by_cause[member.reads.substr(extension::kReadsAreLocal.size())],
+                        member.address);
+  }
+  for (const auto& [cause, members] : members_by_cause)
+    std::cout << "note: reads may be stale on " << one_line(members + ": " + cause) << "\n";
+}
+
 // Returns the problems of the units that `dqlite-ctl setup` has set up for a local node, except one that the node reports itself.
 ServiceReport check_local_units(const Location& location) {
   const std::optional<Setup> setup =
@@ -281,6 +302,7 @@ Status show_status(const Invocation& invocation) {
       std::cout << "warning: " << one_line(problem.text) << "\n";
     if (health->has_member_in(ReportedState::kLeaderless) && !health->has_member_in(ReportedState::kLeader))
       std::cout << "note: without a leader, these are the last known roles; votes may have moved since\n";
+    print_stale_reads(*health);
     print_failover_note(*health);
   }
   return is_healthy ? Status::ok() : Status::unexplained(Code::kRefused);  // the warnings have said why

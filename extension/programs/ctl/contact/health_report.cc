@@ -50,6 +50,7 @@ Result<MemberHealth> read_member(SqlConnection& connection, const Table& table, 
   member.has_failover = member.failover == extension::kFailoverWorks;
   member.feature_level = number("feature_level");
   member.feature_level_reason = text("feature_level_reason");
+  member.reads = text("reads");
 
   member.has_reported = has("advice");
   if (member.has_reported) DQLITE_TRY(read_advice(connection, text("advice"), member.advice));

@@ -42,6 +42,7 @@ struct MemberHealth {
   bool has_failover = false;
   int64_t feature_level = 0;
   std::string feature_level_reason;
+  std::string reads;  // empty also if the member has reported, and its version has no read leases
 
   // Returns null if the member gives no advice of this kind.
   [[nodiscard]] const MemberAdvice* find_advice(AdviceKind kind) const;
@@ -57,7 +58,7 @@ struct HealthReport {
 // Selects the table for `read_health_report`. The parameters are those of dqlite_ctl_health.
 constexpr const char* kHealthQuery =
     "SELECT id, address, role, state, lag, version, is_self, is_ready, silent_ms, problem, is_replica, advice, "
-    "copy_progress, copy_obstacle, files, failover, feature_level, feature_level_reason "
+    "copy_progress, copy_obstacle, files, failover, feature_level, feature_level_reason, reads "
     "FROM dqlite_ctl_health(?, ?) ORDER BY id";
 
 // `connection` only parses JSON.
