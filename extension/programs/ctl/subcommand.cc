@@ -73,6 +73,7 @@ constexpr Subcommand kSubcommands[] = {
          "The locks of dqlite-run --single follow the members. The exit status is 1 if a program does not serve. The line\n"
          "'failover:' says whether the cluster would survive the loss of the active machine, and does not affect it.\n"
          "The line 'feature level' appears once the cluster uses a feature that prevents a downgrade to some versions.\n"
+         "A note names the members whose reads may be stale, because of their role or of a member's older version.\n"
          "After 'dqlite-ctl setup', the service on this machine is checked too, and the exit status is 1 if it is down.",
      .example = "--node 10.0.0.1:9001 --tls /etc/app/cluster.key",
      .run = show_status},
@@ -281,6 +282,7 @@ constexpr Subcommand kSubcommands[] = {
     {.name = "sql",
      .arguments = "[STATEMENT]",
      .most_arguments = 1,
+     .options = {"read"},
      .summary = "run SQL and print the result",
      .details =
          "At a terminal and without STATEMENT, this is a shell; enter .help there. Ctrl-C cancels a statement, and\n"
@@ -292,6 +294,8 @@ constexpr Subcommand kSubcommands[] = {
          "Otherwise it runs STATEMENT, or standard input if that is missing or -. The statements run on one connection,\n"
          "with --node on the leader, until one fails. A transaction that is left open is rolled back. Only the first\n"
          "database of a cluster can be created in this way.\n\n"
+         "A read sees every transaction whose COMMIT has returned on any member, so it fails without a majority.\n"
+         "--read local reads this machine's copy instead, which may be out of date. --read does not work with --node.\n\n"
          "Foreign keys are enforced, except in DROP TABLE and RENAME TO, which change no rows of other tables.\n"
          "PRAGMA foreign_keys = OFF, or ON outside a transaction, overrides this for all later statements.\n\n"
          "NULL is printed as -, and in the shell as NULL. A blob, or a text that contains NUL, is printed in hexadecimal.\n"

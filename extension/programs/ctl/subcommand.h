@@ -89,6 +89,8 @@ Status back_up(const Invocation& invocation);
 // Says whether a copy may come from a node that cannot confirm that it has all committed transactions.
 enum class Staleness : uint8_t { kRefused, kAllowed };
 Staleness staleness_of(const Invocation& invocation);
+// Makes the copies of a local database that is opened later follow `staleness`.
+void choose_reads(Target& target, Staleness staleness);
 // With a `spool`, the backup is written to that file, and `path` only describes it in messages.
 Status write_backup(Target& target, const std::string& path, Staleness staleness,
                     const SpoolFile* spool = nullptr);

@@ -51,6 +51,8 @@ constexpr Option kOptions[] = {
     {"force", "", "proceed even if the program's latest work is lost, as described above", "kill now"},
     {"client", "NAME", "create a key for this client", "name user"},
     {"read_only", "", "the client cannot write", "ro read"},
+    {"read", "fresh|local|linearizable",
+     "how current the data must be; fresh by default, and local needs no majority", "consistency stale"},
     {"timeout", "TIME", "how long to wait for the cluster, such as 30s or 2min", "t wait", true},
     {"json", "", "print the result as JSON", "j format", true},
     {"yes", "", "do not ask for confirmation", "y f force confirm", true},

@@ -71,9 +71,10 @@ Status found_if_new(SqliteClient& connection) {
   return connection.run_script("BEGIN IMMEDIATE; COMMIT");
 }
 
-// Starts the node by opening one of its databases.
+// Starts the node by opening one of its databases. This connection reads no data, so it ignores --read and takes no read lease.
 Status open_file(SqliteClient& connection, const std::string& database, bool founds) {
-  Status opened = connection.connect(database);
+  Status opened =
+      connection.connect(file_uri(database) + "?read=local", SQLITE_OPEN_CREATE | SQLITE_OPEN_URI);
   connection.keep_open();
   if (opened.is_ok() && founds) opened = found_if_new(connection);
   if (opened.is_ok()) return opened;

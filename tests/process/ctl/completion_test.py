@@ -46,6 +46,7 @@ class CompletionTest(unittest.TestCase):
                 (("switchover", "--s"), "--single"),
                 (("recover", "--n"), "--node-directory"),
                 (("key", "k.pem", "--r"), "--read-only"),
+                (("sql", "--read", ""), "fresh local linearizable"),
                 (("history", "--most", ""), "deleted updated inserted"),
                 (("history", "--most", "=", "d"), "deleted"),
                 (("role", ""), ""),

@@ -31,7 +31,8 @@ class FarReaderTest(ControllingTest):
         self.near = self.open("n1")
         self.near.sql("CREATE TABLE t(x)")
         self.open("n2", joins=True)
-        self.far = self.enter(uri_of("n3", "app.db", f"timeout=60s&tls=n3.key&listen=127.0.0.1:{port}&advertise={self.addresses['n3']}&join={self.addresses['n1']}"))
+        addresses = f"listen=127.0.0.1:{port}&advertise={self.addresses['n3']}&join={self.addresses['n1']}"
+        self.far = self.enter(uri_of("n3", "app.db", f"timeout=60s&tls=n3.key&{addresses}"))
         self.expect_voters(self.far, 3)
 
         # Under a lease, the COMMITs would wait for this member.

@@ -14,11 +14,6 @@
 namespace dqlite::ctl {
 namespace {
 
-// Returns the last argument of the functions that write a backup, with its comma.
-std::string stale_argument(Staleness staleness) {
-  return staleness == Staleness::kAllowed ? ", 'stale'" : "";
-}
-
 // A remote node may run version 0.30.0, which sends its copy without asking the leader.
 void warn_if_stale(Target& target, Staleness staleness) {
   if (staleness == Staleness::kRefused && target.location().is_local()) return;
@@ -55,13 +50,13 @@ Status back_up_all(const Invocation& invocation) {
     return {Code::kRefused, "cannot write the backup to '" + path +
                                 "': expected the path of a new directory, such as /backup/monday"};
   warn_of_unreplicated(target);
+  choose_reads(target, staleness_of(invocation));
   if (Status opened = target.query_any_database("SELECT 1").status(); !opened) {
     const bool is_empty = opened.code() == Code::kNotFound && target.has_no_database();
     return is_empty ? Status(Code::kNotFound, "backup not written: the node has no database") : opened;
   }
   DQLITE_TRY(check_not_stopped());
-  const std::string sql =
-      "SELECT dqlite_backup_all(?" + stale_argument(staleness_of(invocation)) + ") AS json";
+  const char* sql = "SELECT dqlite_backup_all(?) AS json";
   const Result<Table> json = with_progress("writing " + one_line(path), target.interrupter(),
                                            [&] { return target.connection().query(sql, {path}); });
   DQLITE_TRY(json);
@@ -124,7 +119,13 @@ Staleness staleness_of(const Invocation& invocation) {
   return invocation.line.flags.contains("allow_stale") ? Staleness::kAllowed : Staleness::kRefused;
 }
 
+// A fresh read would not suffice: it is local for the store of --files, and while a member runs the previous release.
+void choose_reads(Target& target, Staleness staleness) {
+  target.set_read_mode(staleness == Staleness::kAllowed ? "local" : "linearizable");
+}
+
 Status write_backup(Target& target, const std::string& path, Staleness staleness, const SpoolFile* spool) {
+  choose_reads(target, staleness);
   const std::string activity = "writing " + (spool != nullptr ? "the backup" : one_line(path));
   DQLITE_TRY(
       with_progress(activity, {}, [&target] { return target.open_database(Target::Database::kOnly); }));
@@ -135,7 +136,8 @@ Status write_backup(Target& target, const std::string& path, Staleness staleness
     });
     std::string call = "SELECT dqlite_backup(?, ?";
     if (spool != nullptr) call = "SELECT dqlite_ctl_backup(?, ?, " + std::to_string(spool->descriptor());
-    call += stale_argument(staleness) + ")";
+    call += staleness == Staleness::kAllowed ? ", 'stale')"
+                                             : ")";  // a remote node has no other way to learn this
     DQLITE_TRY(target.connection().query(call, {path, target.backup_source()}));
   }
   warn_if_stale(target, staleness);

@@ -51,8 +51,9 @@ Result<files::SqlDatabase> open_store(const Invocation& invocation, const std::s
     if (!has_store) return no_stored_files("this cluster");
   }
   if (!is_past && target.location().is_local()) {
+    choose_reads(target, staleness);
     DQLITE_TRY(target.open_database(Target::Database::kOnly));
-    if (staleness == Staleness::kRefused) DQLITE_TRY(target.connection().query("SELECT dqlite_ctl_newest()"));
+    DQLITE_TRY(target.connection().query("SELECT dqlite_ctl_newest()"));
     return files::SqlDatabase::open(target.location().directory / name, "vfs=dqlite&may_host=0&mode=ro");
   }
 

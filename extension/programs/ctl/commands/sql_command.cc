@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "codec/base/text/quoting.h"
+#include "codec/options/parameter_values.h"
 #include "extension/programs/ctl/shell/shell.h"
 #include "extension/programs/ctl/subcommand.h"
 #include "extension/programs/ctl/terminal/result_text.h"
@@ -59,6 +60,21 @@ Result<std::string> statements_of(const Invocation& invocation) {
   // Leading blank lines stay, because they count in line numbers.
   input->resize(static_cast<size_t>(sql.data() - input->data()) + sql.size());
   return input;
+}
+
+Status choose_read_mode(const Invocation& invocation) {
+  if (invocation.line.values.contains("read") && !invocation.target.location().is_local())
+    return {
+        Code::kInvalid,
+        "--read does not work with --node, because the statements run on the leader; run the command on a machine "
+        "of the cluster, with --database"};
+
+  const std::string typed = invocation.option("read", std::string(parameter::kRead.default_word));
+  const std::string mistake = codec::mistake_in_value(parameter::kRead, typed);
+  if (!mistake.empty()) return {Code::kInvalid, "invalid --read '" + typed + "': " + mistake};
+
+  invocation.target.set_read_mode(typed);
+  return Status::ok();
 }
 
 Status open_for_sql(Target& target) {
@@ -118,6 +134,7 @@ class ScriptOutput {
 
 Status run_sql(const Invocation& invocation) {
   Target& target = invocation.target;
+  DQLITE_TRY(choose_read_mode(invocation));
   if (invocation.arguments.empty() && can_ask()) {
     DQLITE_TRY(open_for_sql(target));
     return run_shell(invocation);

@@ -398,7 +398,7 @@ Status Target::open_chosen(bool is_new) {
   DQLITE_TRY(attach_to_node());
 
   std::string uri = file_uri(location_.directory / location_.database) + "?vfs=dqlite";
-  uri += "&timeout=" + std::to_string(wait_ms());
+  uri += "&read=" + read_mode_ + "&timeout=" + std::to_string(wait_ms());
   if (!limits_transactions_) uri += "&max_transaction=" + std::to_string(parameter::kMaxTransaction.highest);
 
   DQLITE_TRY_VALUE(SqlConnection opened, SqlConnection::open(uri, is_new));
@@ -444,7 +444,7 @@ Status Target::run_on_leader(const std::string& sql, Duration duration, const Ta
 Result<Table> Target::query_aside(const std::string& sql) const {
   if (location_.is_local()) {
     const std::string uri = file_uri(location_.directory / location_.database) +
-                            "?vfs=dqlite&timeout=" + std::to_string(kShortestContactMs);
+                            "?vfs=dqlite&read=local&timeout=" + std::to_string(kShortestContactMs);
     DQLITE_TRY_VALUE(SqlConnection database, SqlConnection::open(uri));
     return database.query(sql);
   }

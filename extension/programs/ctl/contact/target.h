@@ -75,6 +75,9 @@ class Target {
   void lift_transaction_limit() { limits_transactions_ = false; }
   // Makes a local database that is opened later report errors in its schema, as the operator's own SQL needs.
   void require_schema() { ignores_schema_ = false; }
+  // Sets the parameter `read` of a local database that is opened later. The default is `local`, which needs no majority and
+  // takes no read lease.
+  void set_read_mode(std::string mode) { read_mode_ = std::move(mode); }
   // Must succeed before the functions below are called. kNotFound: there is no such database, or no node.
   Status open_database(Database which);
   // True if no reachable member has a usable copy of the database that `open_database` has chosen, even if that call has
@@ -146,6 +149,7 @@ class Target {
   bool is_responding_ = false;  // true if the node has answered the last attachment or request for its health
   bool limits_transactions_ = true;
   bool ignores_schema_ = true;
+  std::string read_mode_ = "local";
   SqlConnection memory_;
   std::optional<SqlConnection> database_;
 };
