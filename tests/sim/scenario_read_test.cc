@@ -83,19 +83,18 @@ TEST(SimFreshReads, a_healthy_cluster_needs_no_barrier_and_no_timeout) {
   CHECK(counters[Count::kEarlyCommits] > 0 && counters[Count::kLeasedAcked] > 0);
 }
 
-TEST(SimFreshReads, F1_commits_during_the_round_of_a_grant_wait_for_the_new_holder) {
+// The leader takes the index, then commits an entry, and only then confirms the round.
+TEST(SimFreshReads, F1_a_commit_during_the_round_of_a_grant_waits_for_the_new_holder) {
   form(3);
-  cluster.begin_load(kMillisecond);
-  cluster.run_for(50 * kMillisecond);
+  reader->hang_disk(200 * kMillisecond);
+  network.clog(leader->number(), reader->number(), 100 * kMillisecond);
+  network.clog(other->number(), leader->number(), 40 * kMillisecond);
+  leader->process()->write(0, 10);
+  cluster.run_for(10 * kMillisecond);
 
-  reader->plan.apply = 5 * kMillisecond;
-  for (int round = 0; round < 5; round++) {
-    reader->process()->reads().read();
-    cluster.run_for(200 * kMillisecond);
-    CHECK(has_lease(reader));
-    reader->replace_process(false);
-    cluster.run_for(300 * kMillisecond);
-  }
+  network.clog(other->number(), leader->number(), 60 * kMillisecond);
+  take_lease(reader);
+  CHECK(leader->process()->reads().has_waiting_commits());
 }
 
 TEST(SimFreshReads, F2_a_grant_that_arrives_late_ends_on_time) {
@@ -325,8 +324,8 @@ TEST(SimFreshReads, F10_a_downgraded_member_gets_no_new_message_and_delays_no_co
   take_lease(reader);
   other->process()->write_anywhere(0, kSecond);
   cluster.run_for(50 * kMillisecond);
+  other->replace_process(false);
   other->change_release(false);
-  other->start();
   step_until([this] { return leader->process()->reads().is_local(); });
   const uint64_t early_commits = counters[Count::kEarlyCommits];
 

@@ -32,6 +32,15 @@ void Simulation::check_leases_work() {
     if (member.role != MemberRole::kSpare && host != nullptr && host->is_running()) hosts.push_back(host);
   }
 
+  // A spare that has never had a configuration talks to no member, so the others cannot learn of its upgrade.
+  const auto knows_no_member = [](const auto& item) {
+    const SimProcess* process = item.second->process();
+    return process != nullptr && process->member() != nullptr &&
+           process->core().configuration().members.empty();
+  };
+  if (std::ranges::any_of(cluster_.hosts(), knows_no_member))
+    std::erase_if(hosts, [](SimHost* host) { return host->process()->reads().is_local(); });
+
   // The leader may make a standby a spare at any time.
   const auto is_served = [this](SimHost* host) {
     SimHost* leads = cluster_.leader();
