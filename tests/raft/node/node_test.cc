@@ -12,6 +12,7 @@ using namespace dqlite::raft;
 using Commands = std::vector<std::string>;
 
 TEST_GROUP(Node) {
+  codec::ReadLease lease_of_b;
   TestNode a, b, c;
 
   void found_two() {
@@ -181,6 +182,24 @@ TEST(Node, Q5_follower_read_index_forwarded) {
     LONGS_EQUAL(i + 1, b.state_machine->commands().size());
   }
   WORKS(a.node->read_barrier(timeout()));
+}
+
+TEST(Node, F4_a_commit_outlasts_the_lease_of_a_member_that_does_not_apply_it) {
+  b.options.read_lease = &lease_of_b;
+  found_two();
+  const auto reads_under_lease = [this] {
+    lease_of_b.was_read.store(true);
+    return boot_time() < lease_of_b.valid_until.load();
+  };
+  CHECK(eventually(reads_under_lease));
+
+  b.state_machine->close_gate();
+  const Result<Index> index = a.node->propose_anywhere(std::make_shared<const Bytes>(1, 'x'), timeout());
+  if (index) a.node->await_readers(*index);
+  const bool may_read = reads_under_lease();
+  b.state_machine->open_gate();
+
+  CHECK(index.is_ok() && !may_read);
 }
 
 TEST(Node, Q5_a_read_survives_its_leader) {
