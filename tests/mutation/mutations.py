@@ -36,6 +36,55 @@ mutation("what was heard to be committed is forgotten with the process", "raft/m
          "  if (is_noting_heard_ || !is_missing_here || heard == noted_) return;", "  if (heard.in != UINT64_MAX) return;",
          sim_group="SimRestored")
 
+# --- read leases ---
+LEASES, HOLDER, GRANTOR = "raft/reads/read_leases.cc", "raft/reads/lease_holder.cc", "raft/reads/lease_grantor.cc"
+EARLY = "raft/core/early_commit.cc"
+
+
+def lease_mutation(name, file, *texts):
+    mutation("leases: " + name, file, *texts, sim_group="SimFreshReads")
+
+
+lease_mutation("a holder is registered after its index is taken", LEASES,
+               "verdict = grantor_->handle(from,",
+               "verdict = report.holds && report.needs_reply && core_.may_hold_lease(from) ? LeaseVerdict::kGranted : grantor_->handle(from,",
+               "[this, from, reply, term", "[this, from, report, reply, term",
+               "    reply.index = index;\n", "    reply.index = index;\n    if (grantor_) grantor_->handle(from, report, true, parts_.loop.boot_time());\n")
+lease_mutation("a lease counts from its grant", HOLDER, "request->ends_at, reply.index", "now + kUsableTime, reply.index")
+lease_mutation("a lease has no margin for the clocks", HOLDER, "{sequence_, now + kUsableTime}", "{sequence_, now + codec::kReadLeaseTime}")
+lease_mutation("a lease is valid before its index is applied", HOLDER, " && grants_.front().index <= applied;", ";")
+lease_mutation("a COMMIT waits for no holder", GRANTOR, "released = std::min(released, member.reported.applied);", "continue;")
+lease_mutation("a follower's COMMIT waits for no holder", GRANTOR, "released = released_for(id, limit);", "released = limit;")
+lease_mutation("a follower's COMMIT does not wait for the leader", LEASES, "std::min(commit, parts_.shared.applied.load())", "commit")
+lease_mutation("the leader forgets a holder early", GRANTOR, "holds_until = now + codec::kReadLeaseTime;", "holds_until = now + codec::kReadLeaseTime / 2;")
+lease_mutation("a lease that is returned stays valid", HOLDER, "  if (!wants_lease) void_lease();\n", "")
+lease_mutation("a lease outlives its leader", HOLDER, "  void_lease();\n  term_ = term;", "  term_ = term;")
+lease_mutation("a member that stops keeps its lease", HOLDER, "  is_stopped_ = true;\n", "")
+lease_mutation("a report precedes its durable term", LEASES, " || core_.durable_term() != core_.term()", "")
+lease_mutation("a new leader does not wait for older leases", LEASES, "if (grantor_->has_older_leases() && !has_old_member()) return;", "")
+lease_mutation("one silent voter ends the older leases", GRANTOR, "silent_voters >= elected_with_.quorum()", "silent_voters >= 1")
+lease_mutation("a restart counts as a long silence", LEASES, "holder_(parts_.loop.boot_time())", "holder_(Deadline())")
+lease_mutation("a follower does not note when it heard its leader", LEASES, "if (term == core_.term()) holder_", "if (term == 0) holder_")
+lease_mutation("a holder is removed", "raft/core/membership.cc", "has_unknown || holds_lease(member.id))", "has_unknown)")
+lease_mutation("a holder of an older lease is removed", "raft/core/membership.cc", "lease_holders.has_unknown || ", "")
+lease_mutation("a member that is to go renews its lease", "raft/core/membership.cc", "now < ban->second) return false;", "now < 1) return false;")
+lease_mutation("the last member reads before it has applied the others' COMMITs", LEASES,
+               "applied >= core_.committed_configuration_index()", "true")
+lease_mutation("ReadIndex leaves out early commits", "raft/core/read_index.cc", "std::max(commit, stored_told)", "commit")
+lease_mutation("two of five voters commit early", EARLY, "members.quorum() == 2", "members.quorum() >= 2")
+lease_mutation("an early commit beside an old member", LEASES, ".may_commit_early = !has_old_member()", ".may_commit_early = true")
+lease_mutation("an old member is sent releases", LEASES, "  if (is_old(to)) return;\n", "")
+lease_mutation("an old leader is sent reports", LEASES, "leader == 0 || is_old(leader) ||", "leader == 0 ||")
+lease_mutation("the leader announces what it has not stored", EARLY, "std::min(storage.durable_index(), peer.next - 1)", "peer.next - 1")
+mutation("leases: a follower commits what it has not stored", EARLY,
+         "std::min(leader_stored.index, storage.durable_index())", "std::min(leader_stored.index, log.last_index())")
+mutation("leases: a standby commits early", EARLY, " && members.is_voter(id);", ";")
+mutation("leases: an early commit during a change of the members", EARLY, " && configurations.newest_index() <= commit;", ";")
+mutation("leases: an early commit of an earlier leader's entry", EARLY, " && log.term_at(index) == term)", ")")
+mutation("leases: an early commit on an earlier leader's word", EARLY, "leader_stored.term != term || ", "")
+mutation("leases: a COMMIT stops waiting before the leases end", "raft/node/node.cc",
+         "Clock::now() + codec::kReadLeaseTime;", "Clock::now() + codec::kReadLeaseTime / 10;")
+
 # --- several databases ---
 mutation("the replay ends at the stored commit index", "raft/recovery/member_files.cc",
          "is_in_log ? std::max(stored, held.index) : stored;", "is_in_log ? stored + 0 : stored;", sim_group="SimSeeds")
