@@ -1,7 +1,7 @@
 // What a node tells its readers about its read lease (raft/reads/README.md), in memory that its host and guests share. A change of
 // the layout is a new protocol version (codec/sharing.h), unless it appends a field for which zero is harmless.
 //
-// The node's loop thread writes all fields but `was_read`. Any thread may read them. Times are those of the host's `boot_time`.
+// The node's loop thread writes all fields but the last two. Any thread may read them. Times are those of the host's `boot_time`.
 #pragma once
 
 #include <atomic>
@@ -27,6 +27,8 @@ struct ReadLease {
   std::atomic<bool> is_local_by_default{false};  // true on a replica, and on the standby of a sole voter
   // Set by readers, and cleared by the node, which asks for a lease only while it is read.
   alignas(64) std::atomic<bool> was_read{false};
+  // Set by a host until its guests can see that it has replaced the previous one, whose lease they may still use.
+  std::atomic<bool> has_earlier_readers{false};
 };
 
 static_assert(std::atomic<Deadline>::is_always_lock_free);

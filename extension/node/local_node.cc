@@ -109,6 +109,7 @@ Status LocalNode::assemble(PreparedStart start, const vfs::OpenParameters& param
   if (!plan.notice.empty()) health_.add_notice(plan.notice);
 
   DQLITE_TRY_VALUE(read_lease_, vfs::SharedReadLease::create(node_directory()));
+  read_lease_->lease().has_earlier_readers = hooks_.raises_generation;
   replicator_.set_read_lease(read_lease_->lease());
 
   const raft::ClusterId former = file.identity().cluster_id;

@@ -48,7 +48,8 @@ class LocalNode {
     std::function<bool()> has_guests;
     std::function<void(raft::net::ClientArrival)> client_arrived;  // see raft::NodeOptions for these two
     std::function<void()> each_second;
-    bool may_call_sqlite = false;  // true if a thread of the node may
+    bool may_call_sqlite = false;    // true if a thread of the node may
+    bool raises_generation = false;  // true if `note_generation_raised` follows `start`
   };
 
   // `directory` is a canonical path.
@@ -83,6 +84,8 @@ class LocalNode {
 
   [[nodiscard]] vfs::Members members();
   // True if guests of an earlier host were there at the start.
+  // Called when the guests of the previous host can see that its read lease is no longer theirs.
+  void note_generation_raised() { read_lease_->lease().has_earlier_readers = false; }
   [[nodiscard]] bool inherits_guests() const { return inherits_guests_; }
   // False if the directory was removed. A directory of that name then belongs to another node [G33]. Also false if the
   // program has closed the descriptor of the directory's lock [G43].

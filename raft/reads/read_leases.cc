@@ -90,6 +90,8 @@ void ReadLeases::report(Deadline now) {
   // A report says that this member answers no older leader any more, which must also hold after a crash.
   const NodeId leader = core_.leader();
   if (leader == 0 || is_old(leader) || core_.durable_term() != core_.term()) return;
+  // It also says that the lease of the previous start has ended.
+  if (published_.has_earlier_readers.load()) return;
 
   const std::optional<LeaseReport> report = holder_.next_report(parts_.shared.applied.load(), now);
   if (!report) return;

@@ -19,7 +19,8 @@ NodeServer::NodeServer(const std::string& directory, Resigner resigner)
              .has_guests = [this] { return has_guests(node_.node_directory()); },
              .client_arrived = std::bind_front(&NodeServer::connection_arrived, this),
              .each_second = [this] { each_second(); },
-             .may_call_sqlite = Gateway::may_call_sqlite()}) {}
+             .may_call_sqlite = Gateway::may_call_sqlite(),
+             .raises_generation = true}) {}
 
 Result<std::unique_ptr<NodeServer>> NodeServer::open(const std::string& directory,
                                                      const vfs::OpenParameters& parameters,
@@ -42,6 +43,7 @@ Status NodeServer::begin_serving() {
     if (node_.inherits_guests()) return opened;
     node_.health().add_notice(opened.message());
   }
+  node_.note_generation_raised();
   has_started_ = true;
   if (!node_.settings().addresses.listen.empty()) gateway_.begin();
   http_.begin();
