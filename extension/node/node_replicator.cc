@@ -112,8 +112,12 @@ Status NodeReplicator::confirm_leadership(uint64_t term, Deadline deadline) {
 Status NodeReplicator::read_barrier(Deadline deadline, const Cancel& is_cancelled) {
   if (node_state() == vfs::NodeState::kSpare) return vfs::refusal_of_spare();
   raft::Node* opened = node();
-  return opened == nullptr ? not_open_yet()
-                           : with_refusal(opened->read_barrier(deadline, is_cancelled), *opened);
+  if (opened == nullptr) return not_open_yet();
+
+  // The leader has changed just at the deadline. Callers would take kNotLeader for the lasting refusal of a spare.
+  const Status status = opened->read_barrier(deadline, is_cancelled);
+  if (status.code() == Code::kNotLeader) return {Code::kNoQuorum, status.message()};
+  return with_refusal(status, *opened);
 }
 
 void NodeReplicator::announce_commit() {

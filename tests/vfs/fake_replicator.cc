@@ -243,7 +243,8 @@ Status FakeReplicator::read_barrier(Deadline, const Cancel&) {
     std::lock_guard lock(mutex_);
     action.swap(at_barrier_);
   }
-  return action ? action() : Status::ok();
+  if (action) return action();
+  return barriers_time_out ? Status(Code::kTimeout, "no majority answers") : Status::ok();
 }
 
 void FakeReplicator::at_barrier(std::function<Status()> action) {

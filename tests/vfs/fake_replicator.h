@@ -45,6 +45,8 @@ class FakeReplicator : public Replicator {
   void expect_entry(uint64_t index) override;
   Status confirm_leadership(uint64_t term, Deadline deadline) override;
   Status read_barrier(Deadline deadline, const Cancel& is_cancelled = {}) override;
+  codec::ReadLease* read_lease() override { return lease; }
+  void await_readers(uint64_t index) override { awaited_index = index; }
   uint64_t durable_index() override;
   uint64_t applied_index() override { return storage_.applier().applied_point().index; }
   bool is_caught_up() override;
@@ -90,6 +92,10 @@ class FakeReplicator : public Replicator {
   // After `calls` more calls, node_state() reports kLeaderless ten times, or until wait_leader() is called.
   void begin_election_after(int calls);
   void refuse_confirmation(bool refuse);
+  // The read lease, which only the test changes. Null: all reads are local. Set before the first connection.
+  codec::ReadLease* lease = nullptr;
+  std::atomic<bool> barriers_time_out{false};  // true if read_barrier() fails, which it does at once
+  std::atomic<uint64_t> awaited_index{0};      // of the last call of await_readers()
   // Runs `action` in the next read barrier, once. Commits of another node may arrive there.
   void at_barrier(std::function<Status()> action);
   // Runs `action` on the thread of the next proposal, once, when that has been appended.

@@ -17,6 +17,7 @@ struct StackSearch {
   int frames = 0;
   bool has_step = false;
   bool has_reset = false;
+  bool has_backup = false;
 };
 
 _Unwind_Reason_Code examine_stack_frame(_Unwind_Context* frame, void* argument) {
@@ -28,6 +29,7 @@ _Unwind_Reason_Code examine_stack_frame(_Unwind_Context* frame, void* argument) 
   };
 
   search.has_step |= belongs_to(sqlite3_step);
+  search.has_backup |= belongs_to(sqlite3_backup_step);
   search.has_reset =
       belongs_to(sqlite3_reset) || belongs_to(sqlite3_finalize) || belongs_to(sqlite3_blob_close);
   if (search.has_reset || (search.has_step && search.ends_at_step)) return _URC_END_OF_STACK;
@@ -47,6 +49,12 @@ bool is_inside_reset() {
   StackSearch search;
   _Unwind_Backtrace(examine_stack_frame, &search);
   return search.has_reset;
+}
+
+bool is_inside_backup() {
+  StackSearch search;
+  _Unwind_Backtrace(examine_stack_frame, &search);
+  return search.has_backup;
 }
 
 }  // namespace dqlite::vfs

@@ -9,5 +9,7 @@ namespace dqlite::vfs {
 bool is_inside_step();
 // True inside sqlite3_reset, sqlite3_finalize or sqlite3_blob_close, even if a virtual table steps a statement there.
 bool is_inside_reset();
+// True inside sqlite3_backup_step.
+bool is_inside_backup();
 
 }  // namespace dqlite::vfs

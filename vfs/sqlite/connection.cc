@@ -151,6 +151,7 @@ int Connection::read(void* out, int amount, sqlite3_int64 offset) {
   if (done == bytes.size()) return check_page(bytes);
   std::fill(bytes.begin() + static_cast<ptrdiff_t>(done), bytes.end(), uint8_t{0});
   if (schema_.shows_placeholder() && view_.has_read_lock()) return schema_.read_placeholder(bytes, offset);
+  if (reads_.shows_placeholder()) return reads_.read_placeholder(bytes, offset);
   const uint32_t known = access_.state->committed().page_size;
   const uint32_t wanted = known != 0 ? known : options_.page_size;
   if (done == 0 && offset == 0 && wanted != 0 && amount >= 18) {
@@ -166,10 +167,12 @@ int Connection::file_size(sqlite3_int64* size) {
   DatabaseView view = view_.has_read_lock() ? view_.snapshot() : access_.state->committed();
   if (view.mark.page_count > 0) {
     *size = static_cast<sqlite3_int64>(view.mark.page_count) * view.page_size;
+  } else if (schema_.shows_placeholder() || reads_.shows_placeholder()) {
+    *size = kSizeWithoutState;
   } else {
     // Until SQLite has opened the WAL, an empty database has one page. If it had none, SQLite would delete
     // the WAL and choose a rollback journal (pager.c, pagerOpenWalIfPresent) [V-C2].
-    *size = schema_.shows_placeholder() ? kSizeWithoutState : view_.is_mapped() ? 0 : page_size();
+    *size = view_.is_mapped() ? 0 : page_size();
   }
   return SQLITE_OK;
 }
@@ -360,13 +363,17 @@ int Connection::wait_until_current() {
   // SQLite is shown no data, and statements that need any are refused.
   if (schema_.awaits_state()) return SQLITE_OK;
 
-  const int rc = reads_.lock_read();
+  int rc = reads_.lock_read();
   // A host that resigns stops its node, and another process continues it.
   const NodeAccess* const asked = access_.node;
-  if (rc == SQLITE_OK || access_.node->successor() == nullptr || !follow_node().is_ok() ||
-      access_.node == asked)
-    return rc;
-  return reads_.lock_read();
+  if (rc != SQLITE_OK && access_.node->successor() != nullptr && follow_node().is_ok() &&
+      access_.node != asked)
+    rc = reads_.lock_read();
+  if (rc == SQLITE_OK || rc == SQLITE_INTERRUPT) return rc;
+
+  // No barrier helps if the database was dropped, or if the host refuses this guest. The application must learn that.
+  const int unavailable = check_available();
+  return unavailable != SQLITE_OK ? unavailable : rc;
 }
 
 // Moves to the node that this process runs by now, or is a guest of. The databases of one transaction stay

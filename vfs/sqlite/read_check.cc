@@ -6,7 +6,9 @@
 #include <string_view>
 
 #include "codec/base/log/event_log.h"
+#include "codec/page.h"
 #include "vfs/access/start_wait.h"
+#include "vfs/os/call_stack.h"
 #include "vfs/sqlite/error_codes.h"
 
 namespace dqlite::vfs {
@@ -37,11 +39,24 @@ bool runs_schema_statement(sqlite3* handle) {
   return false;
 }
 
-// sqlite_schema is left out, because a small one is on page 1, which needs no confirmation.
+// A statement that also names sqlite_schema or a PRAGMA's table is left out, because page 1 needs no confirmation.
 bool names_own_table(sqlite3_stmt* statement) {
   const char* sql = sqlite3_sql(statement);
   return sql != nullptr && sqlite3_stmt_readonly(statement) != 0 &&
-         sqlite3_strlike("%dqlite\\_%", sql, '\\') == 0 && sqlite3_strlike("%sqlite\\_%", sql, '\\') != 0;
+         sqlite3_strlike("%dqlite\\_%", sql, '\\') == 0 && sqlite3_strlike("%sqlite\\_%", sql, '\\') != 0 &&
+         sqlite3_strlike("%pragma\\_%", sql, '\\') != 0;
+}
+
+// True if the only running statement asks for a write lock before it reads. Not every statement that may write does:
+// CREATE TABLE IF NOT EXISTS can end after a look at the schema. And a refused writer keeps running until it is reset.
+bool runs_only_writer(sqlite3* handle) {
+  sqlite3_stmt* statement = next_running(handle);
+  if (statement == nullptr || sqlite3_stmt_readonly(statement) != 0) return false;
+  if (next_running(handle, statement) != nullptr) return false;
+
+  const char* sql = sqlite3_sql(statement);
+  const std::string word = first_word(sql);
+  return (word != "CREATE" && word != "DROP") || sqlite3_strlike("%EXISTS%", sql, 0) != 0;
 }
 
 // True if the handle has another open database, to which a statement may write what it reads here.
@@ -108,8 +123,7 @@ bool ReadCheck::writes_on_follower(const ReadLeaseView& lease) const {
   sqlite3* handle = handle_.get();
   if (handle == nullptr || (lease.shared != nullptr && lease.is_current() && lease.shared->leads.load()))
     return false;
-  return lock_.is_about_to_write() ||
-         (handle_.writing_statement() != nullptr && !has_second_database(handle));
+  return runs_only_writer(handle) && (lock_.is_about_to_write() || !has_second_database(handle));
 }
 
 // True if a snapshot may begin without a barrier. Also tells the node that it should hold a lease.
@@ -134,7 +148,8 @@ bool ReadCheck::may_read_no_table() const {
   for (sqlite3_stmt* each = next_running(handle); each != nullptr; each = next_running(handle, each)) {
     if (!names_own_table(each)) return false;
   }
-  return true;
+  // A backup runs no statement either, and page 1 may be all that it copies.
+  return !is_inside_backup();
 }
 
 void ReadCheck::confirm_briefly() {
@@ -209,6 +224,10 @@ int ReadCheck::refuse(const Status& cause) {
   if (handle_.is_interrupted()) return handle_.fail_interrupted();
 
   if (handle_.get() != nullptr && handle_.writing_statement() != nullptr) {
+    // A retry on this node would not help, so the codes are those of a refused write lock.
+    const FailureClass failure = failure_class(cause.code());
+    if (failure == FailureClass::kCaller) return handle_.fail(codec::kNotLeader, cause.message());
+    if (failure == FailureClass::kFatal) return handle_.fail(codec::kNodeFailed, cause.message());
     return handle_.fail(
         codec::kNotCommitted,
         "statement not executed: cannot confirm that this machine's data is current: " + cause.message());
@@ -237,14 +256,22 @@ int ReadCheck::check_page(std::span<uint8_t> page) {
   return SQLITE_OK;
 }
 
+int ReadCheck::read_placeholder(std::span<uint8_t> page, sqlite3_int64 offset) {
+  if (offset != 0 || !codec::is_page_size(page.size())) return SQLITE_IOERR_SHORT_READ;
+
+  codec::make_empty_page1(page, 0);
+  return check_page(page);
+}
+
 // SQLite reads a schema with a statement of its own, which is still running here. It checks a schema without one.
 void ReadCheck::unlock_read() {
   if (!is_for_schema_) {
-    schema_ = Schema::kRead;
+    // If SQLite were shown the other version once more, it would prepare the statement again and again.
+    schema_ = schema_ == Schema::kMisread && is_unconfirmed_ ? Schema::kUnread : Schema::kRead;
   } else if (next_running(handle_.get()) == nullptr) {
     schema_ = Schema::kInDoubt;
   } else {
-    schema_ = shows_other_version_ ? Schema::kUnread : Schema::kRead;
+    schema_ = shows_other_version_ ? Schema::kMisread : Schema::kRead;
   }
   cancel();
 }

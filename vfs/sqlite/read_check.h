@@ -3,11 +3,12 @@
 //
 // SQLite also takes snapshots to read the schema, and for dqlite's own tables. Both must work without a majority, and the VFS
 // cannot tell them from other reads with certainty. So these wait only briefly, and may get an *unconfirmed* snapshot, which is
-// confirmed when a statement reads a table from it.
+// confirmed when a statement reads a table from it. SQLite keeps page 1 while a snapshot lasts, so a transaction that has begun with
+// one of dqlite's own tables may see an old schema and user_version.
 //
 // A stale schema must not cause "no such table". SQLite checks the schema version before it reports that (prepare.c,
 // schemaIsValid), but ignores an error there. So an unconfirmed check sees another version. SQLite then reads the schema again,
-// which waits like any read, and can fail.
+// which waits like any read, and can fail. A database without pages is shown the placeholder of joining_schema.h for that.
 //
 // Called on the connection's thread.
 #pragma once
@@ -44,12 +45,18 @@ class ReadCheck {
   // While this is true, each page that SQLite reads must go through `check_page`.
   [[nodiscard]] bool is_unconfirmed() const { return is_unconfirmed_; }
   int check_page(std::span<uint8_t> page);
+  // True if SQLite must be shown a page 1, although the snapshot has no pages.
+  [[nodiscard]] bool shows_placeholder() const {
+    return shows_other_version_ && view_.snapshot().mark.page_count == 0;
+  }
+  int read_placeholder(std::span<uint8_t> page, sqlite3_int64 offset);
 
  private:
   enum class Schema : uint8_t {
     kUnread,
     kRead,
     kInDoubt,  // SQLite has checked it in an unconfirmed snapshot, and reads it again next
+    kMisread,  // SQLite has read it with the other version, and reads it again after the next statement has begun
   };
 
   [[nodiscard]] bool is_local(const ReadLeaseView& lease) const;

@@ -316,12 +316,14 @@ TEST(GuestRead, a_database_whose_data_have_not_arrived_is_not_shown_as_empty) {
   LONGS_EQUAL(3, early.number(kSumOfAll));
 }
 
-TEST(GuestRead, a_stopped_guest_reads_on_and_does_not_write) {
+TEST(GuestRead, a_stopped_guest_reads_only_locally_and_does_not_write) {
+  Session local(guest, "&read=local");
   sql.run("BEGIN; UPDATE counter SET v = 7");
   guest.node.stop();
   LONGS_EQUAL(codec::kNotCommitted, sql.attempt("COMMIT"));
   LONGS_EQUAL(codec::kNodeFailed, sql.attempt(kRaise));
-  LONGS_EQUAL(1, sql.number(kCounter));
+  LONGS_EQUAL(codec::kReadUnconfirmed, sql.attempt(kCounter));
+  LONGS_EQUAL(1, local.number(kCounter));
   own.run(kRaise);
   eventually([&] { return host.lease_server().guest_count() == 0; });
 }

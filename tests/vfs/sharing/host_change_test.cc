@@ -98,15 +98,16 @@ TEST(HostChange, G10_an_open_transaction_fails_if_somebody_did) {
   LONGS_EQUAL(2, sql.number(kCounter));
 }
 
-TEST(HostChange, G11_reads_neither_wait_nor_go_back_while_the_next_host_knows_less) {
+TEST(HostChange, G11_local_reads_neither_wait_nor_go_back_while_the_next_host_knows_less) {
+  Session local(guest, "&read=local");
   host.checkpoint();
   sql.run(kRaise);
   for (int generation = 0; generation < 2; generation++) {
     host.kill();
     host.start_behind();
-    LONGS_EQUAL(2, sql.number(kCounter));
+    LONGS_EQUAL(2, local.number(kCounter));
     guest.node.watch_host(Clock::now());
-    LONGS_EQUAL(2, Session(guest).number(kCounter));
+    LONGS_EQUAL(2, Session(guest, "&read=local").number(kCounter));
     LONGS_EQUAL(0, host.replicator().waits());
   }
   host.lead();

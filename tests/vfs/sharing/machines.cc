@@ -65,7 +65,7 @@ void Route::reopen() {
   refusal_ = Code::kOk;
 }
 
-Cluster::Cluster() {
+Cluster::Cluster(bool with_read_leases) : has_read_leases(with_read_leases) {
   timings->lease_timeout = timings->link_timeout = 10 * kLongTime;
   timings->grace_period = std::chrono::milliseconds(1);
   timings->grace_for_lease = timings->grace_for_host_commit = Clock::duration::zero();
@@ -115,6 +115,11 @@ void Machine::checkpoint() {
 void Machine::make_node(std::vector<LogEntry> log, uint64_t dropped) {
   node_ = std::make_unique<TestNode>(directory(), std::move(log), cluster_.limits, posix_files(), dropped,
                                      cluster_.timings);
+  if (cluster_.has_read_leases) {
+    read_lease_ = std::move(*SharedReadLease::create(directory()));
+    read_lease().was_ready = true;
+    replicator().lease = &read_lease();
+  }
   node_->access().lease_from(route, cluster_.idle);
   replicator().at_commit([this](uint64_t index, const LogEntry& entry) { cluster_.commit(index, entry); });
   route.reopen();
@@ -123,7 +128,8 @@ void Machine::make_node(std::vector<LogEntry> log, uint64_t dropped) {
 void Machine::open_guest_listener() {
   std::lock_guard lock(listener_mutex_);
   if (generation_++ != 0) node_->access().expect_guests();
-  lease_server_ = std::make_unique<LeaseServer>(node_->access(), static_cast<LeaseService&>(*this));
+  lease_server_ =
+      std::make_unique<LeaseServer>(node_->access(), static_cast<LeaseService&>(*this), read_lease_.get());
 }
 
 void Machine::start(uint64_t dropped) {

@@ -81,9 +81,10 @@ enum class Uncommitted : uint8_t { kLost, kKept };
 // The committed log, and who leads. While it exists, nothing about write locks depends on time.
 class Cluster {
  public:
-  Cluster();
+  explicit Cluster(bool with_read_leases = false);
 
   const std::shared_ptr<LockTimings> timings = test_timings();  // of all its nodes and guests
+  const bool has_read_leases;
   // For nodes that start from now on.
   TransactionLimits limits;
   Clock::duration idle = Clock::duration::max();
@@ -111,6 +112,8 @@ class Machine final : public Process, private LeaseService {
 
   [[nodiscard]] TestNode& node() { return *node_; }
   [[nodiscard]] FakeReplicator& replicator() { return node_->cluster(); }
+  // Of the present host, which begins as ready and without a valid lease.
+  [[nodiscard]] codec::ReadLease& read_lease() { return read_lease_->lease(); }
   [[nodiscard]] LeaseServer& lease_server() { return *lease_server_; }
   [[nodiscard]] BlockingWriteLock& write_lock(const std::string& name = "app.db") {
     return node_->database(name).write_lock();
@@ -148,6 +151,7 @@ class Machine final : public Process, private LeaseService {
   }
 
   Cluster& cluster_;
+  std::unique_ptr<SharedReadLease> read_lease_;  // null unless the cluster has read leases
   std::unique_ptr<TestNode> node_;
   std::atomic<uint64_t> generation_{0};
   std::mutex listener_mutex_;  // guards changes of lease_server_
