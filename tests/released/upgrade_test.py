@@ -87,6 +87,24 @@ class MixedTest(ScratchTest):
             host = guest
         self.assertEqual(["new guest", "new host", "old guest", "old host"], run(host, "SELECT x FROM t;"))
 
+    def test_reads_need_no_majority_beside_an_older_member(self):
+        cluster = self.cluster
+        self.open("n1", self.old)
+        cluster.run("n1", "CREATE TABLE t AS SELECT 'kept' AS x;")
+        for name in ("n2", "n3"):
+            self.open(name, EXTENSION, "n1")
+        cluster.wait_answer("n3", "SELECT count(*) FROM dqlite_cluster WHERE role = 'voter';", ["3"])
+        for name in ("n1", "n2"):
+            cluster.kill(name)
+        cluster.wait_answer("n3", "SELECT dqlite_leader() IS NULL;", ["1"])
+
+        for guest, library in (("new", EXTENSION), ("old", self.old)):
+            cluster.extensions[guest] = library
+            cluster.start_shell(guest)
+            self.assertEqual([], cluster.run(guest, ".open 'file:n3/app.db?vfs=dqlite&timeout=30s'"))
+        for reader in ("n3", "new", "old"):
+            self.assertEqual(["kept"], cluster.run(reader, "SELECT x FROM t;"), reader)
+
     def test_an_older_leader_takes_a_file_that_a_follower_adopts(self):
         self.open("n1", self.old)
         self.cluster.run("n1", "CREATE TABLE t(x);")

@@ -24,7 +24,7 @@ while not signal.sigtimedwait([signal.SIGTERM], 0.01):
     db.execute("INSERT INTO load VALUES(1)")
 while not os.path.exists("save"):
     time.sleep(0.01)
-db.execute("INSERT INTO saved VALUES(1)")
+db.execute("INSERT INTO saved VALUES(?)", db.execute("SELECT count(*) FROM load").fetchall()[0])
 os.remove("save")
 """
 WAITS = "waiting to stop: a program under --single"
