@@ -1005,3 +1005,21 @@ mutation("node directory: an empty one gets a second node", "extension/programs/
 mutation("node directory: a tool creates a second node beside a running launcher", "extension/programs/run/node_directory.cc",
          "  codec::announce_separate_node(database_directory_of(options));\n", "",
          process_test="test_no_tool_creates_a_second_node_beside_a_running_launcher")
+
+# --- fresh reads in the VFS ---
+READ_CHECK = "vfs/sqlite/read_check.cc"
+mutation("fresh reads: the first read after a start times out", READ_CHECK, "  if (!is_starting()) return Status::ok();",
+         "  if (!is_starting() || timeout_.count() >= 0) return Status::ok();")
+mutation("fresh reads: a writer on the leader needs no lease", READ_CHECK, "lease.shared->leads.load()", "false")
+mutation("fresh reads: a writer with a second database needs no lease", READ_CHECK, "!has_second_database(handle)", "!has_second_database(handle) || true")
+mutation("fresh reads: the status needs a majority", READ_CHECK, "else if (may_read_no_table())", "else if (may_read_no_table() && false)")
+mutation("fresh reads: a leader without a lease grants the write lock", "vfs/sharing/lease_session.cc", "  DQLITE_TRY(confirm_read_lease());\n", "")
+mutation("fresh reads: a COMMIT does not wait for the readers", "vfs/access/host_access.cc",
+         "  if (status && !terms.is_for_follower) await_readers_of(parts);\n", "")
+mutation("fresh reads: a COMMIT without changes does not wait for the readers", "vfs/sqlite/commit_group.cc",
+         "if (state.read_lease().shared != nullptr)", "if (false)")
+mutation("fresh reads: a guest uses the lease of an earlier host", "vfs/sharing/shared_state.cc",
+         "mapping().is_current() && node_->is_writable(true)", "node_->is_writable(true)")
+mutation("fresh reads: a new host reports before it has raised the generation", "raft/reads/read_leases.cc",
+         "  if (published_.has_earlier_readers.load()) return;\n", "",
+         process_test="test_no_read_fails_or_is_stale_while_readers_pause_and_hosts_change")
