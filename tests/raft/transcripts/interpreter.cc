@@ -12,8 +12,9 @@ namespace {
 constexpr int kMostDeliveries = 20000;
 
 std::string kind_of(const Message& message) {
-  static const char* const kKinds[] = {"votes",     "votes", "appends", "answers", "timeouts", "snapshots",
-                                       "snapshots", "reads", "reads",   "votes",   "promises", "appends"};
+  static const char* const kKinds[] = {"votes",     "votes",     "appends", "answers", "timeouts",
+                                       "snapshots", "snapshots", "reads",   "reads",   "votes",
+                                       "promises",  "appends",   "appends", "reads",   "reads"};
   static_assert(std::size(kKinds) == std::variant_size_v<Body>);
   return kKinds[message.body.index()];
 }
