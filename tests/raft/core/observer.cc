@@ -60,7 +60,9 @@ void Observer::committed(const TestMember& member, Index index, const Entry& ent
   highest_commit = std::max(highest_commit, index);
   const auto [found, is_new] =
       canonical.try_emplace(index, Committed{entry.term, hash_of(entry), member.core->term()});
-  if (is_new && member.core->role() == Role::kFollower && entry.term == member.core->term()) early_commits++;
+  // A leader that has just committed its own removal is a follower, too.
+  const bool follows = member.core->role() == Role::kFollower && !member.seen_leading;
+  if (is_new && follows) early_commits.emplace_back(member.id, entry.id());
   if (found->second.term != entry.term || found->second.payload_hash != hash_of(entry)) {
     fail("state machine safety: " + name(member) + " committed " + name(entry.id()) + ", another " +
          name(EntryId{index, found->second.term}));

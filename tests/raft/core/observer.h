@@ -6,6 +6,7 @@
 #include <map>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "tests/raft/core/test_member.h"
 
@@ -35,7 +36,7 @@ class Observer {
   std::string violation;  // the first violation, or empty
   std::map<Index, Committed> canonical;
   Index highest_commit = 0;
-  int early_commits = 0;  // entries that a follower was the first to commit
+  std::vector<std::pair<NodeId, EntryId>> early_commits;  // entries that a follower was the first to commit
 
  private:
   struct Appended {

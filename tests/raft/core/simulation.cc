@@ -1,6 +1,7 @@
 #include "tests/raft/core/simulation.h"
 
 #include <algorithm>
+#include <utility>
 
 namespace dqlite::raft {
 
@@ -368,6 +369,24 @@ void Simulation::check_outcomes(TestMember& m) {
   if (m.poisoned) observer.fail("member " + std::to_string(m.id) + " is poisoned: " + m.poisoned->message());
 }
 
+// A wrong early commit rarely leads to a lost entry, so the rule itself is checked. A damaged disk may have lost the entry since.
+void Simulation::check_early_commit(const TestMember& follower, EntryId entry) {
+  counts_.early_commits++;
+  const Result<LogStart> known = follower.core->log_start_at(entry.index);
+  if (!known) return;
+
+  const auto has_stored = [&](const Member& voter) {
+    if (voter.role != MemberRole::kVoter || !members.contains(voter.id)) return false;
+    const TestDisk& disk = member(voter.id).disk;
+    const Index start = disk.start.last.index;
+    if (disk.vote_suspended_below != 0 || entry.index <= start) return true;
+    return entry.index <= disk.last_index() && disk.entries[entry.index - start - 1].term == entry.term;
+  };
+  const auto copies = static_cast<size_t>(std::ranges::count_if(known->configuration.members, has_stored));
+  if (copies < known->configuration.quorum())
+    observer.fail(name(follower) + " committed " + name(entry) + " before a majority had stored it");
+}
+
 void Simulation::step() {
   fault();
   for (auto& [id, m] : members) {
@@ -389,6 +408,8 @@ void Simulation::after_step() {
   for (auto& [id, m] : members) {
     if (m->core) check_outcomes(*m);
   }
+  for (const auto& [id, entry] : std::exchange(observer.early_commits, {}))
+    check_early_commit(member(id), entry);
   create_joiners();
 }
 
@@ -399,7 +420,6 @@ std::string Simulation::run(int steps) {
     for (const LeadershipEvent& event : m->leadership) counts_.elections += event.gained ? 1 : 0;
   }
   counts_.repairs = counts_.corruptions - (is_any_damaged() ? 1 : 0);
-  counts_.early_commits = observer.early_commits;
   counts_.commits += static_cast<int>(observer.highest_commit - kFirstBase);
   return observer.violation;
 }

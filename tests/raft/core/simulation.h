@@ -60,6 +60,7 @@ class Simulation : private Cluster {
   void propose_stream(TestMember& m);
   void operate();
   void check_outcomes(TestMember& m);
+  void check_early_commit(const TestMember& follower, EntryId entry);
   void create_joiners();
   void after_step();
   [[nodiscard]] bool can_spare(NodeId frozen) const;
