@@ -99,7 +99,7 @@ void open_database(const std::string& database, NodeUse use, const std::shared_p
                    const std::function<void(NodeProgress)>& report) {
   maybe_import(database);
   const bool awaits_readiness = use == NodeUse::kBesideProgram && loaded_planner() != nullptr;
-  const bool was_member = awaits_readiness && loaded_planner()->is_member();
+  const bool was_member = loaded_planner() != nullptr && loaded_planner()->is_member();
 
   const std::filesystem::path path = codec::without_links(database);
   const bool founds = use == NodeUse::kAlone;
@@ -109,8 +109,9 @@ void open_database(const std::string& database, NodeUse use, const std::shared_p
   const bool is_file = path.has_filename() && (may_create || awaits_adoption());
   const std::string directory = path.has_filename() ? path.parent_path().string() : database;
 
+  // A member is not asked whether it is new, because without a leader that query would wait for the timeout.
   SqliteClient connection;
-  const Status opened = is_file ? open_file(connection, database, founds)
+  const Status opened = is_file ? open_file(connection, database, founds && !was_member)
                                 : start_directory(directory, founds && !awaits_adoption() ? "found" : "");
   if (!opened.is_ok()) {
     outcome->failure = opened.message();
