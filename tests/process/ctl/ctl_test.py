@@ -388,7 +388,7 @@ class DegradedTest(ControllingTest):
             self.assertNotIn("dqlite-ctl remove", said)
         self.assertIn("may lack recent transactions", self.ctl("backup", "b.db", "--allow-stale", *self.there("n1")))
         self.assertEqual(["1"], self.stock("b.db", "SELECT x FROM t"))
-        self.assertEqual([{"x": 1}], self.ctl_json("sql", "SELECT x FROM t", *self.here("n1")))
+        self.assertEqual([{"x": 1}], self.ctl_json("sql", "--read", "local", "SELECT x FROM t", *self.here("n1")))
         self.ctl("key", "c.pem", "--client", "web", *self.here("n1"))
         quickly = ("--yes", "--timeout", "200ms", *self.here("n1"))
         for command in (("wait",), ("transfer",), ("remove", 1), ("role", 1, "spare"), ("sql", "DELETE FROM t"), ("restore", "before.db")):

@@ -726,6 +726,13 @@ class RetriedTest(Retried):
             self.assertEqual(code, caught.exception.code, caught.exception.text)
             self.assertIn("it may still be committed", caught.exception.text)
 
+    def test_a_read_without_a_majority_sends_the_client_to_another_leader(self):
+        driver = self.clients()[10]
+        self.stop_followers()
+        with self.assertRaises(Failure) as caught:
+            wait_until(lambda: driver.query("SELECT * FROM t") is None, "the end of the leader's read lease")
+        self.assertEqual(10250, caught.exception.code, caught.exception.text)
+
     def test_a_node_that_stops_during_a_commit_does_not_deny_it(self):
         """SQLite calls the progress handler at jumps, and at the end of a statement. This one is long and has no jump."""
         def last_index():
