@@ -107,14 +107,8 @@ int ReadCheck::begin_linearizable() {
   const Status status = barrier(Clock::now() + timeout_, {});
   if (status.is_ok()) return SQLITE_OK;
   if (handle_.is_interrupted()) return handle_.fail_interrupted();
-  return handle_.fail(codec::kReadUnconfirmed, "read=linearizable: " + status.message());
-}
-
-bool ReadCheck::is_local(const ReadLeaseView& lease) const {
-  if (mode_ == ReadMode::kLocal || mode_ == ReadMode::kLinearizable) return mode_ == ReadMode::kLocal;
-  if (lease.shared == nullptr) return lease.is_current();
-  if (mode_ == ReadMode::kByRole && lease.shared->is_local_by_default.load()) return true;
-  return lease.is_current() && lease.shared->has_old_member.load();
+  return handle_.fail(codec::kReadUnconfirmed,
+                      "read=linearizable: " + status.message() + "; " + kReadLocally);
 }
 
 // A follower gets the write lock only under the leader's lease, and then has the leader's newest state [G46]. So a machine that
@@ -131,7 +125,7 @@ bool ReadCheck::allows_read() const {
   if (mode_ == ReadMode::kLocal) return true;
 
   const ReadLeaseView lease = access_.state->read_lease();
-  if (is_local(lease)) return true;
+  if (reads_locally(mode_, lease)) return true;
 
   const bool is_valid = lease.is_valid();
   if (is_valid && lease.shared->was_read.load()) return true;

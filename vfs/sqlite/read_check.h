@@ -39,8 +39,7 @@ class ReadCheck {
   void unlock_read();
   // Called when a read lock is refused.
   void cancel() { is_unconfirmed_ = is_for_schema_ = shows_other_version_ = false; }
-  // True if reads may be stale, by the connection's choice or by the node's role.
-  [[nodiscard]] bool is_local() const { return is_local(access_.state->read_lease()); }
+  [[nodiscard]] bool is_local() const { return reads_locally(mode_, access_.state->read_lease()); }
 
   // While this is true, each page that SQLite reads must go through `check_page`.
   [[nodiscard]] bool is_unconfirmed() const { return is_unconfirmed_; }
@@ -59,7 +58,6 @@ class ReadCheck {
     kMisread,  // SQLite has read it with the other version, and reads it again after the next statement has begun
   };
 
-  [[nodiscard]] bool is_local(const ReadLeaseView& lease) const;
   [[nodiscard]] bool writes_on_follower(const ReadLeaseView& lease) const;
   [[nodiscard]] bool allows_read() const;
   [[nodiscard]] bool may_read_no_table() const;

@@ -35,7 +35,9 @@ class OutageTest(ControllingTest):
         self.assertIn("app.db", self.follow("dqlite-ctl databases --database /var/lib/app"))
         self.assertRegex(self.follow(commands_without_setup("operate.md", "Monitor")[1], code=1), r"app\.db +\d+ +ok")
 
-        self.assertIn("--read local", self.follow(commands_without_setup("operate.md", "Run SQL")[0], code=1))
+        query = commands_without_setup("operate.md", "Run SQL")[0]
+        for command in query, f"{query} --read linearizable":
+            self.assertIn("--read local", self.follow(command, code=1))
         self.assertIn("buy milk", self.follow(local_read))
         self.assertIn("--allow-stale", self.follow(commands_without_setup("backup.md", "Back up")[0], code=1))
         self.assertIn("may lack recent transactions", self.follow(stale_backup))

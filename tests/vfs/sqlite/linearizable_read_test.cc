@@ -75,7 +75,7 @@ TEST(LinearizableRead, one_that_nobody_confirms_fails_and_the_connection_continu
   reader.run("SELECT * FROM t");
   node->cluster().at_barrier([] { return Status(Code::kNoQuorum, "nobody leads"); });
   LONGS_EQUAL(codec::kReadUnconfirmed, reader.attempt("SELECT * FROM t"));
-  STRCMP_EQUAL("read=linearizable: nobody leads", reader.message().c_str());
+  STRCMP_CONTAINS("read=linearizable: nobody leads; to read this machine's copy", reader.message().c_str());
   LONGS_EQUAL(1, barriers_of(reader, "SELECT * FROM t"));
 }
 
