@@ -334,7 +334,7 @@ class Node {
   virtual Status read_barrier(Deadline deadline, const Cancel& is_cancelled = {}) = 0;
   // Called before a proposal for which `await_readers` follows, so that a follower hears of its release in time. Never waits.
   virtual void announce_commit() = 0;
-  // Returns when no read lease of any member allows a read without the committed entry `index`. That takes
+  // Returns when no read lease of another member allows a read without the committed entry `index`. That takes
   // codec::kReadLeaseTime at most, and never fails.
   virtual void await_readers(Index index) = 0;
   // Asks the state machine of a member, which may be this node's own (StateMachine::inquire). The answer may

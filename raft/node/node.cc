@@ -5,7 +5,6 @@
 
 #include <algorithm>
 #include <atomic>
-#include <thread>
 #include <type_traits>
 
 #include "codec/base/clock.h"
@@ -46,7 +45,8 @@ Status timed_out(const std::string& what) {
 }
 
 Deadline next_cancel_check(Deadline deadline) {
-  return std::min(deadline, Clock::now() + std::chrono::milliseconds(20));
+  constexpr std::chrono::milliseconds kCancelCheckInterval{20};
+  return std::min(deadline, Clock::now() + kCancelCheckInterval);
 }
 
 class CompletionAnswer final : public PendingAnswer {
@@ -542,15 +542,10 @@ Status RealNode::read_barrier(Deadline deadline, const Cancel& is_cancelled) {
 
 // A lease that is valid at the end of this wait was asked for after its start, and so includes the entry.
 void RealNode::await_readers(Index index) {
-  const auto is_applied = [this, index] { return shared_.applied.load() >= index; };
-  if (shared_.releases.released() >= index && is_applied()) return;
+  if (shared_.releases.released() >= index) return;
 
-  const Deadline end = Clock::now() + codec::kReadLeaseTime;
   announce_commit();
-  shared_.releases.wait(index, end);
-
-  // A release leaves out this node's own lease. The caller has nearly always waited for that already.
-  while (!is_applied() && Clock::now() < end) std::this_thread::sleep_for(std::chrono::milliseconds(1));
+  shared_.releases.wait(index, Clock::now() + codec::kReadLeaseTime);
 }
 
 // --- waiting and status ---

@@ -302,6 +302,9 @@ Status HostAccess::commit_anywhere(std::span<CommitPart> parts, const CommitTerm
     applied_by = Clock::now() + timeout;
   }
   if (!*outcome || is_applied) return std::move(*outcome);
+
+  // This node's own read lease may lack the entry until then.
+  if (hosted_read_lease() != nullptr) applied_by = std::max(applied_by, Clock::now() + codec::kReadLeaseTime);
   for (CommitPart& part : parts) {
     if (part.change.frames.empty()) continue;
     if (!writer_of(part).wait_applied(part.after.index, applied_by)) note_unapplied(part.access->name());

@@ -91,7 +91,7 @@ class Replicator {
   [[nodiscard]] virtual codec::ReadLease* read_lease() { return nullptr; }
   // Called before a transaction is proposed for which `await_readers` follows. Never waits.
   virtual void announce_commit() {}
-  // Returns when no read lease of any member allows a read without the committed entry `index`. Never fails.
+  // Returns when no read lease of another member allows a read without the committed entry `index`. Never fails.
   virtual void await_readers(uint64_t /*index*/) {}
   // Entries up to this one are committed, and durable on this node. No checkpoint passes it.
   [[nodiscard]] virtual uint64_t durable_index() = 0;
