@@ -85,7 +85,8 @@ void ReadLeases::report(Deadline now) {
   Releases& releases = parts_.shared.releases;
   if (published_.was_read.load() && published_.was_read.exchange(false) && !is_only_member())
     holder_.note_read(now);
-  if (releases.take_announcement() && !grantor_) holder_.note_commit(now);
+  // A leader notes its COMMITs too, because they may outlast its term.
+  if (releases.take_announcement()) holder_.note_commit(now);
 
   // A report says that this member answers no older leader any more, which must also hold after a crash.
   const NodeId leader = core_.leader();
@@ -162,10 +163,9 @@ void ReadLeases::release() {
   const Index commit = core_.commit_index();
   const bool has_old_leader = is_old(core_.leader());
   releases.set_subscribed(grantor_ || has_old_leader || holder_.awaits_releases());
-  if (!grantor_) return releases.release(has_old_leader ? commit : std::min(commit, holder_.released()));
-
-  // An old member never reports, and no read is fresh while it runs.
-  if (grantor_->has_older_leases() && !has_old_member()) return;
+  if (has_old_leader) return releases.release(commit);
+  if (!grantor_) return releases.release(std::min(commit, holder_.released()));
+  if (grantor_->has_older_leases()) return;
 
   releases.release(grantor_->released_for(core_.self(), commit));
   // A follower's COMMIT also waits for the leader's own databases [G71].
@@ -176,7 +176,8 @@ void ReadLeases::release() {
 // --- views ---
 
 bool ReadLeases::watches_applier() const {
-  return holder_.has_unapplied_grant() || (grantor_ ? grantor_->has_subscribers() : holder_.holds());
+  if (holder_.has_unapplied_grant()) return true;
+  return grantor_ ? grantor_->has_subscribers() : holder_.holds();
 }
 
 bool ReadLeases::is_only_member() const {

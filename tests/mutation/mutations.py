@@ -61,7 +61,7 @@ lease_mutation("a lease that is returned stays valid", HOLDER, "  if (!wants_lea
 lease_mutation("a lease outlives its leader", HOLDER, "  void_lease();\n  term_ = term;", "  term_ = term;")
 lease_mutation("a member that stops keeps its lease", HOLDER, "  is_stopped_ = true;\n", "")
 lease_mutation("a report precedes its durable term", LEASES, " || core_.durable_term() != core_.term()", "")
-lease_mutation("a new leader does not wait for older leases", LEASES, "if (grantor_->has_older_leases() && !has_old_member()) return;", "")
+lease_mutation("a new leader does not wait for older leases", LEASES, "if (grantor_->has_older_leases()) return;", "")
 lease_mutation("one silent voter ends the older leases", GRANTOR, "silent_voters >= elected_with_.quorum()", "silent_voters >= 1")
 lease_mutation("a restart counts as a long silence", LEASES, "holder_(parts_.loop.boot_time())", "holder_(Deadline())")
 lease_mutation("a follower does not note when it heard its leader", LEASES, "if (term == core_.term()) holder_", "if (term == 0) holder_")

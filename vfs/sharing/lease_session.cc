@@ -168,7 +168,7 @@ Result<WriteGrant> LeaseSession::request_grant(LeasedLock& leased, const sharing
 // A follower's transaction reads without a lease of its own, so a deposed leader must not grant it the lock [G46].
 Status LeaseSession::confirm_read_lease() {
   const ReadLeaseView lease{replication_.replicator().read_lease()};
-  if (lease.shared == nullptr || lease.shared->has_old_member.load()) return Status::ok();
+  if (lease.shared == nullptr) return Status::ok();
 
   lease.note_read();
   if (lease.is_valid()) return Status::ok();
