@@ -178,7 +178,9 @@ int CommitGroup::confirm_leadership() {
 
   // INSERT OR IGNORE may have found a row whose own COMMIT is still waiting for the readers.
   StateAccess& state = *own_.database().state;
-  if (state.read_lease().shared != nullptr) node().await_readers(state.committed().mark.index);
+  const codec::ReadLease* lease = state.read_lease().shared;
+  const bool has_other_members = lease != nullptr && lease->valid_until.load() != Deadline::max();
+  if (has_other_members) node().await_readers(state.committed().mark.index);
   return SQLITE_OK;
 }
 
