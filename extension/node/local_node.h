@@ -83,9 +83,9 @@ class LocalNode {
   [[nodiscard]] const NodeSettings& settings() const { return settings_; }
 
   [[nodiscard]] vfs::Members members();
-  // True if guests of an earlier host were there at the start.
   // Called when the guests of the previous host can see that its read lease is no longer theirs.
   void note_generation_raised() { read_lease_->lease().has_earlier_readers = false; }
+  // True if guests of an earlier host were there at the start.
   [[nodiscard]] bool inherits_guests() const { return inherits_guests_; }
   // False if the directory was removed. A directory of that name then belongs to another node [G33]. Also false if the
   // program has closed the descriptor of the directory's lock [G43].

@@ -248,7 +248,8 @@ void MemberRuntime::update_shared_state() {
 }
 
 // Index at which the applier wakes the loop. The loop needs to know at once when the node has caught up, and
-// when the no-op of its term or a held entry is applied, or one that the read leases wait for; anything else it learns with its next iteration.
+// when the no-op of its term, a held entry, or an entry that the read leases wait for is applied. It learns of other entries
+// with its next iteration.
 Index MemberRuntime::report_at() const {
   constexpr Index kUnreported = 64;
   if (!services_.shared.caught_up.load() || read_leases_.watches_applier()) return 0;

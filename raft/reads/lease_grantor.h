@@ -17,15 +17,15 @@ namespace dqlite::raft {
 
 class LeaseGrantor {
  public:
-  // A member that trails the leader's databases by more than this gets no lease.
+  // A member that trails the leader's databases by more than this gets no lease. Less would exclude busy members.
   static constexpr std::chrono::milliseconds kLongestLag{200};
-  // A holder that has lagged gets no lease for this long.
+  // A holder that has lagged gets no lease for this long, or it would delay the COMMITs again and again.
   static constexpr std::chrono::seconds kLagPenalty{5};
   // A member is too far away if its round trip exceeds twice that of the majority by more than this.
   static constexpr std::chrono::milliseconds kDistanceMargin{3};
   // A distance is the shortest round trip of this period, so that load does not count as distance.
   static constexpr std::chrono::seconds kDistancePeriod{5};
-  static constexpr size_t kFewestRoundTrips = 4;
+  static constexpr size_t kFewestRoundTrips = 4;  // with fewer, a distance is unknown
 
   // `members` is the newest configuration at the election.
   LeaseGrantor(NodeId self, Configuration members, Deadline elected_at)

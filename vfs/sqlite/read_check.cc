@@ -14,10 +14,12 @@
 namespace dqlite::vfs {
 namespace {
 
+// A longer wait would delay dqlite_status on a node that is cut off.
 constexpr std::chrono::milliseconds kBriefConfirmation{500};
 constexpr std::chrono::milliseconds kReadinessStep{200};
 // An ordinary start takes less time, and is not reported.
 constexpr std::chrono::seconds kReadinessNoticeDelay{2};
+// A barrier is repeated only if the host has changed meanwhile.
 constexpr int kBarrierAttempts = 3;
 
 constexpr std::string_view kPage1Start{"SQLite format 3\0", 16};
@@ -71,8 +73,8 @@ void report_readiness_wait(const std::string& directory, const Status& cause) {
 
   const std::string message =
       "reads of " + directory +
-      " wait until this node has reached a majority of its cluster, so start the other machines (" +
-      cause.message() + "); " + kReadLocally;
+      " wait until this node has reached a majority of its cluster: " + cause.message() +
+      "; start the other machines, or, " + kReadLocally;
   base::log_event(base::Level::kWarning, message, {{"node", directory}});
   base::print_error(message, Clock::now() + kReadinessStep);
 }
@@ -88,10 +90,10 @@ int ReadCheck::lock_read() {
     return SQLITE_OK;
   }
 
-  if (schema_ == Schema::kInDoubt && next_running(handle_.get()) == nullptr) {
+  if (schema_ == Schema::kChecked && next_running(handle_.get()) == nullptr) {
     // SQLite has forgotten the schemas of all databases that it has checked.
     for (ReadCheck* sibling : checks_of_(handle_.get())) {
-      if (sibling->schema_ == Schema::kInDoubt) sibling->schema_ = Schema::kUnread;
+      if (sibling->schema_ == Schema::kChecked) sibling->schema_ = Schema::kUnread;
     }
   } else if (may_read_no_table()) {
     confirm_briefly();
@@ -184,8 +186,8 @@ Status ReadCheck::await_first_readiness() {
   bool is_waiting = true;
   wait_without_limit([&] {
     status = barrier(Clock::now() + kReadinessStep, {});
-    const bool may_pass = status.code() == Code::kTimeout || status.code() == Code::kNoQuorum;
-    is_waiting = may_pass && is_starting() && !handle_.is_interrupted();
+    const bool is_temporary = status.code() == Code::kTimeout || status.code() == Code::kNoQuorum;
+    is_waiting = is_temporary && is_starting() && !handle_.is_interrupted();
     if (is_waiting && Clock::now() >= notice_at) report_readiness_wait(access_.node->directory(), status);
     return is_waiting;
   });
@@ -210,7 +212,8 @@ Status ReadCheck::barrier(Deadline deadline, const Cancel& gives_up) {
     if (is_allowed()) return Status::ok();
     if (!status.is_ok()) return status;
   }
-  return {Code::kTimeout, "this process has no access to the memory of the process that runs the node"};
+  return {Code::kTimeout,
+          "this process has no access to the memory of the process that runs the node; retry the read"};
 }
 
 // After SQLITE_BUSY the busy handler would repeat the whole wait again and again.
@@ -263,7 +266,7 @@ void ReadCheck::unlock_read() {
     // If SQLite were shown the other version once more, it would prepare the statement again and again.
     schema_ = schema_ == Schema::kMisread && is_unconfirmed_ ? Schema::kUnread : Schema::kRead;
   } else if (next_running(handle_.get()) == nullptr) {
-    schema_ = Schema::kInDoubt;
+    schema_ = Schema::kChecked;
   } else {
     schema_ = shows_other_version_ ? Schema::kMisread : Schema::kRead;
   }

@@ -54,7 +54,7 @@ class ReadCheck {
   enum class Schema : uint8_t {
     kUnread,
     kRead,
-    kInDoubt,  // SQLite has checked it in an unconfirmed snapshot, and reads it again next
+    kChecked,  // SQLite has checked it in an unconfirmed snapshot, and reads it again next
     kMisread,  // SQLite has read it with the other version, and reads it again after the next statement has begun
   };
 

@@ -38,7 +38,7 @@ struct RelativeConnect {
   int socket;
   int directory;
   sockaddr_un address{.sun_family = AF_UNIX, .sun_path = {}};
-  int error = EINTR;  // stays if the child is killed
+  int error = EINTR;  // the result if the child is killed before it has set one
 };
 
 // Runs in a child that shares the memory of a suspended thread. So it makes only plain system calls, which cannot be cancelled.
