@@ -83,7 +83,7 @@ mutation("leases: an early commit during a change of the members", EARLY, " && c
 mutation("leases: an early commit of an earlier leader's entry", EARLY, " && log.term_at(index) == term)", ")")
 mutation("leases: an early commit on an earlier leader's word", EARLY, "leader_stored.term != term || ", "")
 mutation("leases: a COMMIT stops waiting before the leases end", "raft/node/node.cc",
-         "Clock::now() + codec::kReadLeaseTime;", "Clock::now() + codec::kReadLeaseTime / 10;")
+         "Clock::now() + codec::kReadLeaseTime);", "Clock::now() + codec::kReadLeaseTime / 10);")
 
 # --- several databases ---
 mutation("the replay ends at the stored commit index", "raft/recovery/member_files.cc",
@@ -1017,7 +1017,7 @@ mutation("fresh reads: a leader without a lease grants the write lock", "vfs/sha
 mutation("fresh reads: a COMMIT does not wait for the readers", "vfs/access/host_access.cc",
          "  if (status && !terms.is_for_follower) await_readers_of(parts);\n", "")
 mutation("fresh reads: a COMMIT without changes does not wait for the readers", "vfs/sqlite/commit_group.cc",
-         "if (state.read_lease().shared != nullptr)", "if (false)")
+         "if (has_other_members)", "if (has_other_members && false)")
 mutation("fresh reads: a guest uses the lease of an earlier host", "vfs/sharing/shared_state.cc",
          "mapping().is_current() && node_->is_writable(true)", "node_->is_writable(true)")
 mutation("fresh reads: a new host reports before it has raised the generation", "raft/reads/read_leases.cc",
