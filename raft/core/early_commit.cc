@@ -24,8 +24,7 @@ bool Core::State::commits_early(NodeId id) const {
 
 void Core::State::tell_stored(NodeId id, Progress& peer) {
   const Index stored = std::min(storage.durable_index(), peer.next - 1);
-  if (peer.state != Progress::State::kReplicate || stored <= std::max(peer.stored_told, peer.commit_told))
-    return;
+  if (peer.state != Progress::State::kReplicate || stored <= peer.known_commit()) return;
 
   peer.stored_told = stored;
   stored_told = std::max(stored_told, stored);

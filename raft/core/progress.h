@@ -8,6 +8,7 @@
 // Invariants: P1 match < next; P2 only in Replicate is anything in flight.
 #pragma once
 
+#include <algorithm>
 #include <deque>
 #include <optional>
 
@@ -68,6 +69,9 @@ struct Progress {
   bool cannot_lead = false;  // as it reports itself
   int failed_transfers = 0;  // how often it did not take leadership over when asked
   uint64_t weight = 0;       // see Core::set_weight
+
+  // Returns the index up to which the follower commits without a further message. Heartbeats make up for a lost one.
+  [[nodiscard]] Index known_commit() const { return std::max(commit_told, stored_told); }
 
   void become_probe(Index next_index);
   void become_replicate();

@@ -91,7 +91,7 @@ void Core::State::replicate_to(NodeId id, Progress& peer) {
 
   // An empty message behind the entries in flight saves the wait for their acknowledgement.
   if (is_hurried && !peer.inflights.empty() && peer.next > log.start().index &&
-      std::min(commit_for(peer), peer.next - 1) > peer.commit_told) {
+      std::min(commit_for(peer), peer.next - 1) > peer.known_commit()) {
     send_entries(id, peer, {});
   }
   if (((commit_asked || is_hurried) && can_learn_commit(peer)) || peer.round_told < reads.round())
@@ -100,7 +100,7 @@ void Core::State::replicate_to(NodeId id, Progress& peer) {
 
 bool Core::State::can_learn_commit(const Progress& peer) const {
   return peer.state == Progress::State::kReplicate &&
-         std::min(commit_for(peer), peer.match) > peer.commit_told;
+         std::min(commit_for(peer), peer.match) > peer.known_commit();
 }
 
 bool Core::State::window_is_full(const Progress& peer) const {
