@@ -63,6 +63,9 @@ struct LockTimings {
   // Total think time for which conflicts make a kind of transaction take the lock first. If shorter, more writes are
   // refused between two periods. If longer, a single burst of conflicts serializes that kind for longer.
   Duration max_pessimistic_period = Millis(60000);
+  // How long a deferred writer counts against the limit (writer_limit.h). If shorter, the limit misses writers in a long
+  // queue. If longer, a killed, suspended or slow writer delays the other transactions of its machine for longer.
+  Duration writer_expiry = Millis(200);
 
   // --- proposals (vfs/commit) ---
   // Longest delay of a proposal that waits for those of queued writers, to share a sync with them.
