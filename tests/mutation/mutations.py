@@ -578,7 +578,11 @@ mutation("a replicated database has a shared cache", "vfs/sqlite/sqlite_vfs.cc",
 mutation("an attached plain file loses its shared cache", "vfs/sqlite/sqlite_vfs.cc", "if (!is_plain || !wants_shared_cache) ", "")
 mutation("every deferred transaction waits long for the lock before it reads", "vfs/sqlite/lock_client.cc",
          "return predictor().nearly_always_writes(kind);", "return true;")
-mutation("a kind that mostly reads takes the write lock", "vfs/lock/write_predictor.cc", " && !mostly_reads(fingerprint);", ";")
+mutation("a kind that mostly reads takes the write lock", "vfs/lock/write_predictor.cc", "  if (mostly_reads(fingerprint)) return false;\n", "")
+WRITERS = "vfs/lock/writer_limit.cc"
+mutation("a killed writer keeps the limit closed", WRITERS, " && since > now - timings.writer_expiry", "")
+mutation("a killed writer whose clock is ahead keeps the limit closed", WRITERS, " && since < now + timings.writer_expiry", "")
+mutation("refusals do not limit the deferred writers", "vfs/sqlite/lock_client.cc", "  writer_limit().record(was_refused);\n", "")
 LIMIT = "vfs/lock/wait_limit.cc"
 mutation("a write gives up on a slow process", LIMIT, "return is_write || holder.held_for", "return holder.held_for")
 mutation("every deadlock stalls the application", LIMIT, "  timed_out(now);\n", "")

@@ -29,6 +29,7 @@ class LocalSnapshot final : public StateAccess {
   DatabaseView committed() override { return database_.committed(); }
   Result<SharedPage> newest_page(uint32_t page_number) override { return database_.newest_page(page_number); }
   WritePredictor& write_predictor() override { return write_predictor_; }
+  WriterLimit& writer_limit() override { return database_.writer_limit(); }
 
   DatabaseView begin_read() override;
   bool begin_same_read(DatabaseView& shown) override;

@@ -31,6 +31,7 @@ class StateAccess {
   virtual DatabaseView committed() = 0;
   virtual Result<SharedPage> newest_page(uint32_t page_number) = 0;
   virtual WritePredictor& write_predictor() = 0;
+  virtual WriterLimit& writer_limit() = 0;
 
   // --- snapshots ---
   // Holds the newest commit until `end_read`.

@@ -31,6 +31,7 @@
 #include "vfs/file/file_versions.h"
 #include "vfs/lock/blocking_write_lock.h"
 #include "vfs/lock/write_predictor.h"
+#include "vfs/lock/writer_limit.h"
 #include "vfs/os/space_check.h"
 #include "vfs/pages/memory_wal.h"
 #include "vfs/pages/page_set.h"
@@ -76,6 +77,7 @@ class Database : public std::enable_shared_from_this<Database> {
   [[nodiscard]] BlockingWriteLock& write_lock() { return write_lock_; }
   // Allocated by the first call, because it is most of the memory of an idle database.
   [[nodiscard]] WritePredictor& write_predictor();
+  [[nodiscard]] WriterLimit& writer_limit() { return writer_limit_; }
   [[nodiscard]] FileVersions& versions() { return versions_; }
   [[nodiscard]] FileWatcher& file_watcher() { return file_watcher_; }
 
@@ -299,6 +301,7 @@ class Database : public std::enable_shared_from_this<Database> {
   std::atomic<uint64_t> awaited_entry_{0};
   std::atomic<uint64_t> shared_entry_{0};
   std::atomic<bool> expects_first_commit_{false};
+  WriterLimit writer_limit_;
   std::string quarantine_reason_ DQLITE_GUARDED_BY(mutex_);
   uint64_t skipped_entry_ DQLITE_GUARDED_BY(mutex_) = 0;
   uint64_t spilled_until_ DQLITE_GUARDED_BY(mutex_) = 0;  // the last frame that `spill_backlog` took

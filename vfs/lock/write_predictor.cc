@@ -21,9 +21,6 @@ constexpr int kManyRefused = kAll / 21;
 constexpr int kRecentTransactions = 64;
 // Fewer transactions than this say nothing about their kind.
 constexpr int kLeastEvidence = 4;
-// The writers in a pessimistic period of a kind that mostly reads. If higher, one burst of conflicts slows its readers
-// down for longer. If lower, more writes are refused between the periods.
-constexpr int kShortPeriod = 4096;
 
 }  // namespace
 
@@ -84,22 +81,26 @@ void WritePredictor::wrote(size_t fingerprint, Clock::duration think_time, const
 }
 
 bool WritePredictor::wants_lock(size_t fingerprint, const LockTimings& timings) const {
+  if (mostly_reads(fingerprint)) return false;
+
   const Stats& stats = stats_[fingerprint];
   const microseconds usual(stats.usual_us);
   if (stats.pessimistic_left != 0 && usual < timings.long_think_time) return true;
 
-  return usual < timings.short_think_time.load() && !mostly_reads(fingerprint);
+  return usual < timings.short_think_time.load();
 }
 
 void WritePredictor::went_without(size_t fingerprint, bool was_refused) {
   Stats& stats = stats_[fingerprint];
   if (stats.pessimistic_left != 0) return;  // it began before the period
+  if (mostly_reads(fingerprint)) return;
+
   const int before = stats.refused;
   const int share = before + ((was_refused ? kAll : 0) - before) / kRefusalWindow;
   stats.refused = static_cast<uint16_t>(std::min(share, kManyRefused));
   if (!was_refused || share < kManyRefused) return;
 
-  stats.pessimistic_left = mostly_reads(fingerprint) ? kShortPeriod : kAll;  // `had_lock` limits its time
+  stats.pessimistic_left = kAll;  // `had_lock` limits its time
 }
 
 void WritePredictor::had_lock(size_t fingerprint, const LockTimings& timings) {

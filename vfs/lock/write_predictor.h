@@ -8,8 +8,8 @@
 // without the lock. If its kind keeps conflicting, it locks first for a pessimistic period of thousands of transactions.
 // The period ends at all only because the cause may have been temporary. If it was not, the next refusal begins another.
 //
-// A kind that mostly only reads, such as all requests of a web application, is treated like one with a long think time,
-// because its readers would otherwise wait for writers and block them. Its pessimistic periods are short.
+// A kind that mostly only reads, such as all requests of a web application, never locks first, because its readers would
+// block the writers of all machines. WriterLimit reduces its conflicts instead.
 //
 // Any thread; no locks. The guests of a node have one in shared memory, so its layout is a format.
 #pragma once
@@ -38,6 +38,10 @@ class WritePredictor {
   [[nodiscard]] bool nearly_always_writes(size_t fingerprint) const;
   // True if more than two thirds of the recent transactions of this kind have only read.
   [[nodiscard]] bool mostly_reads(size_t fingerprint) const;
+  // True if this kind mostly reads, but one of its recent transactions has written.
+  [[nodiscard]] bool rarely_writes(size_t fingerprint) const {
+    return stats_[fingerprint].recent_writers != 0 && mostly_reads(fingerprint);
+  }
   // True during a pessimistic period.
   [[nodiscard]] bool is_pessimistic(size_t fingerprint) const {
     return stats_[fingerprint].pessimistic_left != 0;

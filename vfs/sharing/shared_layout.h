@@ -20,6 +20,7 @@
 #include <cstdint>
 
 #include "vfs/lock/write_predictor.h"
+#include "vfs/lock/writer_limit.h"
 #include "vfs/pages/memory_wal.h"
 
 namespace dqlite::vfs {
@@ -59,6 +60,7 @@ struct Published {
   struct Writable {
     std::atomic<uint32_t> is_awaited;  // for SharedMemory::wait: commits and discards
     alignas(64) WritePredictor write_predictor;
+    WriterLimit writer_limit;  // guests of version 0.30.0 do not use it
   };
   Writable writable;
   std::array<uint8_t, kWritableBytes - sizeof(Writable)> unused;
@@ -118,5 +120,7 @@ struct ReaderSlots {
 
 static_assert(sizeof(Published) - Published::kFrameBytes <= Published::kHeadBytes);
 static_assert(sizeof(PublishedState) == 168 && sizeof(WritePredictor) == 16 << 10, "the layout has changed");
+static_assert(sizeof(WriterLimit) == 264, "the layout has changed");
+static_assert(std::atomic<Deadline>::is_always_lock_free, "a lock would not exclude other processes");
 
 }  // namespace dqlite::vfs

@@ -26,6 +26,7 @@ class SharedState final : public StateAccess {
   DatabaseView committed() override;
   Result<SharedPage> newest_page(uint32_t page_number) override;
   WritePredictor& write_predictor() override { return mapping().published().writable.write_predictor; }
+  WriterLimit& writer_limit() override { return mapping().published().writable.writer_limit; }
 
   DatabaseView begin_read() override;
   bool begin_same_read(DatabaseView& shown) override;

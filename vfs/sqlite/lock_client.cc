@@ -6,13 +6,14 @@
 #include <utility>
 
 #include "vfs/lock/wait_limit.h"
+#include "vfs/sharing/shared_memory.h"
 #include "vfs/sqlite/error_codes.h"
 
 namespace dqlite::vfs {
 namespace {
 
-// What this thread waits for in xSleep: a write lock or a leader. Another thread may close the connection meanwhile,
-// so `sleep` uses the writer only after the node has found it.
+// What this thread waits for in xSleep: a write lock, a leader or fewer writers. Another thread may close the connection
+// meanwhile, so `sleep` uses the writer only after the node has found it.
 struct Awaited {
   NodeAccess* node = nullptr;
   WriteAccess* writer = nullptr;     // null if the thread waits for a leader
@@ -24,6 +25,8 @@ struct Awaited {
   std::optional<Deadline> sleep_end = std::nullopt;  // set for a deferred transaction; see WaitLimit
   bool has_slept = false;
   Clock::duration credit{};  // see `await_lease`
+  // Set only during that connection's own call of the busy handler, if it waits for fewer deferred writers instead.
+  const LockClient* limited = nullptr;
   // Another thread may close the connection, and `node` may then end with its directory.
   uint64_t destroyed_nodes = NodeAccess::destroyed_count();
 };
@@ -60,6 +63,7 @@ LockClient::~LockClient() {
 void LockClient::reset() {
   state_ = State::kReading;
   prediction_ = {};
+  ticket_.reset();  // its entry expires
   was_refused_ = may_overtake_ = false;
   refusals_in_a_row_ = 0;
 }
@@ -93,6 +97,9 @@ bool LockClient::lock_before_snapshot() {
 // Gets the lock for a deferred transaction that should have it before it reads. Returns true if SQLite should drop its cache.
 bool LockClient::lock_deferred(sqlite3_stmt* first_statement) {
   predict_write(first_statement);
+  if (prediction_.is_optimistic && predictor().rarely_writes(prediction_.fingerprint))
+    wait_for_fewer_writers();
+
   const bool locks_first = prediction_.writes_later && !prediction_.is_optimistic;
   if (locks_first && !write_lock().is_holder(this)) write_lock().requeue(this);
   if (write_lock().state(this) == LockState::kSkipped)
@@ -186,6 +193,8 @@ LockClient::Snapshot LockClient::open_snapshot() {
 
 // Counts a deferred transaction that has ended without a write, and gives the lock up if it was expected to write.
 void LockClient::end_snapshot() {
+  if (ticket_) leave_writers();
+
   const bool was_expected = state_ == State::kReserved || prediction_.writes_later;
   if ((!was_expected && !prediction_.only_reads) || handle_.has_explicit_transaction()) return;
 
@@ -233,6 +242,8 @@ Result<WriteGrant> LockClient::request_grant() {
 LockClient::Attempt LockClient::acquire_after_reading() {
   const Clock::duration think_time = Clock::now() - prediction_.reads_since;
   prediction_.writes_later = false;
+  if (!ticket_) ticket_ = writer_limit().enter(Clock::now(), timings());
+
   WaitLimit limit(
       WaitLimit::Purpose::kWrite, [this] { return other_locks(false); }, access_.node->app_threads(),
       timings(), Clock::now());
@@ -256,12 +267,19 @@ void LockClient::record_first_write(const Attempt& attempt, bool may_write) {
   if (!handle_.has_explicit_transaction()) return;
   predictor().wrote(prediction_.fingerprint, attempt.think_time, timings());
   if (!prediction_.is_optimistic) predictor().had_lock(prediction_.fingerprint, timings());
-  if (attempt.has_lock && has_read_without_lock())
-    predictor().went_without(prediction_.fingerprint, !may_write);
+  if (attempt.has_lock) record_write_without_lock(!may_write);
 }
 
 void LockClient::record_conflict_at_commit() {
-  if (has_read_without_lock()) predictor().went_without(prediction_.fingerprint, true);
+  record_write_without_lock(true);
+}
+
+// Counts the outcome of a write, unless the transaction had the lock before it read.
+void LockClient::record_write_without_lock(bool was_refused) {
+  if (!has_read_without_lock()) return;
+
+  predictor().went_without(prediction_.fingerprint, was_refused);
+  writer_limit().record(was_refused);
 }
 
 void LockClient::begin_write(const WriteGrant& grant) {
@@ -328,6 +346,10 @@ void LockClient::expect_nothing() {
 bool LockClient::sleep(int microseconds) {
   const Deadline end = Clock::now() + std::chrono::microseconds(microseconds);
   if (awaited.node == nullptr || awaited.destroyed_nodes != NodeAccess::destroyed_count()) return false;
+  if (awaited.limited != nullptr) {
+    awaited.limited->sleep_until_fewer_writers(std::min(end, awaited.sleep_end.value_or(end)));
+    return true;
+  }
   if (awaited.writer == nullptr) {
     awaited.node->await_leader(end);
     return true;
@@ -388,13 +410,59 @@ bool LockClient::try_reserve_lock() {
   return write_lock().wait(this, end, deferred_reservation());
 }
 
+bool LockClient::has_too_many_writers() const {
+  return writer_limit().is_reached(Clock::now(), timings());
+}
+
+// Waits in the busy handler, before the snapshot. The writers need the write lock in order to end, so this wait can block
+// them in the same ways as a wait for that lock, and has the same limits.
+void LockClient::wait_for_fewer_writers() {
+  if (!has_too_many_writers()) return;
+
+  WaitLimit limit(
+      WaitLimit::Purpose::kRead, [this] { return other_locks(true); }, access_.node->app_threads(), timings(),
+      Clock::now());
+  bool has_slept = false;
+  for (bool retries = true; retries && has_too_many_writers();) {
+    if (!allows_wait_for_holder(limit, has_slept)) return;
+
+    awaited = {.node = access_.node, .owner = this, .sleep_end = limit.sleep_end(), .limited = this};
+    retries = handle_.wait_in_busy_handler();
+    has_slept |= awaited.has_slept;
+    expect_nothing();
+  }
+}
+
+void LockClient::sleep_until_fewer_writers(Deadline end) const {
+  const AppThreads::Waiting waiting(access_.node->app_threads());
+  const AppThreads::Queued queued;
+  awaited.has_slept = true;
+
+  // If this returned whenever another transaction has taken the free place, the busy timeout would be used up too early.
+  std::atomic<uint32_t>& is_awaited = writer_limit().is_awaited();
+  while (Clock::now() < end) {
+    const uint32_t token = SharedMemory::prepare_wait(is_awaited);
+    if (!has_too_many_writers()) return;
+    SharedMemory::wait(is_awaited, token, end);
+  }
+}
+
+void LockClient::leave_writers() {
+  writer_limit().leave(*ticket_);
+  ticket_.reset();
+  if (!has_too_many_writers()) SharedMemory::wake(writer_limit().is_awaited());
+}
+
+bool LockClient::allows_wait_for_holder(WaitLimit& limit, bool has_slept) const {
+  return limit.allows_wait(access_.state->committed().mark.index, Clock::now()) &&
+         limit.allows_wait_for(write_lock().holder(), AppThreads::is_last(), has_slept, Clock::now());
+}
+
 // Waits for the lock in the busy handler, before the first read or the first write of a deferred transaction.
 bool LockClient::wait_for_lock(WaitLimit& limit) {
   bool has_slept = false;
   while (!try_reserve_lock()) {
-    if (!limit.allows_wait(access_.state->committed().mark.index, Clock::now()) ||
-        !limit.allows_wait_for(write_lock().holder(), AppThreads::is_last(), has_slept, Clock::now()))
-      return false;
+    if (!allows_wait_for_holder(limit, has_slept)) return false;
     expect_lock();
     awaited.sleep_end = limit.sleep_end();
     const bool retries = handle_.wait_in_busy_handler();

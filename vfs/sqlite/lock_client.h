@@ -7,6 +7,8 @@
 //   at once                                    after SQLITE_BUSY
 //   deferred transaction    at READ            busy handler, called     optional_wait; if it is likely to write,
 //   that locks first                           from here                long_hold or long_remote_hold
+//   deferred transaction    not yet            busy handler, called     optional_wait, while its machine has too
+//   that rarely writes                         from here at READ        many deferred writers (WriterLimit)
 //   deferred transaction    at WRITE           busy handler, called     the busy timeout, or until a deadlock
 //   that read without it                       from here
 //   retry of a statement    at READ            inside the call          brief_wait
@@ -24,6 +26,7 @@
 // Called on the connection's thread.
 #pragma once
 
+#include <optional>
 #include <vector>
 
 #include "vfs/access/node_access.h"
@@ -62,7 +65,7 @@ class LockClient : public LockOwner {
   LockClient& operator=(const LockClient&) = delete;
 
   // Implements xSleep. Waits at most `microseconds` for the write lock or the leader that a connection was refused on
-  // this thread. Returns false if this thread waits for neither.
+  // this thread, or for fewer deferred writers. Returns false if this thread waits for none of these.
   static bool sleep(int microseconds);
   // Makes xSleep on this thread an ordinary sleep again.
   static void expect_nothing();
@@ -135,6 +138,7 @@ class LockClient : public LockOwner {
 
   [[nodiscard]] BlockingWriteLock& write_lock() const { return access_.write->write_lock(); }
   [[nodiscard]] WritePredictor& predictor() const { return access_.state->write_predictor(); }
+  [[nodiscard]] WriterLimit& writer_limit() const { return access_.state->writer_limit(); }
   [[nodiscard]] const LockTimings& timings() const { return access_.node->timings(); }
   [[nodiscard]] Clock::duration deferred_reservation() const;
   [[nodiscard]] std::vector<LockClient*> other_holders() const;
@@ -143,11 +147,17 @@ class LockClient : public LockOwner {
   void predict_write(sqlite3_stmt* first_statement);
   [[nodiscard]] bool may_wait_long() const;
   [[nodiscard]] bool has_read_without_lock() const;
+  void record_write_without_lock(bool was_refused);
   void expect_lock();
   Status become_writable();
   Result<WriteGrant> request_grant();
   bool try_reserve_lock();
   bool lock_early(bool is_deferred);
+  [[nodiscard]] bool has_too_many_writers() const;
+  void wait_for_fewer_writers();
+  void sleep_until_fewer_writers(Deadline end) const;
+  void leave_writers();
+  bool allows_wait_for_holder(WaitLimit& limit, bool has_slept) const;
   bool wait_for_lock(WaitLimit& limit);
   bool acquire_lock(WaitLimit& limit);
   Result<WriteGrant> wait_for_grant(WaitLimit& limit, Deadline end);
@@ -162,6 +172,7 @@ class LockClient : public LockOwner {
 
   State state_ = State::kReading;
   Prediction prediction_;
+  std::optional<WriterLimit::Ticket> ticket_;  // set while the transaction counts as a deferred writer
   // The rest outlives a snapshot. `was_refused_` is true from SQLITE_BUSY until a write begins or the lock is given up.
   bool was_refused_ = false;
   uint32_t refusals_in_a_row_ = 0;             // of deferred transactions of one kind

@@ -149,25 +149,35 @@ TEST(WritePredictor, a_kind_is_judged_by_the_share_of_its_recent_writers) {
   }
 }
 
-TEST(WritePredictor, a_kind_that_mostly_reads_locks_first_only_for_a_short_period_after_many_conflicts) {
+TEST(WritePredictor, a_kind_that_mostly_reads_never_locks_first) {
   const size_t fingerprint = WritePredictor::fingerprint("SELECT 1");
-  const auto count_locks = [&](int writers, bool conflicts) {
-    int locks = 0;
-    for (int i = 0; i < writers; i++) {
-      for (int k = 0; k < 9; k++) write_predictor.only_read(fingerprint);
-      write_predictor.wrote(fingerprint, {}, kLockTimings);
-      if (write_predictor.wants_lock(fingerprint, kLockTimings)) {
-        write_predictor.had_lock(fingerprint, kLockTimings);
-        locks++;
-      } else {
-        write_predictor.went_without(fingerprint, conflicts);
-      }
-    }
-    return locks;
-  };
-  LONGS_EQUAL(0, count_locks(1000, false));
-  CHECK_COMPARE(count_locks(5000, true), >=, 4950);
-  CHECK_COMPARE(count_locks(20000, false), <=, 4096);
+  for (int i = 0; i < 100; i++) {
+    for (int k = 0; k < 9; k++) write_predictor.only_read(fingerprint);
+    write_predictor.wrote(fingerprint, {}, kLockTimings);
+    write_predictor.went_without(fingerprint, true);
+    CHECK_FALSE(write_predictor.wants_lock(fingerprint, kLockTimings));
+  }
+  CHECK_FALSE(write_predictor.is_pessimistic(fingerprint));
+}
+
+TEST(WritePredictor, a_pessimistic_period_has_no_effect_once_its_kind_mostly_reads) {
+  const size_t fingerprint = WritePredictor::fingerprint("SELECT 1");
+  while (!write_predictor.is_pessimistic(fingerprint)) {
+    write_predictor.wrote(fingerprint, std::chrono::milliseconds(2), kLockTimings);
+    write_predictor.went_without(fingerprint, true);
+  }
+  while (!write_predictor.mostly_reads(fingerprint)) write_predictor.only_read(fingerprint);
+  CHECK_FALSE(write_predictor.wants_lock(fingerprint, kLockTimings));
+}
+
+TEST(WritePredictor, a_kind_rarely_writes_only_until_its_last_writer_is_forgotten) {
+  const size_t fingerprint = WritePredictor::fingerprint("SELECT 1");
+  for (int i = 0; i < 9; i++) write_predictor.only_read(fingerprint);
+  CHECK_FALSE(write_predictor.rarely_writes(fingerprint));
+  write_predictor.wrote(fingerprint, {}, kLockTimings);
+  CHECK_TRUE(write_predictor.rarely_writes(fingerprint));
+  for (int i = 0; i < 64; i++) write_predictor.only_read(fingerprint);
+  CHECK_FALSE(write_predictor.rarely_writes(fingerprint));
 }
 
 TEST(WritePredictor, time_to_write_is_twice_the_longest_of_late_and_bounded) {
