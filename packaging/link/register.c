@@ -30,7 +30,7 @@ static sqlite3_api_routines* const sqlite3_api = &table.routines;
 
 /* tests/packages/link_test.py checks that this list has every routine that the extension uses. */
 static void fill_routines(void) {
-  LINK(auto_extension); LINK(bind_blob64); LINK(bind_double); LINK(bind_int64); LINK(bind_null);
+  LINK(auto_extension); LINK(backup_step); LINK(bind_blob64); LINK(bind_double); LINK(bind_int64); LINK(bind_null);
   LINK(bind_parameter_count); LINK(bind_text64); LINK(blob_close); LINK(busy_handler); LINK(busy_timeout); LINK(cancel_auto_extension);
   LINK(changes); LINK(clear_bindings); LINK(close); LINK(close_v2); LINK(collation_needed); LINK(column_blob);
   LINK(column_bytes); LINK(column_count); LINK(column_decltype); LINK(column_double); LINK(column_int);
@@ -46,7 +46,7 @@ static void fill_routines(void) {
   LINK(progress_handler); LINK(reset); LINK(result_blob); LINK(result_blob64); LINK(result_double); LINK(result_error);
   LINK(result_error_code); LINK(result_error_nomem); LINK(result_int); LINK(result_int64); LINK(result_null);
   LINK(result_text); LINK(result_text64); LINK(result_zeroblob); LINK(set_authorizer); LINK(sql); LINK(step);
-  LINK(stmt_busy); LINK(stmt_readonly); LINK(stmt_status); LINK(stricmp); LINK(strlike); LINK(table_column_metadata);
+  LINK(stmt_busy); LINK(stmt_readonly); LINK(stmt_status); LINK(strglob); LINK(stricmp); LINK(strlike); LINK(table_column_metadata);
   LINK(threadsafe); LINK(total_changes); LINK(txn_state); LINK(uri_boolean); LINK(uri_key); LINK(uri_parameter);
   LINK(user_data); LINK(value_blob); LINK(value_bytes); LINK(value_double); LINK(value_int); LINK(value_int64);
   LINK(value_text); LINK(value_type); LINK(vfs_find); LINK(vfs_register); LINK(vtab_config);
