@@ -35,9 +35,13 @@ std::string mistake_in_number(const Declaration& declared, const std::string& ty
 }
 
 std::string mistake_in_choice(const Declaration& declared, const std::string& word) {
-  const std::vector<std::string> choices = base::parts_of(declared.forms, "|");
+  std::vector<std::string> choices = base::parts_of(declared.forms, "|");
   if (std::ranges::count(choices, word) != 0) return "";
-  return "expected " + base::join(choices, " or ");
+  if (choices.size() == 1) return "expected " + choices.front();
+
+  const std::string last = choices.back();
+  choices.pop_back();
+  return "expected " + base::join(choices, ", ") + " or " + last;
 }
 
 std::string mistake_by_type(const Declaration& declared, const std::string& typed) {

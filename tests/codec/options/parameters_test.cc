@@ -43,7 +43,7 @@ TEST(Parameters, a_number_is_valid_exactly_within_its_range) {
 
 TEST(Parameters, a_refusal_says_what_is_expected) {
   const char* const refusals[][3] = {
-      {"read", "quick", "expected local or linearizable"},
+      {"read", "quick", "expected fresh, local or linearizable"},
       {"role", "web", "expected standby; omit it for a member that may vote"},
       {"may_host", "x", "expected 1 or 0"},
       {"page_size", "1000", "expected a power of two from 512 to 65536"},

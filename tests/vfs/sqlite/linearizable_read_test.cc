@@ -91,7 +91,7 @@ TEST(LinearizableRead, a_new_node_has_nothing_to_ask_about) {
 TEST(LinearizableRead, other_words_are_refused) {
   Sql reader("file:" + node->directory() + "/app.db?vfs=dqlite&read=newest");
   LONGS_EQUAL(SQLITE_CANTOPEN, reader.open_result());
-  STRCMP_CONTAINS("read=newest in the URI: expected fresh or local or linearizable;",
+  STRCMP_CONTAINS("read=newest in the URI: expected fresh, local or linearizable;",
                   last_error(nullptr).c_str());
   Sql local(*node, "app.db", "&read=local");
   LONGS_EQUAL(0, barriers_of(local, "SELECT * FROM t"));
