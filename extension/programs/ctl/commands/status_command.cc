@@ -235,7 +235,7 @@ void print_stale_reads(const HealthReport& health) {
                         member.address);
   }
   for (const auto& [cause, members] : members_by_cause)
-    std::cout << "note: reads may be stale on " << one_line(members + ": " + cause) << "\n";
+    std::cout << "note: reads may be stale on " << one_line(members) << ": " << one_line(cause) << "\n";
 }
 
 // Returns the problems of the units that `dqlite-ctl setup` has set up for a local node, except one that the node reports itself.
