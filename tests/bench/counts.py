@@ -19,9 +19,12 @@ from subjects import INSERT, Extension
 
 BATCHES = 10
 SECONDS = 0.1
-# Limits for each transaction by the number of concurrent writers, a little above the measured values.
-LIMITS = {1: {"syncs of the leader": 1.1, "messages of all nodes": 5, "bytes in the log": 270},
-          16: {"syncs of the leader": 0.4, "messages of all nodes": 1.5, "bytes in the log": 270}}
+# Limits for each transaction, a little above the measured values, by the parameter `read` and the number of concurrent writers.
+# With fresh reads, the queries for the counters give every node a read lease.
+LIMITS = {"local": {1: {"syncs of the leader": 1.1, "messages of all nodes": 5, "bytes in the log": 270},
+                    16: {"syncs of the leader": 0.4, "messages of all nodes": 1.5, "bytes in the log": 270}},
+          "fresh": {1: {"messages of all nodes": 9}, 16: {"messages of all nodes": 2.5}}}
+COUNTERS = ("syncs of the leader", "messages of all nodes", "bytes in the log")
 
 THOUSAND_INSTRUCTIONS = 72
 
@@ -72,11 +75,12 @@ def main():
         print(f"{'ok    ' if results[-1] else 'FAILED'} {what}: {value:.2f}, at most {limit}")
 
     with scratch("counts-", None) as root:
-        cluster = Extension(root / "nodes", fill=None)
-        for writers, limits in LIMITS.items():
-            best = [min(values) for values in zip(*(batch(cluster, writers) for _ in range(BATCHES)))]
-            for (what, limit), value in zip(limits.items(), best):
-                judge(f"{writers:2} at a time: {what}", value, limit)
+        for read, limits_by_writers in LIMITS.items():
+            cluster = Extension(root / read, fill=None, parameters=f"&read={read}")
+            for writers, limits in limits_by_writers.items():
+                best = dict(zip(COUNTERS, map(min, zip(*(batch(cluster, writers) for _ in range(BATCHES))))))
+                for what, limit in limits.items():
+                    judge(f"read={read}, {writers:2} at a time: {what}", best[what], limit)
         releases = REPOSITORY.glob("build/released/*/dqlite.so") if os.environ.get("DQLITE_LONG") else ()
         for released in sorted(releases):
             name = released.parent.name

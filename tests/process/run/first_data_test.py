@@ -128,4 +128,5 @@ class FirstDataTest(ExistingDataTest):
 
         self.assertNotEqual(0, program.run(exit_status, "sqlite3", "n1/app.db", "DELETE FROM t"))
         program.exit()
-        self.assertNotEqual(0, self.launch("n1", "--serve", runs=write).outcome()[0])
+        # After a restart, a fresh read would wait for the majority.
+        self.assertNotEqual(0, self.launch("n1", "--serve", "--read", "local", runs=write).outcome()[0])
