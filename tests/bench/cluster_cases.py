@@ -45,7 +45,8 @@ WORKS = {
     "atomic": ATOMIC_WORK,
     # The file grows with every tenth writer, which conflicts with all appends that are under way.
     "atomic_log": ATOMIC_WORK._replace(write=f"BEGIN; {ATOMIC_WRITES}; INSERT INTO audit_log VALUES('{'x' * 400}'); COMMIT",
-                                       counters=(*ATOMIC_WORK.counters, "SELECT count(*) FROM audit_log"), tables="CREATE TABLE audit_log(body TEXT)"),
+                                       counters=(*ATOMIC_WORK.counters, "SELECT count(*) FROM audit_log"),
+                                       tables="CREATE TABLE IF NOT EXISTS audit_log(body TEXT)"),  # PostgreSQL and its standbys share a server
     "tpcb": Work(tpc.TPCB_TRANSACTION, (tpc.TPCB_COUNTER,), largest_key=tpc.ACCOUNTS, tables=tpc.TPCB_TABLES, conditions=tpc.TPCB_CONDITIONS),
     "tpcc": TPCC_WORK,
     "tpcc_deferred": TPCC_WORK._replace(write="BEGIN"),
