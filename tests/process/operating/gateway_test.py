@@ -10,6 +10,7 @@ import subprocess
 import sys
 import threading
 import time
+from unittest import mock
 
 from child import connect, refusal
 from cluster import Cluster, wait_until
@@ -708,6 +709,14 @@ class RetriedInPartTest(Retried):
 
 class RetriedTest(Retried):
     PARAMETERS = "&timeout=1000"
+
+    def setUp(self):
+        # With fresh reads, a leader whose read lease has ended refuses a write before it is proposed.
+        if self._testMethodName in ("test_a_commit_without_a_majority", "test_dqlite_exec_without_a_majority"):
+            patch = mock.patch.dict(os.environ, DQLITE_READ="local")
+            patch.start()
+            self.addCleanup(patch.stop)
+        super().setUp()
 
     def stop_followers(self):
         for name in ("n2", "n3"):

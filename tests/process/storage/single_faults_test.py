@@ -132,7 +132,8 @@ class FaultCluster(Cluster):
 
     def uri(self, name, database):
         """The cases rely on the parameters that each node remembers."""
-        uri = f"file:{name}/{database}?vfs=dqlite&log={name}.log"
+        # The test judges each member's own copy, also on a spare that has not heard of its promotion yet.
+        uri = f"file:{name}/{database}?vfs=dqlite&read=local&log={name}.log"
         join = "" if name == "n1" else f"&join={self.address('n1')}"
         return uri if self.saved_rows else f"{uri}&listen={self.address(name)}{join}&tls=cluster.key&archive={name}.conf&{PARAMETERS}"
 
