@@ -209,6 +209,9 @@ Status ReadCheck::barrier(Deadline deadline, const Cancel& gives_up) {
     const uint64_t host = access_.state->read_lease().host;
     Status status = access_.node->read_barrier(deadline, is_over);
     if (status.is_ok() && present_host() == host && host != 0) return status;
+
+    // The gateway's busy handler keeps its statements from failing while the process exits, when SQLite's log is unusable.
+    if (failure_class(status.code()) == FailureClass::kFatal) (void)handle_.call_busy_handler();
     if (is_allowed()) return Status::ok();
     if (!status.is_ok()) return status;
   }
