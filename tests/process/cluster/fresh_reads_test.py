@@ -41,24 +41,6 @@ def in_forked_child(sql):
         return answer.read()
 
 
-def interrupted(uri, sql):
-    connection = child.connect(uri)
-    connection.execute("SELECT * FROM dqlite_status").fetchall()
-    has_ended = threading.Event()
-
-    def interrupt():
-        while not has_ended.wait(0.1):
-            connection.interrupt()
-
-    thread = threading.Thread(target=interrupt)
-    thread.start()
-    try:
-        return child.refusal(connection, sql)[0]
-    finally:
-        has_ended.set()
-        thread.join()
-
-
 def begin_reading(uri):
     """Reads t in a thread. The symbolic link `acknowledged` holds the newest value whose COMMIT has returned."""
     def read():
@@ -211,7 +193,8 @@ class NoMajorityTest(ScratchTest):
 
             program.run(child.script, "ATTACH ':memory:' AS plain; CREATE TABLE plain.copy(x)")
             self.assertEqual(NOT_COMMITTED, program.fails("INSERT INTO plain.copy SELECT x FROM t")[0])
-            self.assertEqual(sqlite3.SQLITE_INTERRUPT, program.run(interrupted, self.cluster.uri(name, "tls=off", "1h"), "SELECT x FROM t"))
+            waiting = (self.cluster.uri(name, "tls=off", "1h"), 5, "SELECT * FROM dqlite_status", "SELECT x FROM t")
+            self.assertEqual(sqlite3.SQLITE_INTERRUPT, program.run(child.interrupted, *waiting))
         self.assertTrue(guest.query("SELECT * FROM dqlite_health"))
         self.assertIn("session", local.rows())
 

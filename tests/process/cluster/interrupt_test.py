@@ -9,27 +9,6 @@ from processes import ScratchTest, wait_until
 HOUR_S = 3600  # longer than a test may take, so that only the interrupt can end a wait
 
 
-def interrupted(uri, busy_s, *statements):
-    """Returns the error code of the last statement, which is interrupted again and again."""
-    connection = child.connect(uri, timeout=busy_s)
-    for statement in statements[:-1]:
-        connection.execute(statement).fetchall()
-    has_ended = threading.Event()
-
-    def interrupt():
-        while not has_ended.wait(0.3):
-            connection.interrupt()
-
-    thread = threading.Thread(target=interrupt)
-    thread.start()
-    try:
-        return child.refusal(connection, statements[-1])[0]
-    finally:
-        has_ended.set()
-        thread.join()
-        connection.close()
-
-
 class InterruptTest(ScratchTest):
     LONGEST_S = 120
 
@@ -41,19 +20,19 @@ class InterruptTest(ScratchTest):
         wait_until(lambda: host.sql("SELECT dqlite_leader()") == [None], "the loss of the leader", 60)
 
         uri, insert = self.cluster.uri("n1", timeout="1h"), "INSERT INTO t VALUES('interrupted')"
-        self.assertEqual(sqlite3.SQLITE_INTERRUPT, host.run(interrupted, uri, 0, insert))
+        self.assertEqual(sqlite3.SQLITE_INTERRUPT, host.run(child.interrupted, uri, 0, insert))
         for program in (host, guest):
             for statements in ([insert], ["BEGIN IMMEDIATE"]):
-                self.assertEqual(sqlite3.SQLITE_INTERRUPT, program.run(interrupted, uri, HOUR_S, *statements), statements)
+                self.assertEqual(sqlite3.SQLITE_INTERRUPT, program.run(child.interrupted, uri, HOUR_S, *statements), statements)
             deferred = ["BEGIN", "SELECT x FROM t", insert]
-            self.assertEqual(sqlite3.SQLITE_INTERRUPT, program.run(interrupted, uri + "&read=local", HOUR_S, *deferred))
+            self.assertEqual(sqlite3.SQLITE_INTERRUPT, program.run(child.interrupted, uri + "&read=local", HOUR_S, *deferred))
 
         # A restarted node waits for a leader before it reads the schema.
         guest.kill()
         host.kill()
         host, guest = self.idle().enter(uri), self.idle().enter(uri)
         for program in (host, guest):
-            self.assertEqual(sqlite3.SQLITE_INTERRUPT, program.run(interrupted, uri, HOUR_S, insert))
+            self.assertEqual(sqlite3.SQLITE_INTERRUPT, program.run(child.interrupted, uri, HOUR_S, insert))
 
         self.cluster.start("n2")
         for program in (host, guest):

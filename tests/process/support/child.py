@@ -80,6 +80,28 @@ def refusal(connection, text):
     raise SystemExit(f"the statement did not fail: {text}")
 
 
+def interrupted(uri, busy_s, *statements):
+    """Returns the error code of the last statement, which is interrupted again and again."""
+    connection = connect(uri, timeout=busy_s)
+    for statement in statements[:-1]:
+        connection.execute(statement).fetchall()
+    import threading  # few children need it, and each would pay for the import
+    has_ended = threading.Event()
+
+    def interrupt():
+        while not has_ended.wait(0.3):
+            connection.interrupt()
+
+    thread = threading.Thread(target=interrupt)
+    thread.start()
+    try:
+        return refusal(connection, statements[-1])[0]
+    finally:
+        has_ended.set()
+        thread.join()
+        connection.close()
+
+
 # A function is unpickled in two steps, because its variables may refer to the function itself.
 
 def new_function(module, marshalled_code):
