@@ -203,8 +203,8 @@ void ReadLeases::fill(NodeStatus& status) const {
   status.reads_locally_by_default = published_.is_local_by_default.load();
   for (MemberStatus& member : status.members) {
     member.lacks_read_leases = is_old(member.member.id);
-    member.is_too_far_for_lease = grantor_ ? grantor_->is_refused_as_too_far(member.member.id, now)
-                                           : member.is_self && holder_.is_too_far();
+    member.is_too_far_for_lease = member.is_self && holder_.is_too_far();
+    if (grantor_) member.is_too_far_for_lease = grantor_->is_refused_as_too_far(member.member.id, now);
   }
 }
 

@@ -1015,6 +1015,7 @@ READ_CHECK = "vfs/sqlite/read_check.cc"
 mutation("fresh reads: the first read after a start times out", READ_CHECK, "  if (!is_starting()) return Status::ok();",
          "  if (!is_starting() || timeout_.count() >= 0) return Status::ok();")
 mutation("fresh reads: a writer on the leader needs no lease", READ_CHECK, "lease.shared->leads.load()", "false")
+mutation("fresh reads: a follower's writer trusts its grant", READ_CHECK, "  return allows_read() ? SQLITE_OK : confirm();", "  return SQLITE_OK;")
 mutation("fresh reads: a writer with a second database needs no lease", READ_CHECK, "!has_second_database(handle)", "!has_second_database(handle) || true")
 mutation("fresh reads: the status needs a majority", READ_CHECK, "else if (may_read_no_table())", "else if (may_read_no_table() && false)")
 mutation("fresh reads: a leader without a lease grants the write lock", "vfs/sharing/lease_session.cc", "  DQLITE_TRY(confirm_read_lease());\n", "")

@@ -5,7 +5,6 @@
 namespace dqlite::vfs {
 namespace {
 
-constexpr std::chrono::milliseconds kKnownNameWait{500};
 // With less, a database could seem to be missing during a failover, or right after the start of the node.
 constexpr std::chrono::milliseconds kMissingNameWait{2000};
 
@@ -18,11 +17,8 @@ void refresh_names(const DatabaseAccess& access, ReadMode mode, int timeout_ms) 
   // The lease then arrives together with the barrier's answer, so the first read needs no second round trip.
   if (mode != ReadMode::kLinearizable) lease.note_read();
 
-  const Deadline deadline = Clock::now() + std::min(std::chrono::milliseconds(timeout_ms), kKnownNameWait);
-  const auto gives_up = [&] {
-    return access.state->read_lease().leaderless_time().has_value() || Clock::now() >= deadline;
-  };
-  if (!gives_up()) (void)access.node->read_barrier(deadline, gives_up);
+  const BriefWait wait(*access.state, std::chrono::milliseconds(timeout_ms));
+  if (!wait.is_over()) (void)access.node->read_barrier(wait.deadline(), [&] { return wait.is_over(); });
 }
 
 void refresh_missing_name(NodeAccess& node, ReadMode mode, int timeout_ms) {

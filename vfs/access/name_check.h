@@ -4,10 +4,31 @@
 // because each snapshot is confirmed again (vfs/sqlite/read_check.h). Any thread but those that apply the Raft log.
 #pragma once
 
+#include <algorithm>
+
 #include "vfs/access/node_access.h"
 #include "vfs/commit/read_lease_view.h"
 
 namespace dqlite::vfs {
+
+// The limit of a read barrier whose caller goes on without an answer. It does not wait for an election.
+class BriefWait {
+ public:
+  BriefWait(StateAccess& state, std::chrono::milliseconds timeout)
+      : state_(state), deadline_(Clock::now() + std::min(timeout, kLongest)) {}
+
+  [[nodiscard]] Deadline deadline() const { return deadline_; }
+  [[nodiscard]] bool is_over() const {
+    return state_.read_lease().leaderless_time().has_value() || Clock::now() >= deadline_;
+  }
+
+ private:
+  // A longer wait would delay an open and dqlite_status on a node that is cut off.
+  static constexpr std::chrono::milliseconds kLongest{500};
+
+  StateAccess& state_;
+  const Deadline deadline_;
+};
 
 // Called for a reader that has a database. Costs nothing under a valid read lease, and does not wait for an election.
 void refresh_names(const DatabaseAccess& access, ReadMode mode, int timeout_ms);

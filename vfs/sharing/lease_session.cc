@@ -165,7 +165,7 @@ Result<WriteGrant> LeaseSession::request_grant(LeasedLock& leased, const sharing
   return WriteGrant{term};
 }
 
-// A follower's transaction reads without a lease of its own, so a deposed leader must not grant it the lock [G46].
+// A deposed leader must not grant the lock, because the follower would run a whole transaction that cannot commit [G46].
 Status LeaseSession::confirm_read_lease() {
   const ReadLeaseView lease{replication_.replicator().read_lease()};
   if (lease.shared == nullptr) return Status::ok();

@@ -488,6 +488,11 @@ int Connection::acquire_write() {
   if (!attempt.grant && attempt.grant.status().code() != Code::kTimeout)
     return lock_.refuse(attempt.grant.status());
   if (has_read) return write_after_reading(attempt);
+
+  if (const int refused = attempt.grant ? reads_.confirm_writer() : SQLITE_OK; refused != SQLITE_OK) {
+    lock_.release();
+    return refused;
+  }
   if (!attempt.grant || !view_.is_valid() || schema_.shows_placeholder() || !view_.is_tip())
     return lock_.refuse_statement(attempt);
   return write_.begin(std::move(*attempt.grant), std::nullopt);

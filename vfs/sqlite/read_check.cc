@@ -7,6 +7,7 @@
 
 #include "codec/base/log/event_log.h"
 #include "codec/page.h"
+#include "vfs/access/name_check.h"
 #include "vfs/access/start_wait.h"
 #include "vfs/os/call_stack.h"
 #include "vfs/sqlite/error_codes.h"
@@ -14,8 +15,6 @@
 namespace dqlite::vfs {
 namespace {
 
-// A longer wait would delay dqlite_status on a node that is cut off.
-constexpr std::chrono::milliseconds kBriefConfirmation{500};
 constexpr std::chrono::milliseconds kReadinessStep{200};
 // An ordinary start takes less time, and is not reported.
 constexpr std::chrono::seconds kReadinessNoticeDelay{2};
@@ -84,6 +83,7 @@ void report_readiness_wait(const std::string& directory, const Status& cause) {
 // --- the start of a snapshot ---
 
 int ReadCheck::lock_read() {
+  writer_ = Writer::kNone;
   if (mode_ == ReadMode::kLinearizable) return begin_linearizable();
   if (allows_read()) {
     has_seen_ready_node_ = has_seen_ready_node_ || access_.state->read_lease().is_valid();
@@ -113,8 +113,14 @@ int ReadCheck::begin_linearizable() {
                       "read=linearizable: " + status.message() + "; " + kReadLocally);
 }
 
-// A follower gets the write lock only under the leader's lease, and then has the leader's newest state [G46]. So a machine that
-// only writes holds no lease, for which the others would have to wait.
+// The grant itself confirms nothing, because it may have been requested for an earlier statement.
+int ReadCheck::confirm_writer() {
+  if (writer_ != Writer::kAwaitsLock) return SQLITE_OK;
+
+  writer_ = Writer::kHasLock;
+  return allows_read() ? SQLITE_OK : confirm();
+}
+
 bool ReadCheck::writes_on_follower(const ReadLeaseView& lease) const {
   sqlite3* handle = handle_.get();
   if (handle == nullptr || (lease.shared != nullptr && lease.is_current() && lease.shared->leads.load()))
@@ -123,18 +129,18 @@ bool ReadCheck::writes_on_follower(const ReadLeaseView& lease) const {
 }
 
 // True if a snapshot may begin without a barrier. Also tells the node that it should hold a lease.
-bool ReadCheck::allows_read() const {
+bool ReadCheck::allows_read() {
   if (mode_ == ReadMode::kLocal) return true;
 
   const ReadLeaseView lease = access_.state->read_lease();
   if (reads_locally(mode_, lease)) return true;
 
-  const bool is_valid = lease.is_valid();
-  if (is_valid && lease.shared->was_read.load()) return true;
-  if (writes_on_follower(lease)) return true;
-
   lease.note_read();
-  return is_valid;
+  if (lease.is_valid()) return true;
+  if (writer_ == Writer::kHasLock || !writes_on_follower(lease)) return false;
+
+  writer_ = Writer::kAwaitsLock;
+  return true;
 }
 
 bool ReadCheck::may_read_no_table() const {
@@ -142,17 +148,15 @@ bool ReadCheck::may_read_no_table() const {
   if (handle == nullptr || runs_schema_statement(handle)) return true;
 
   for (sqlite3_stmt* each = next_running(handle); each != nullptr; each = next_running(handle, each)) {
-    if (!names_own_table(each)) return false;
+    if (!names_own_table(each) || handle_.has_explicit_transaction()) return false;
   }
   // A backup runs no statement either, and page 1 may be all that it copies.
   return !is_inside_backup();
 }
 
 void ReadCheck::confirm_briefly() {
-  const Deadline deadline = Clock::now() + std::min(timeout_, kBriefConfirmation);
-  const auto is_leaderless = [this] { return access_.state->read_lease().leaderless_time().has_value(); };
-  const auto gives_up = [&] { return is_leaderless() || Clock::now() >= deadline; };
-  if (!is_leaderless() && barrier(deadline, gives_up).is_ok()) return;
+  const BriefWait wait(*access_.state, timeout_);
+  if (!wait.is_over() && barrier(wait.deadline(), [&] { return wait.is_over(); }).is_ok()) return;
 
   is_unconfirmed_ = true;
   is_for_schema_ = handle_.get() != nullptr && next_running(handle_.get()) == nullptr;

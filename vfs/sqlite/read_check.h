@@ -3,8 +3,11 @@
 //
 // SQLite also takes snapshots to read the schema, and for dqlite's own tables. Both must work without a majority, and the VFS
 // cannot tell them from other reads with certainty. So these wait only briefly, and may get an *unconfirmed* snapshot, which is
-// confirmed when a statement reads a table from it. SQLite keeps page 1 while a snapshot lasts, so a transaction that has begun with
-// one of dqlite's own tables may see an old schema and user_version.
+// confirmed when a statement reads a table from it. SQLite keeps page 1 while a snapshot lasts, and reads the schema version and
+// user_version from there without a call of the VFS. So the snapshot of an explicit transaction is never unconfirmed.
+//
+// A statement that writes on a follower reads nothing before it has the write lock. It is confirmed only then, so that it waits for a
+// leader in the busy handler, like any writer.
 //
 // A stale schema must not cause "no such table". SQLite checks the schema version before it reports that (prepare.c,
 // schemaIsValid), but ignores an error there. So an unconfirmed check sees another version. SQLite then reads the schema again,
@@ -39,6 +42,8 @@ class ReadCheck {
   void unlock_read();
   // Called when a read lock is refused.
   void cancel() { is_unconfirmed_ = is_for_schema_ = shows_other_version_ = false; }
+  // Called when the statement that began the snapshot has been granted the write lock, before the snapshot is compared with the tip.
+  int confirm_writer();
   [[nodiscard]] bool is_local() const { return reads_locally(mode_, access_.state->read_lease()); }
 
   // While this is true, each page that SQLite reads must go through `check_page`.
@@ -58,8 +63,14 @@ class ReadCheck {
     kMisread,  // SQLite has read it with the other version, and reads it again after the next statement has begun
   };
 
+  enum class Writer : uint8_t {
+    kNone,
+    kAwaitsLock,  // the snapshot has begun without a confirmation
+    kHasLock,
+  };
+
   [[nodiscard]] bool writes_on_follower(const ReadLeaseView& lease) const;
-  [[nodiscard]] bool allows_read() const;
+  bool allows_read();
   [[nodiscard]] bool may_read_no_table() const;
   int begin_linearizable();
   void confirm_briefly();
@@ -79,6 +90,7 @@ class ReadCheck {
   Schema schema_ = Schema::kUnread;
   bool has_seen_ready_node_ = false;
   // These describe the present snapshot.
+  Writer writer_ = Writer::kNone;
   bool is_unconfirmed_ = false;
   bool is_for_schema_ = false;  // true if it is unconfirmed, and no statement was running at its start
   bool shows_other_version_ = false;

@@ -68,15 +68,17 @@ TEST(FreshRead, a_read_waits_beyond_its_timeout_until_the_node_has_been_ready) {
   LONGS_EQUAL(SQLITE_OK, code.get());
 }
 
-TEST(FreshRead, a_follower_that_only_writes_asks_for_no_lease) {
-  Session writer(follower);
+// The grant may be older than the statement.
+TEST(FreshRead, a_follower_without_a_lease_shows_nothing_to_a_writer_that_has_the_lock) {
+  Session writer(follower, "&timeout=100");
   writer.run("SELECT * FROM t");
   follower.read_lease().was_read = false;
+  LONGS_EQUAL(1, barriers_of(follower, writer, "BEGIN IMMEDIATE; SELECT * FROM t; ROLLBACK"));
+  CHECK(follower.read_lease().was_read.load());
 
-  for (const char* statement : {"INSERT INTO t VALUES(2)", "/* all */ update t SET x = 3", "DELETE FROM t",
-                                "BEGIN IMMEDIATE; SELECT * FROM t; COMMIT"})
-    LONGS_EQUAL(0, barriers_of(follower, writer, statement));
-  CHECK_FALSE(follower.read_lease().was_read.load());
+  follower.replicator().barriers_time_out = true;
+  LONGS_EQUAL(codec::kNotCommitted, writer.attempt("BEGIN IMMEDIATE; SELECT * FROM t; ROLLBACK"));
+  write("INSERT INTO t VALUES(2)");
 }
 
 TEST(FreshRead, a_leader_without_a_lease_shows_nothing_to_a_writer) {

@@ -38,7 +38,6 @@ TEST(UnconfirmedSnapshot, own_tables_and_settings_work_on_new_and_old_connection
     add_own_table(*sql);
     sql->run(kStatus);
     sql->run("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA cache_size = 100");
-    sql->run(std::string("BEGIN; ") + kStatus + "; COMMIT");
     check_refused(*sql, "SELECT * FROM t");
     check_refused(*sql, "PRAGMA user_version");
     check_refused(*sql, "SELECT * FROM sqlite_schema");
@@ -108,9 +107,10 @@ TEST(UnconfirmedSnapshot, data_beside_an_own_table_are_not_stale) {
 
   check_refused(reader, std::string("SELECT x, (") + kStatus + ") FROM t");
   check_refused(reader, std::string("SELECT user_version, (") + kStatus + ") FROM pragma_user_version");
-  LONGS_EQUAL(codec::kReadUnconfirmed,
-              reader.attempt(std::string("BEGIN; ") + kStatus + "; SELECT x FROM t"));
-  reader.attempt("ROLLBACK");
+  for (const char* next : {"; SELECT x FROM t", "; PRAGMA user_version", "; SELECT * FROM missing"}) {
+    LONGS_EQUAL(codec::kReadUnconfirmed, reader.attempt(std::string("BEGIN; ") + kStatus + next));
+    reader.attempt("ROLLBACK");
+  }
 
   sqlite3_stmt* cursor = nullptr;
   sqlite3_prepare_v2(reader.handle(), kStatus, -1, &cursor, nullptr);
