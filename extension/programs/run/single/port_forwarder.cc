@@ -14,7 +14,6 @@
 #include "codec/fields.h"
 #include "extension/programs/common/child_process.h"
 #include "extension/programs/run/messages.h"
-#include "extension/programs/run/single/relay_process.h"
 #include "extension/programs/run/single/relay_sockets.h"
 #include "extension/programs/run/supervisor/process_setup.h"
 
@@ -114,7 +113,7 @@ bool PortForwarder::read_reports(Deadline deadline) {
     RelayReport report;
     if (!read_fields(receive_packet(socket_), report)) return false;
 
-    problem_ = report.problem;
+    state_ = std::move(report.state);
     if (!report.returned.empty()) returned_ = std::move(report.returned);
     if (report.is_confirmation) return true;
   }
@@ -168,7 +167,7 @@ void PortForwarder::kill_relay() {
 
 void PortForwarder::forget_relay() {
   pid_ = 0;
-  problem_.clear();
+  state_ = {};
   ::close(std::exchange(socket_, -1));
 }
 

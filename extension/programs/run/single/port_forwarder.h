@@ -11,10 +11,9 @@
 #include "codec/base/clock.h"
 #include "codec/cluster_lock.h"
 #include "extension/programs/common/forward_route.h"
+#include "extension/programs/run/single/relay_process.h"
 
 namespace dqlite::launcher {
-
-struct RelayCommand;
 
 // Binds the port of each rule for a moment, and fails if this process is not permitted to.
 Status check_forward_permission(const std::vector<ForwardRule>& rules);
@@ -29,7 +28,9 @@ class PortForwarder {
   // Returns where other launchers forward to while this one runs the program, or an empty text.
   [[nodiscard]] std::string program_address() const { return advertise_forward_rules(router_.rules()); }
   // Returns why connections could not be passed on at the last call of `follow`, or an empty text.
-  [[nodiscard]] const std::string& problem() const { return problem_; }
+  [[nodiscard]] const std::string& problem() const { return state_.problem; }
+  // False while a port that this launcher should have cannot be bound. True if it leaves the port to a program, or has not tried yet.
+  [[nodiscard]] bool listens() const { return state_.listens; }
   // Returns the child process, or 0.
   [[nodiscard]] pid_t relay() const { return pid_; }
 
@@ -63,7 +64,7 @@ class PortForwarder {
   const std::string barrier_path_;
   pid_t pid_ = 0;
   int socket_ = -1;
-  std::string problem_;
+  RelayState state_;
   std::optional<Deadline> drain_until_;
   std::vector<uint64_t> returned_;
   std::optional<Deadline> listed_until_;

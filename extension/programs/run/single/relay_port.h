@@ -41,6 +41,8 @@ class RelayPort {
   [[nodiscard]] bool needs_ticks() const { return has_connections() || may_accept_ || target_.is_probing(); }
   // Returns the text for `status`, which is empty if the port works.
   [[nodiscard]] const std::string& problem() const;
+  // False if the port should be open, and several attempts in a row have failed.
+  [[nodiscard]] bool listens() const { return listen_problem_.empty(); }
 
  private:
   void listen_on(const base::Address& address);

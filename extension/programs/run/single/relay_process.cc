@@ -95,22 +95,28 @@ class RelayLoop {
     if (command.action == RelayCommand::Action::kYield) send_report(true);
   }
 
+  [[nodiscard]] RelayState state() const {
+    RelayState state;
+    for (const RelayPort& port : ports_) {
+      if (state.problem.empty()) state.problem = port.problem();
+      if (!port.listens()) state.listens = false;
+    }
+    return state;
+  }
+
   void send_report(bool is_confirmation, std::vector<uint64_t> returned = {}) {
-    const auto failed =
-        std::ranges::find_if(ports_, [](const RelayPort& port) { return !port.problem().empty(); });
-    const RelayReport report{is_confirmation, failed == ports_.end() ? "" : failed->problem(),
-                             std::move(returned)};
-    if (!is_confirmation && report.problem == reported_problem_) return;
+    const RelayReport report{is_confirmation, state(), std::move(returned)};
+    if (!is_confirmation && report.state == reported_state_) return;
 
     const Bytes packet = write_fields(report);
     if (::send(supervisor_, packet.data(), packet.size(), MSG_DONTWAIT | MSG_NOSIGNAL) > 0)
-      reported_problem_ = report.problem;
+      reported_state_ = report.state;
   }
 
   const int supervisor_;
   RelayContext context_;
   std::list<RelayPort> ports_;
-  std::string reported_problem_;
+  RelayState reported_state_;
   Deadline next_tick_at_{};
   bool is_stopping_ = false;
 };

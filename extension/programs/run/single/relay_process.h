@@ -24,13 +24,21 @@ struct RelayCommand {
   static void fields(auto& m, auto& each) { each(m.action, m.routes, m.returned); }
 };
 
-// One packet from the relay, after kYield and kStop, or if the problem has changed.
+struct RelayState {
+  std::string problem{};  // of the first port that has one
+  bool listens = true;    // false if a port cannot be bound
+
+  bool operator==(const RelayState&) const = default;
+  static void fields(auto& m, auto& each) { each(m.problem, m.listens); }
+};
+
+// One packet from the relay, after kYield and kStop, or if its state has changed.
 struct RelayReport {
   bool is_confirmation = false;
-  std::string problem{};  // of the first port that has one
+  RelayState state{};
   std::vector<uint64_t> returned{};
 
-  static void fields(auto& m, auto& each) { each(m.is_confirmation, m.problem, m.returned); }
+  static void fields(auto& m, auto& each) { each(m.is_confirmation, m.state, m.returned); }
 };
 
 // `supervisor` is the socket for both kinds of packets. All signals must be blocked. With --files, the answers of a program on this
