@@ -85,6 +85,29 @@ TEST(Claimant, table_has_exactly_these_rows) {
   }
 }
 
+TEST(Claimant, after_a_kill_the_files_are_stored_only_if_the_lock_is_still_held) {
+  start_program();
+  Claimant cut_off = claimant;
+  CHECK(cut_off.advance(at(10000)) == Action::kKillProgram);
+  CHECK_FALSE(cut_off.may_store(at(10000)));
+
+  codec::LockAnswer forced = held_by(kFence);
+  forced.lock.is_switching = forced.lock.is_forced = true;
+  CHECK(exchange(1000, forced, 1000) == Action::kKillProgram);
+  CHECK(claimant.may_store(at(2000)));
+  CHECK_FALSE(claimant.may_store(at(11000)));
+}
+
+TEST(Claimant, a_restart_does_not_put_its_machine_last) {
+  start_program();
+  CHECK(claimant.restart(at(100)) == Action::kTerminateProgram);
+  CHECK(claimant.restart(at(200)) == Action::kNone);
+  claimant.program_exited(true, at(300));
+  claimant.program_ended(at(300));
+  CHECK(claimant.has_ended_program());
+  CHECK_FALSE(take(300).comes_last);
+}
+
 TEST(Claimant, claims_are_spaced_and_one_is_open_at_a_time) {
   CHECK(exchange(0, held_by({10, 8}), 5) == Action::kNone);
   CHECK(claimant.next_deadline() == at(200));

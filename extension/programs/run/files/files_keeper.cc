@@ -95,6 +95,7 @@ void FilesKeeper::spawn(Phase phase, const std::function<void(int)>& run) {
   }
 
   phase_ = phase;
+  wants_restart_ = false;
   pid_ = forked->child;
   socket_ = Descriptor(forked->socket);
   obstacle_ = phase == Phase::kWaiting ? kNotCompared : "";
@@ -104,6 +105,11 @@ void FilesKeeper::finish() {
   phase_ = Phase::kFinishing;
   lacks_last_changes_ = true;
   send_byte(socket_.get());
+}
+
+// The kill may have interrupted a save that SIGTERM had begun. A deletion also works on a full disk.
+void FilesKeeper::note_killed_program() const {
+  if (task_.open_state_directory().is_ok()) ::unlink(task_.state_path(kNotKilledEnding).c_str());
 }
 
 void FilesKeeper::kill() {
@@ -153,6 +159,7 @@ void FilesKeeper::read_reports() {
 
     obstacle_ = report.obstacle;
     is_source_ = report.is_source;
+    wants_restart_ |= report.wants_restart;
     if (report.is_fatal) refusal_ = report.obstacle;
     if (report.is_ready && phase_ == Phase::kFinishing) {
       phase_ = Phase::kSyncing;

@@ -41,6 +41,10 @@ class FilesKeeper {
   void finish();
   // True from `finish` until the last changes are stored, or the next run is prepared.
   [[nodiscard]] bool lacks_last_changes() const { return lacks_last_changes_; }
+  // True if an order needs a new run on this machine. It stays true until the launcher waits again.
+  [[nodiscard]] bool wants_restart() const { return wants_restart_; }
+  // Called when the launcher has killed the program. Its changes then count only if `finish` stores them.
+  void note_killed_program() const;
   void kill();
   // Called before the launcher exits.
   void close();
@@ -69,6 +73,7 @@ class FilesKeeper {
   std::string refusal_;
   bool is_source_ = false;
   bool lacks_last_changes_ = false;
+  bool wants_restart_ = false;
   Deadline resume_at_{};
   Clock::duration failure_pause_{};
 };

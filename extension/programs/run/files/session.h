@@ -43,6 +43,9 @@ struct FilesTask {
   }
 };
 
+// The launcher's file with this ending exists from the start of a run until the launcher kills the program.
+inline constexpr const char* kNotKilledEnding = ".not-killed";
+
 // One packet to the supervisor.
 struct FilesReport {
   bool is_ready =
@@ -50,8 +53,11 @@ struct FilesReport {
   std::string obstacle{};
   bool is_source = false;  // true if this machine is to provide the first content
   bool is_fatal = false;   // true if the launcher must exit, because only other options remove the obstacle
+  bool wants_restart = false;  // true if the holder has an order that needs a takeover
 
-  static void fields(auto& m, auto& each) { each(m.is_ready, m.obstacle, m.is_source, m.is_fatal); }
+  static void fields(auto& m, auto& each) {
+    each(m.is_ready, m.obstacle, m.is_source, m.is_fatal, m.wants_restart);
+  }
   bool operator==(const FilesReport&) const = default;
 };
 

@@ -93,6 +93,18 @@ void Claimant::program_exited(bool has_succeeded, Deadline now) {
   report_stop(Deadline::max(), now);
 }
 
+Claimant::Action Claimant::restart(Deadline now) {
+  if (state_ != State::kRunning || now < stopping_until_) return Action::kNone;
+
+  if (!stop_timeout_) overdue_at_ = std::min(overdue_at_, now + kAutomaticStopTimeout);
+  return handle(Event::kSwitchover, now);
+}
+
+bool Claimant::may_store(Deadline now) const {
+  if (state_ != State::kKilled) return true;
+  return was_overdue_ && !has_lost_contact() && now < kill_at();
+}
+
 void Claimant::begin_release(Deadline now) {
   gives_up_at_ = now + (has_program() ? kReleaseTime : kWithdrawalTime);
   next_request_at_ = now;

@@ -73,6 +73,8 @@ class Claimant {
     comes_last_ = true;
     return handle(Event::kLost, now);
   }
+  // Ends the run like a switchover, but this launcher should get the lock again.
+  Action restart(Deadline now);
   // Called when the program and all its processes have ended.
   void program_ended(Deadline now) { (void)handle(Event::kProgramEnded, now); }
 
@@ -85,6 +87,8 @@ class Claimant {
   [[nodiscard]] bool has_lost_contact() const { return ended_by_ == Event::kExpiring; }
   // True if the program was killed although the lock was still held.
   [[nodiscard]] bool was_overdue() const { return was_overdue_; }
+  // True if the last changes of a program that has ended may still be stored. After a kill, the lock is no longer renewed.
+  [[nodiscard]] bool may_store(Deadline now) const;
   [[nodiscard]] Deadline next_deadline() const;
   // Returns how long the node should try to answer the open request.
   [[nodiscard]] std::chrono::milliseconds request_timeout() const;

@@ -33,6 +33,9 @@ constexpr std::chrono::seconds kShortestDrainTime{2};
 // A service manager may kill the launcher after the same time as --stop-timeout.
 constexpr std::chrono::seconds kDrainMargin{1};
 
+constexpr const char* kLastChangesMissing =
+    "the last changes of the files may not be stored; this machine will keep them, in place or in dqlite-node/files-aside";
+
 // A container's stop signal comes from outside, which appears as process 0, or through its init.
 bool shares_terminal_with(pid_t sender) {
   if (sender <= 1 || ::getsid(sender) != ::getsid(0)) return false;
@@ -146,6 +149,14 @@ void SingleProgram::handle_files_reports() {
   if (files == FilesPhase::kPrepared) handle(Event::kFilesCompared);
   if (files == FilesPhase::kSyncing) handle(Event::kFilesFlushed);
   if (files == FilesPhase::kIdle) handle(Event::kFilesStopped);
+
+  // The Claimant orders no second kill, which would end the flush after a stop that has timed out.
+  if (files == FilesPhase::kFinishing && !claimant_->may_store(boot_time())) handle(Event::kKill);
+
+  if (child_ && files_->wants_restart() && claimant_->restart(boot_time()) != Claimant::Action::kNone) {
+    print_problem(LOG_INFO, "stopping the program to put the chosen files in place");
+    handle(Event::kTerminate);
+  }
 }
 
 void SingleProgram::handle_program_end() {
@@ -154,9 +165,11 @@ void SingleProgram::handle_program_end() {
   node_.set_program(0);
   forwarder_.end_run();
 
-  // After a kill, the lock is lost or the time to stop is over, so the release must not wait for a flush.
-  const bool was_killed = claimant_->state() == Claimant::State::kKilled;
-  const bool may_flush = files_ && files_->phase() == FilesPhase::kPrepared && !was_killed;
+  const bool may_flush =
+      files_ && files_->phase() == FilesPhase::kPrepared && claimant_->may_store(boot_time());
+
+  // The program may have succeeded before its other processes were killed. An exit status of 0 would say that its files are safe.
+  if (files_ && !may_flush && lifecycle_.must_exit() && exit_status_ == 0) fail(kLastChangesMissing);
   handle(may_flush ? Event::kFlushDue : Event::kProgramEnded);
 }
 
@@ -235,8 +248,9 @@ void SingleProgram::send_request() {
   using Readiness = codec::FilesReadiness;
   Readiness files = files_ ? files_->readiness() : Readiness::kUnused;
   // This machine may have the only copy of a large open file, so it should get the lock again after an outage.
-  const bool waits_again = lifecycle_.phase() == Phase::kReleasing;
-  if (files_ && waits_again && claimant_->has_lost_contact()) files = Readiness::kReturning;
+  const bool waits_again = files_ && lifecycle_.phase() == Phase::kReleasing;
+  if (waits_again && (claimant_->has_lost_contact() || files_->wants_restart()))
+    files = Readiness::kReturning;
 
   node_.send_claim(*request, claimant_->request_timeout(), files);
   handle(Event::kRequestSent);
@@ -264,6 +278,7 @@ void SingleProgram::handle(Event event) {
       return;
     case kKillProgram:
       child_->kill();
+      if (files_) files_->note_killed_program();
       return report_.report_kill(claimant_->was_overdue());
     case kAbandonRun:
       // This action repeats until the program has ended, but the Claimant orders only one kill.
@@ -327,9 +342,7 @@ void SingleProgram::start_program() {
 
 void SingleProgram::end_run() {
   if (files_ && files_->lacks_last_changes()) {
-    print_problem(
-        LOG_ERR,
-        "the last changes of the files may not be stored; this machine will keep them, in place or in dqlite-node/files-aside");
+    print_problem(LOG_ERR, kLastChangesMissing);
     if (lifecycle_.must_exit()) has_failed_ = true;
   }
 
