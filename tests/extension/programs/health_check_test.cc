@@ -1,5 +1,5 @@
 // The value of --health-check, and the results of attempts on a listener of the test.
-#include "extension/programs/run/single/health_check.h"
+#include "extension/programs/common/health_check.h"
 
 #include <CppUTest/TestHarness.h>
 #include <poll.h>
@@ -8,6 +8,7 @@
 #include <array>
 
 #include "codec/base/net/socket_address.h"
+#include "extension/programs/run/single/relay_sockets.h"
 
 namespace dqlite::launcher {
 
@@ -17,6 +18,7 @@ TEST_GROUP(HealthCheck) {
   int listener = bind_tcp_socket(numeric_tcp_addresses({"127.0.0.1", 0}));
   base::SocketAddress address = base::SocketAddress::local_end(listener);
   Deadline now = Clock::now();
+  HealthResult::Cause cause{};  // of the last result
 
   void setup() override {
     LONGS_EQUAL(0, ::listen(listener, 8));
@@ -29,13 +31,14 @@ TEST_GROUP(HealthCheck) {
     const Result<HealthCheck> check = HealthCheck::parse(text);
     return check.is_ok() ? check->address.text() + " " + check->path : "invalid";
   }
-  static std::string await_result(HealthAttempt & attempt, Deadline at) {
+  std::string await_result(HealthAttempt & attempt, Deadline at) {
     for (;; ::poll(nullptr, 0, 1)) {
       const HealthResult result = attempt.advance(at);
       if (result.kind == Kind::kNotChecked) continue;
 
       CHECK_EQUAL(result.failure.empty(), result.kind == Kind::kPassed);
       CHECK(attempt.advance(at).kind == Kind::kNotChecked);
+      cause = result.cause;
       return result.failure;
     }
   }
@@ -94,6 +97,18 @@ TEST(HealthCheck, a_final_status_below_400_passes) {
   STRCMP_CONTAINS("status 503", result_of("HTTP/1.1 103 Early Hints\r\n\r\nHTTP/1.1 503 X\r\n\r\n").c_str());
   STRCMP_CONTAINS("not HTTP", result_of("SSH-2.0-OpenSSH\r\n").c_str());
   STRCMP_CONTAINS("closed without an answer", result_of("").c_str());
+}
+
+TEST(HealthCheck, a_rejected_request_differs_from_an_unhealthy_program) {
+  const auto is_rejected = [this](const std::string& answer) {
+    CHECK_FALSE(result_of(answer).empty());
+    return cause == HealthResult::Cause::kRejected;
+  };
+  for (const std::string status : {"400", "401", "403", "404", "405"})
+    CHECK(is_rejected("HTTP/1.1 " + status + " X\r\n\r\n"));
+  for (const std::string status : {"408", "429", "500", "503"})
+    CHECK_FALSE(is_rejected("HTTP/1.1 " + status + " X\r\n\r\n"));
+  CHECK(is_rejected("SSH-2.0-OpenSSH\r\n") && is_rejected(""));
 }
 
 TEST(HealthCheck, a_port_passes_only_if_a_process_accepts_the_connection) {

@@ -3,7 +3,6 @@
 #include <linux/sockios.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
-#include <poll.h>
 #include <sys/epoll.h>
 #include <sys/ioctl.h>
 #include <unistd.h>
@@ -17,9 +16,6 @@ namespace dqlite::launcher {
 namespace {
 
 constexpr std::chrono::seconds kHostLookupInterval{1};
-// Without this limit, the kernel would repeat its SYN at ever longer intervals, and no other address would be tried.
-constexpr std::chrono::seconds kRelayConnectTimeout{4};
-constexpr int kRelayKeepAliveSeconds = 60;
 constexpr int kLargeWindowBytes = 8 << 20;
 
 // Returns the IPv4 addresses first, because more programs and clients use them.
@@ -74,22 +70,6 @@ int bind_tcp_socket(const base::SocketAddresses& addresses) {
   return -1;
 }
 
-void set_socket_option(int socket, int level, int option, int value) {
-  ::setsockopt(socket, level, option, &value, sizeof value);
-}
-
-void set_reset_on_close(int socket, bool resets) {
-  const linger value{resets ? 1 : 0, 0};
-  ::setsockopt(socket, SOL_SOCKET, SO_LINGER, &value, sizeof value);
-}
-
-void configure_relayed_socket(int socket) {
-  set_socket_option(socket, IPPROTO_TCP, TCP_NODELAY, 1);
-  set_socket_option(socket, SOL_SOCKET, SO_KEEPALIVE, 1);
-  set_socket_option(socket, IPPROTO_TCP, TCP_KEEPIDLE, kRelayKeepAliveSeconds);
-  set_reset_on_close(socket, true);
-}
-
 // Unlike SO_RCVBUF, the low-water mark is limited by tcp_rmem, and not by the much lower rmem_max. The buffer keeps its size afterwards.
 void enlarge_receive_buffer(int socket) {
   set_socket_option(socket, SOL_SOCKET, SO_RCVLOWAT, kLargeWindowBytes);
@@ -110,57 +90,12 @@ bool has_undelivered_bytes(int socket) {
   return ::getsockopt(socket, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 && info.tcpi_state != TCP_CLOSE;
 }
 
-int ready_events_of(int socket) {
-  pollfd watched{socket, POLLOUT, 0};
-  ::poll(&watched, 1, 0);
-  return watched.revents;
-}
-
 void watch_socket(int epoll, int socket, uint32_t events, int key) {
   epoll_event event{};
   event.events = events;
   event.data.fd = key;
   if (::epoll_ctl(epoll, EPOLL_CTL_ADD, socket, &event) != 0)
     ::epoll_ctl(epoll, EPOLL_CTL_MOD, socket, &event);
-}
-
-OutgoingSocket::OutgoingSocket(const base::SocketAddress& target, Deadline now,
-                               const std::optional<base::SocketAddress>& source)
-    : socket_(::socket(target.family(), SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0)),
-      began_at_(now),
-      target_(target) {
-  if (!socket_.is_open()) {
-    error_ = errno;
-    return;
-  }
-
-  // The kernel may choose the program's port as the source port, which must not keep the program from listening.
-  set_socket_option(descriptor(), SOL_SOCKET, SO_REUSEADDR, 1);
-  configure_relayed_socket(descriptor());
-  if (source) {
-    set_socket_option(descriptor(), IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, 1);
-    if (::bind(descriptor(), source->get(), source->length) != 0) error_ = errno;
-  }
-  if (error_ == 0 && ::connect(descriptor(), target.get(), target.length) != 0 && errno != EINPROGRESS)
-    error_ = errno;
-  if (error_ == 0) source_ = base::SocketAddress::local_end(descriptor());
-
-  // On the program's machine, such a socket would be its own peer, and return each request as the response.
-  if (error_ == 0 && source_ == target) error_ = ECONNREFUSED;
-  if (error_ != 0) socket_ = Descriptor();
-}
-
-int OutgoingSocket::connect_result(Deadline now) const {
-  if (error_ != 0) return error_;
-
-  const int events = ready_events_of(descriptor());
-  if (events == POLLOUT) return 0;
-  if (events == 0) return now < began_at_ + kRelayConnectTimeout ? EINPROGRESS : ETIMEDOUT;
-
-  int error = 0;
-  socklen_t size = sizeof error;
-  ::getsockopt(descriptor(), SOL_SOCKET, SO_ERROR, &error, &size);
-  return error != 0 ? error : ECONNRESET;
 }
 
 HostLookup::HostLookup(base::Address address) {

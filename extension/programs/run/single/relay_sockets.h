@@ -11,6 +11,7 @@
 #include "codec/base/net/socket_address.h"
 #include "extension/programs/common/descriptor.h"
 #include "extension/programs/common/forward_route.h"
+#include "extension/programs/common/outgoing_socket.h"
 
 namespace dqlite::launcher {
 
@@ -23,42 +24,13 @@ bool leads_to(const base::SocketAddress& address, const base::SocketAddress& lis
 base::SocketAddresses numeric_tcp_addresses(const base::Address& address);
 // Returns a socket that is bound to the first of `addresses` that this machine has, or -1 with errno.
 int bind_tcp_socket(const base::SocketAddresses& addresses);
-void set_socket_option(int socket, int level, int option, int value);
-void set_reset_on_close(int socket, bool resets);
-void configure_relayed_socket(int socket);
 // Lets the kernel hold as much for this socket as it would for a fast, distant peer.
 void enlarge_receive_buffer(int socket);
 size_t unread_bytes(int socket);
 // True if the peer has not acknowledged all that was sent, and still may.
 bool has_undelivered_bytes(int socket);
-// Returns POLLOUT, POLLERR and POLLHUP, as far as they apply now.
-int ready_events_of(int socket);
 // Adds `socket` to `epoll`, or renews it, so that events that apply now are reported again. They carry `key` as their data.
 void watch_socket(int epoll, int socket, uint32_t events, int key);
-
-// A connection to a target, from the start of the attempt.
-class OutgoingSocket {
- public:
-  // Without a `source`, or with the port 0, the kernel chooses.
-  OutgoingSocket(const base::SocketAddress& target, Deadline now,
-                 const std::optional<base::SocketAddress>& source = {});
-  // An attempt that has failed with this error.
-  OutgoingSocket(int error, Deadline now) : error_(error), began_at_(now) {}
-
-  [[nodiscard]] int descriptor() const { return socket_.get(); }
-  [[nodiscard]] Deadline began_at() const { return began_at_; }
-  [[nodiscard]] const base::SocketAddress& source() const { return source_; }
-  [[nodiscard]] const base::SocketAddress& target() const { return target_; }
-  // Returns 0 if it is connected, EINPROGRESS during the attempt, and otherwise the error.
-  [[nodiscard]] int connect_result(Deadline now) const;
-
- private:
-  Descriptor socket_;
-  int error_ = 0;  // of an attempt that has failed at once
-  Deadline began_at_;
-  base::SocketAddress source_;
-  base::SocketAddress target_;
-};
 
 // The addresses of a host. A name is looked up by another thread.
 class HostLookup {

@@ -46,24 +46,8 @@ bool ServiceWatch::is_forwarder(const base::Address& address) const {
   });
 }
 
-// Names are not looked up, because that could block. Members on one machine each have a loopback address of their own.
 base::SocketAddresses ServiceWatch::local_addresses(const base::Address& address) const {
-  base::SocketAddresses found;
-  const auto add = [&](const std::string& host) {
-    if (base::Address{host}.is_wildcard()) return;
-    for (const base::SocketAddress& each : numeric_tcp_addresses({host, address.port})) {
-      if (base::is_this_machine(each) && !is_forwarder(each.numeric()) &&
-          std::ranges::count(found, each) == 0)
-        found.push_back(each);
-    }
-  };
-
-  add(address.host);
-  if (!found.empty()) return found;
-
-  if (base::Address{own_host_}.is_loopback()) add(own_host_);
-  for (const std::string& host : {std::string("127.0.0.1"), std::string("::1"), own_host_}) add(host);
-  return found;
+  return addresses_of_local_program(address, own_host_, std::bind_front(&ServiceWatch::is_forwarder, this));
 }
 
 void ServiceWatch::check_health(const HealthCheck& check, Claimant& claimant, Deadline now) {

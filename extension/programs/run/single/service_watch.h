@@ -9,8 +9,8 @@
 #include <vector>
 
 #include "codec/base/net/socket_address.h"
+#include "extension/programs/common/health_check.h"
 #include "extension/programs/run/single/claimant.h"
-#include "extension/programs/run/single/health_check.h"
 #include "extension/programs/run/single/single_options.h"
 
 namespace dqlite::launcher {

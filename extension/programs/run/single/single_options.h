@@ -9,7 +9,7 @@
 #include "codec/base/status.h"
 #include "extension/programs/common/command_line.h"
 #include "extension/programs/common/forward_route.h"
-#include "extension/programs/run/single/health_check.h"
+#include "extension/programs/common/health_check.h"
 #include "extension/programs/run/single/service_record.h"
 
 namespace dqlite::launcher {

@@ -1,13 +1,14 @@
 // The value of --health-check, and one attempt to check it. No function blocks.
 #pragma once
 
+#include <functional>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "codec/base/net/socket_address.h"
 #include "codec/base/status.h"
-#include "extension/programs/run/single/relay_sockets.h"
+#include "extension/programs/common/outgoing_socket.h"
 
 namespace dqlite::launcher {
 
@@ -22,11 +23,27 @@ struct HealthCheck {
 struct HealthResult {
   enum class Kind : uint8_t { kNotChecked, kPassed, kFailed };
 
-  static HealthResult failed(std::string failure) { return {Kind::kFailed, std::move(failure)}; }
+  // What a failure says about the check. Only `dqlite-ctl setup` tells these apart.
+  enum class Cause : uint8_t {
+    kUnhealthy,     // the program is slow, or reports an error of its own
+    kNoConnection,  // nothing listens there
+    kRejected,      // the program does not accept this request, however healthy it is
+  };
+
+  static HealthResult failed(Cause cause, std::string failure) {
+    return {Kind::kFailed, std::move(failure), cause};
+  }
 
   Kind kind = Kind::kNotChecked;
   std::string failure{};  // empty except in kFailed
+  Cause cause = Cause::kUnhealthy;
 };
+
+// Returns the addresses at which a program on this machine may have `address`, in the order in which they are tried, without those
+// for which `is_excluded` is true. `own_host` is the node's, and may be empty.
+base::SocketAddresses addresses_of_local_program(
+    const base::Address& address, const std::string& own_host,
+    const std::function<bool(const base::Address&)>& is_excluded = {});
 
 class HealthAttempt {
  public:

@@ -1,4 +1,4 @@
-#include "extension/programs/run/single/health_check.h"
+#include "extension/programs/common/health_check.h"
 
 #include <algorithm>
 #include <array>
@@ -11,6 +11,8 @@
 
 namespace dqlite::launcher {
 namespace {
+
+using Cause = HealthResult::Cause;
 
 constexpr size_t kMaxStatusBytes = 4096;
 constexpr int kReadsPerAdvance = 16;
@@ -35,6 +37,12 @@ int http_status_of(std::string_view answer) {
     if (end == std::string_view::npos) return 0;
     answer.remove_prefix(end + 4);
   }
+}
+
+// Of the client errors, only "request timeout" and "too many requests" depend on the program's load.
+Cause cause_of_status(int status) {
+  const bool is_about_program = status >= 500 || status == 408 || status == 429;
+  return is_about_program ? Cause::kUnhealthy : Cause::kRejected;
 }
 
 std::string http_request_of(const HealthCheck& check) {
@@ -79,6 +87,31 @@ Result<HealthCheck> HealthCheck::parse(std::string_view text) {
       "expected the program's port or an HTTP URL, as in --health-check 8000 or --health-check http://localhost:8000/health");
 }
 
+// Names are not looked up, because that could block. Members on one machine each have a loopback address of their own.
+base::SocketAddresses addresses_of_local_program(
+    const base::Address& address, const std::string& own_host,
+    const std::function<bool(const base::Address&)>& is_excluded) {
+  base::SocketAddresses found;
+  const auto add = [&](const std::string& host) {
+    if (base::Address{host}.is_wildcard()) return;
+
+    const Result<base::SocketAddresses> resolved =
+        base::ask_resolver({host, address.port}, base::HostForm::kNumeric);
+    if (!resolved) return;
+
+    const base::SocketAddress candidate = resolved->front().without_ipv4_mapping();
+    if (!base::is_this_machine(candidate) || (is_excluded && is_excluded(candidate.numeric()))) return;
+    if (std::ranges::count(found, candidate) == 0) found.push_back(candidate);
+  };
+
+  add(address.host);
+  if (!found.empty()) return found;
+
+  if (base::Address{own_host}.is_loopback()) add(own_host);
+  for (const std::string& host : {std::string("127.0.0.1"), std::string("::1"), own_host}) add(host);
+  return found;
+}
+
 HealthResult HealthAttempt::advance(Deadline now) {
   HealthResult result;
   if (stage_ == Stage::kConnecting) result = connect(now);
@@ -103,7 +136,8 @@ HealthResult HealthAttempt::connect(Deadline now) {
     socket_.reset();
   }
   if (!socket_)
-    return HealthResult::failed("port " + std::to_string(check_.address.port) + ": " + std::strerror(error));
+    return HealthResult::failed(Cause::kNoConnection,
+                                "port " + std::to_string(check_.address.port) + ": " + std::strerror(error));
 
   stage_ = Stage::kConnected;
   const int socket = socket_->descriptor();
@@ -147,9 +181,10 @@ HealthResult HealthAttempt::judge_answer(Deadline now) {
 
   // The failure is shown without a login, and the query may contain a key.
   const std::string request = "GET " + check_.path.substr(0, check_.path.find('?')) + ": ";
-  if (status < 0) return HealthResult::failed(request + "the answer is not HTTP");
-  if (status == 0) return HealthResult::failed(request + "closed without an answer");
-  if (status >= 400) return HealthResult::failed(request + "status " + std::to_string(status));
+  if (status < 0) return HealthResult::failed(Cause::kRejected, request + "the answer is not HTTP");
+  if (status == 0) return HealthResult::failed(Cause::kRejected, request + "closed without an answer");
+  if (status >= 400)
+    return HealthResult::failed(cause_of_status(status), request + "status " + std::to_string(status));
   return {HealthResult::Kind::kPassed};
 }
 
