@@ -1,10 +1,15 @@
 // The pure parts of `dqlite-ctl setup`. tests/integration/setup runs the command under a real systemd.
 #include <CppUTest/TestHarness.h>
 
+#include <fstream>
 #include <random>
 
+#include "codec/base/io/small_file.h"
+#include "extension/programs/ctl/setup/drop_in.h"
+#include "extension/programs/ctl/setup/inotify_limits.h"
 #include "extension/programs/ctl/setup/record/token.h"
 #include "extension/programs/ctl/setup/record/unit_syntax.h"
+#include "tests/lib/temporary_directory.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -100,6 +105,57 @@ TEST(SetupToken, an_incomplete_or_altered_token_is_refused) {
     altered[size] = text[size] == 'A' ? 'B' : 'A';
     CHECK_FALSE(decode_token(altered).is_ok());
   }
+}
+
+TEST_GROUP(SetupLimits) {
+  Setup app{"app.service"};
+
+  // Returns the drop-in's value of LimitNOFILE=, for a unit with these lines.
+  std::string descriptor_limit(const std::string& lines, const std::string& default_hard_limit = "524288") {
+    Service service{
+        .name = app.service,
+        .properties = {{"DefaultLimitNOFILESoft", "1024"}, {"DefaultLimitNOFILE", default_hard_limit}},
+        .settings = settings_of_section("[Service]\nExecStart=/bin/app\n" + lines, "Service")};
+    read_commands(service);
+    const std::string text = drop_in_text(app, service, {"/bin/dqlite-run", "/var/lib/app", {}});
+    const std::string limit =
+        Service{.name = app.service, .settings = settings_of_section(text, "Service")}.setting("LimitNOFILE");
+
+    // The drop-in hides a later change of the unit's own limit only if it has one itself.
+    service.settings.push_back({"LimitNOFILE", "99"});
+    STRCMP_EQUAL(limit.empty() ? "" : "LimitNOFILE", changed_setting(text, service).c_str());
+    return limit;
+  }
+};
+
+TEST(SetupLimits, a_forwarder_gets_a_high_hard_limit_and_the_soft_limit_stays) {
+  app.options.add("single");
+  STRCMP_EQUAL("", descriptor_limit("LimitNOFILE=1024").c_str());
+
+  app.options.add("forward", "8080:8000");
+  STRCMP_EQUAL("1024:524288", descriptor_limit("LimitNOFILE=1024").c_str());
+  STRCMP_EQUAL("256:524288", descriptor_limit("LimitNOFILE=256:4096").c_str());
+  STRCMP_EQUAL("1024:524288", descriptor_limit("", "4096").c_str());
+  for (const char* lines : {"", "LimitNOFILE=infinity", "LimitNOFILE=1024:infinity", "LimitNOFILE=1048576"})
+    STRCMP_EQUAL_TEXT("", descriptor_limit(lines).c_str(), lines);
+}
+
+TEST(SetupLimits, the_limits_of_inotify_are_raised_and_never_lowered) {
+  const TemporaryDirectory scratch;
+  const std::string directory = scratch.path();
+  std::ofstream(directory + "/max_user_watches") << "8192\n";
+  std::ofstream(directory + "/max_user_instances") << "4096\n";
+
+  const std::string text = inotify_limits_text(app, directory);
+  STRCMP_CONTAINS("\nfs.inotify.max_user_watches=1048576\nfs.inotify.max_user_instances=4096\n",
+                  text.c_str());
+  STRCMP_EQUAL("", raise_inotify_limits(directory).c_str());
+  CHECK(base::read_text_file(directory + "/max_user_watches") == "1048576\n");
+  CHECK(base::read_text_file(directory + "/max_user_instances") == "4096\n");
+  CHECK(text == inotify_limits_text(app, directory));
+
+  STRCMP_CONTAINS("sysctl fs.inotify.max_user_watches=1048576",
+                  raise_inotify_limits(directory + "/missing").c_str());
 }
 
 }  // namespace

@@ -19,6 +19,17 @@ with database:
 if "once" not in sys.argv:
     signal.pause()
 """
+# Answers with the status that the path names. While /run/crash exists, it crashes five seconds after each start.
+WEB_SERVER = """#!/usr/bin/python3
+import http.server, os, signal
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.send_response(int(self.path[1:4] or 200))
+        self.end_headers()
+if os.path.exists("/run/crash"):
+    signal.alarm(5)
+http.server.ThreadingHTTPServer(("", 8000), Handler).serve_forever()
+"""
 
 
 class AppTest(MachinesTest):
@@ -35,6 +46,14 @@ class AppTest(MachinesTest):
         if start:
             machine.run("systemctl enable --now app")
             self.wait_for_runs(machine, 1)
+
+    def install_web_server(self, machine, *settings):
+        """The program of `install` creates the database first."""
+        self.install(machine)
+        machine.write("/usr/local/bin/web", WEB_SERVER)
+        self.install(machine, "ExecStart=", "ExecStart=web", *settings, start=False)
+        machine.run("chmod 755 /usr/local/bin/web; systemctl restart app")
+        machine.wait_for("curl -sf http://127.0.0.1:8000/")
 
     def wait_for_runs(self, machine, count, database=DATABASE):
         """Reads the plain file."""

@@ -13,7 +13,7 @@ class ChangesTest(AppTest):
     def test_options_are_removed(self):
         first, second = self.boot(2)
         for machine in self.machines:
-            self.install(machine)
+            self.install_web_server(machine)
         self.set_up_all(f"{PAIR} --single --files /var/lib/app --files-exclude log --forward 8080:8000 --url wiki --failure-domain rack --weight 2")
 
         for option, advice, status in (("--single=off", "--unset single", 2), ("--unset files", "--files off", 2), ("--unset fles", "--files?", 2),
@@ -36,7 +36,7 @@ class ChangesTest(AppTest):
         for machine in self.machines:
             machine.run("dqlite-ctl setup app --unset single --yes")
         for machine in self.machines:
-            self.assertNotRegex(machine.run("pgrep -x app; systemctl cat app dqlite-app; dqlite-ctl status | grep -v ^feature"), "single|files|forward")
+            self.assertNotRegex(machine.run("pgrep -x web; systemctl cat app dqlite-app; dqlite-ctl status | grep -v ^feature"), "single|files|forward")
 
     def test_a_cluster_that_was_set_up_by_hand_is_taken_over(self):
         first, second, third = self.boot(3)

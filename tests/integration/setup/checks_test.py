@@ -133,6 +133,31 @@ class ChecksTest(AppTest):
         machine.run("systemctl start nginx")
         self.assertIn("(nginx) listens on", self.refusal(machine, f"{ALONE} --single --files off --forward 80:8000", "app"))
 
+    def test_a_health_check_that_can_never_pass_is_refused(self):
+        machine, = self.boot(1)
+        self.install_web_server(machine)
+        command = f"{ALONE} --single --files off --health-check"
+        for check, cause in (("8000/401?key=hush", r"\(GET /401: status 401\); .* without a login"), ("8001", "listens on port 8000")):
+            self.assertRegex(self.refusal(machine, f"{command} {check}", "app"), cause)
+
+        unconfirmed = command.replace(" --yes", "")
+        self.assertRegex(self.refusal(machine, f"{unconfirmed} 8000/503", "app", status=2), "warning: .*status 503")
+        self.assertNotIn("warning", self.refusal(machine, f"{unconfirmed} 8000/200", "app", status=2))
+        machine.run("systemctl stop app")
+        self.assertIn("warning: --health-check was not tried", self.refusal(machine, f"{unconfirmed} 8000/401", "app", status=2))
+
+    def test_the_limits_are_raised_for_the_forwarder_and_the_files(self):
+        machine, = self.boot(1)
+        self.install_web_server(machine, "LimitNOFILE=512")
+        path = "/etc/sysctl.d/00-dqlite-app.conf"
+        self.assertIn(f"=== {path}", machine.said(f"{ALONE} --single --files /var/lib/app --forward 8080:8000"))
+        self.assertGreaterEqual(int(machine.run(f"sed -n 's/^fs.inotify.max_user_watches=//p' {path}")), 1 << 20)
+        self.assertIn("nothing was changed", machine.said("dqlite-ctl setup app"))
+
+        soft, hard = map(int, machine.run("awk '/open files/ {print $4, $5}' /proc/$(pgrep -x web)/limits").split())
+        self.assertEqual((512, True), (soft, hard > 512))
+        self.assertIn(path, machine.said(f"dqlite-ctl setup --undo --yes; test ! -e {path}"))
+
     def test_the_node_waits_for_its_address(self):
         first, second = self.boot(2)
         for machine in self.machines:

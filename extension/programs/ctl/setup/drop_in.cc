@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <csignal>
+#include <cstdlib>
 #include <filesystem>
 
 #include "codec/base/text/lists.h"
@@ -43,6 +44,22 @@ std::string pid_file_of(const Service& service) {
   return path.empty() || is_absolute ? path : "/run/" + path;
 }
 
+// Returns a value of LimitNOFILE= with a higher hard limit, or an empty text if that is high enough. The forwarder uses the hard limit.
+// The soft limit stays, because select() fails with a descriptor above 1023.
+std::string raised_descriptor_limit(const Service& service) {
+  constexpr uint64_t kWantedLimit = 524288;  // systemd's own default
+  std::string limits = service.setting("LimitNOFILE");
+  if (limits.empty())
+    limits = service.property("DefaultLimitNOFILESoft") + ":" + service.property("DefaultLimitNOFILE");
+
+  // A single value is both limits. "infinity" is no number.
+  const std::string soft = limits.substr(0, limits.find(':'));
+  const std::string hard = limits.substr(limits.find(':') + 1);
+  const uint64_t hard_limit = std::strtoull(hard.c_str(), nullptr, 10);
+  if (hard_limit == 0 || hard_limit >= kWantedLimit) return "";
+  return soft + ":" + std::to_string(kWantedLimit);
+}
+
 class DropIn {
  public:
   DropIn(const Setup& setup, const Service& service, const Machine& machine)
@@ -63,6 +80,13 @@ class DropIn {
   // Returns the number of the launcher's stop commands, plus one for the signal.
   [[nodiscard]] size_t stop_steps() const {
     return 1 + (is_run_by_launcher("ExecStop") ? service_.commands.at("ExecStop").size() : 0);
+  }
+
+  // Returns an empty text if the unit's own limit stays.
+  [[nodiscard]] std::string descriptor_limit() const {
+    const bool has_forwarder =
+        has_launcher() && service_.name == setup_.service && setup_.options.is_on("forward");
+    return has_forwarder ? raised_descriptor_limit(service_) : "";
   }
 
   [[nodiscard]] std::vector<std::string> wrapper(const RunOptions& extra) const;
@@ -171,6 +195,8 @@ UnitSettings DropIn::launcher_settings() const {
 
   const std::optional<std::chrono::seconds> timeout = stop_timeout_of(service_, stop_steps());
   if (timeout && stop_steps() > 1) settings.push_back({"TimeoutStopSec", std::to_string(timeout->count())});
+  if (const std::string limit = descriptor_limit(); !limit.empty())
+    settings.push_back({"LimitNOFILE", limit});
   return settings;
 }
 
@@ -206,6 +232,7 @@ UnitSettings DropIn::record() const {
 
   std::vector<std::string_view> names(std::begin(kAccountSettings), std::end(kAccountSettings));
   if (is_single()) names.insert(names.end(), std::begin(kLifeCycleOfRun), std::end(kLifeCycleOfRun));
+  if (!descriptor_limit().empty()) names.emplace_back("LimitNOFILE");
   std::string values;
   for (const std::string_view name : names)
     base::append_item(values, quote_unit_word(std::string(name) + "=" + service_.setting(name)), " ");

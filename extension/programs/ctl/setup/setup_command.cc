@@ -11,6 +11,7 @@
 #include "codec/file_store.h"
 #include "extension/programs/common/rollback_journal.h"
 #include "extension/programs/ctl/setup/final_check.h"
+#include "extension/programs/ctl/setup/inotify_limits.h"
 #include "extension/programs/ctl/setup/node_unit.h"
 #include "extension/programs/ctl/setup/service_check.h"
 #include "extension/programs/ctl/setup/setup_plan.h"
@@ -206,6 +207,9 @@ Status ServiceSetup::change_files() {
     if (file.path.ends_with(kDropInName)) DQLITE_TRY(systemctl({"daemon-reload"}));
   }
   store_setup_warning(setup_, "");
+
+  const std::string note = setup_.options.is_on("files") ? raise_inotify_limits() : "";
+  if (!note.empty()) std::cerr << "note: " << one_line(note) << "\n";
   return Status::ok();
 }
 

@@ -13,6 +13,8 @@
 #include "codec/options/settings.h"
 #include "extension/programs/common/installed_files.h"
 #include "extension/programs/ctl/setup/drop_in.h"
+#include "extension/programs/ctl/setup/health_trial.h"
+#include "extension/programs/ctl/setup/inotify_limits.h"
 #include "extension/programs/ctl/setup/listed_machines.h"
 #include "extension/programs/ctl/setup/local_processes.h"
 #include "extension/programs/ctl/setup/service_check.h"
@@ -87,6 +89,7 @@ class Planner {
   [[nodiscard]] Status check_earlier_setup(const Setup& earlier, const ServiceData& data) const;
   Status check_services();
   Status check_ports();
+  Status check_health_option();
   Status check_first_machine();
   [[nodiscard]] Status check_further_machine(const Token& token) const;
   Status choose_key();
@@ -129,7 +132,8 @@ Status Planner::run() {
   DQLITE_TRY(choose_key());
   choose_layout(data);
   warn_of_units(data);
-  return plan_files(data);
+  DQLITE_TRY(plan_files(data));
+  return check_health_option();
 }
 
 // --- what is wanted ---
@@ -334,6 +338,23 @@ Status Planner::check_ports() {
   return Status::ok();
 }
 
+// Runs after the trials, which have refused a value that dqlite-run does not accept. A value that is in use already is not tried,
+// because the cluster reports on it, and an upgrade must be possible while the service fails.
+Status Planner::check_health_option() {
+  const std::string value = setup_.options.value("health_check");
+  if (value.empty() || (installed_ && installed_->options.value("health_check") == value))
+    return Status::ok();
+
+  const Progress progress("trying the health check");
+  const HealthTrial trial = try_health_check(setup_.options, ports_of(local_processes(), setup_.service));
+  DQLITE_TRY(check_not_stopped());
+
+  // The answer may depend on the data, as that of a page does which a new installation lacks.
+  if (trial.is_hopeless && !plan_.replaces_databases()) return refusal(trial.problem);
+  if (!trial.problem.empty()) plan_.warnings.push_back(trial.problem);
+  return Status::ok();
+}
+
 // Prevents a second cluster.
 Status Planner::check_first_machine() {
   const std::vector<base::Address> machines = setup_.options.machines();
@@ -477,6 +498,7 @@ Status Planner::plan_files(const ServiceData& data) {
 
   std::vector<SetupFile>& changes = plan_.changes;
   if (!plan_.key.empty()) changes.push_back({setup_.key_path(), plan_.key, account_.uid});
+  if (setup_.options.is_on("files")) changes.push_back({setup_.sysctl_path(), inotify_limits_text(setup_)});
   for (const Service& each : plan_.services)
     changes.push_back({drop_in_path(each.name), drop_in_text(setup_, each, machine)});
   changes.push_back({setup_.node_unit_path(), node_unit_text(setup_, service(), machine)});

@@ -113,6 +113,17 @@ std::vector<std::string> with_companions(const Service& service) {
   return units;
 }
 
+std::map<std::string, std::string> shown_properties(const Result<std::string>& shown) {
+  std::map<std::string, std::string> properties;
+  if (!shown.is_ok()) return properties;
+
+  for (const std::string& line : base::parts_of(*shown, "\n")) {
+    const size_t equals = line.find('=');
+    if (equals != std::string::npos) properties.emplace(line.substr(0, equals), line.substr(equals + 1));
+  }
+  return properties;
+}
+
 }  // namespace
 
 Status begin_managing_units() {
@@ -136,15 +147,7 @@ Result<std::string> systemctl(std::vector<std::string> arguments, const std::vec
 }
 
 std::map<std::string, std::string> unit_properties(const std::string& unit) {
-  std::map<std::string, std::string> properties;
-  const Result<std::string> shown = systemctl({"show", "--all"}, {unit});
-  if (!shown.is_ok()) return properties;
-
-  for (const std::string& line : base::parts_of(*shown, "\n")) {
-    const size_t equals = line.find('=');
-    if (equals != std::string::npos) properties.emplace(line.substr(0, equals), line.substr(equals + 1));
-  }
-  return properties;
+  return shown_properties(systemctl({"show", "--all"}, {unit}));
 }
 
 bool is_unit_started(const std::string& unit) {
@@ -176,8 +179,8 @@ Result<Service> load_service(const std::string& name) {
                   "cannot use " + name + ": " + cause + "; install the service, or correct the name");
   }
   service.name = service.property("Id");
-  const Result<std::string> timeout = systemctl({"show", "--value", "--property=DefaultTimeoutStopUSec"});
-  if (timeout.is_ok()) service.properties["DefaultTimeoutStopUSec"] = timeout->substr(0, timeout->find('\n'));
+  service.properties.merge(shown_properties(
+      systemctl({"show", "--property=DefaultTimeoutStopUSec,DefaultLimitNOFILE,DefaultLimitNOFILESoft"})));
   service.companions = companions_of(service);
 
   DQLITE_TRY(add_unit_file(service.property("FragmentPath"), service));

@@ -18,7 +18,7 @@ inline constexpr const char* kCommandSettings[] = {
 struct Service {
   std::string name;
   std::map<std::string, std::string>
-      properties{};         // as `systemctl show` prints them, and DefaultTimeoutStopUSec
+      properties{};         // as `systemctl show` prints them, and some of systemd's defaults
   UnitSettings settings{};  // of [Service] in all its files, except the setup's drop-in
   std::map<std::string, std::vector<UnitCommand>> commands{};  // for each of kCommandSettings
   std::vector<std::string> companions{};  // the active units that trigger the service, or stop with it

@@ -64,7 +64,7 @@ Status uninstall_file(const std::string& path) {
 
   DQLITE_TRY(sync_directory_of(path));
   const std::string directory = base::split_path(path).directory;
-  if (directory != kUnitDirectory) ::rmdir(directory.c_str());
+  if (directory != kUnitDirectory && directory != kSysctlDirectory) ::rmdir(directory.c_str());
   return Status::ok();
 }
 

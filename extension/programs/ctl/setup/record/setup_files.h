@@ -20,7 +20,7 @@ struct SetupFile {
 bool is_installed(const SetupFile& file);
 // Creates or replaces the file atomically and durably, and creates its directory.
 Status install_file(const SetupFile& file);
-// Also removes the file's directory if that is empty afterwards. A missing file is no error.
+// Also removes the file's directory if that is empty afterwards, and not the system's. A missing file is no error.
 Status uninstall_file(const std::string& path);
 // Makes the creation, renaming or removal of `path` durable.
 Status sync_directory_of(const std::string& path);

@@ -87,6 +87,11 @@ std::string Setup::key_path() const {
   return "/etc/dqlite/" + short_name_of(service) + ".key";
 }
 
+// The name sorts first, so that it never overrides a limit which the administrator sets later.
+std::string Setup::sysctl_path() const {
+  return std::string(kSysctlDirectory) + "/00-dqlite-" + short_name_of(service) + ".conf";
+}
+
 std::string Setup::default_node_directory() const {
   return "/var/lib/dqlite/" + short_name_of(service);
 }

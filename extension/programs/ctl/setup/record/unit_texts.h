@@ -12,6 +12,7 @@
 namespace dqlite::ctl {
 
 inline constexpr const char* kUnitDirectory = "/etc/systemd/system";
+inline constexpr const char* kSysctlDirectory = "/etc/sysctl.d";
 inline constexpr const char* kDropInName = "zz-dqlite.conf";  // drop-ins apply in the order of their names
 inline constexpr const char* kRecordSection = "X-Setup";      // systemd ignores sections that begin with X-
 
@@ -34,6 +35,7 @@ struct Setup {
   [[nodiscard]] std::string node_unit() const;
   [[nodiscard]] std::string node_unit_path() const;
   [[nodiscard]] std::string key_path() const;
+  [[nodiscard]] std::string sysctl_path() const;
   // Returns the place for the node of a database that is stored page by page.
   [[nodiscard]] std::string default_node_directory() const;
 };
