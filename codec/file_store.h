@@ -106,6 +106,16 @@ struct FilesStatus {
   bool operator==(const FilesStatus&) const = default;
 };
 
+// The content of the file LOCK.watches, which counts like LOCK.status. That file cannot get further fields, because a launcher of version
+// 0.30.0 leaves the rest of a longer status in it.
+struct FilesWatches {
+  uint64_t needed = 0;  // one for each directory
+  uint64_t limit = 0;   // of inotify, for the launcher's user; 0 if it is unknown
+
+  static void fields(auto& m, auto& each) { each(m.needed, m.limit); }
+  bool operator==(const FilesWatches&) const = default;
+};
+
 // A path for which the promise of --files does not hold.
 struct UnprotectedPath {
   // The numbers are stored in LOCK.risks.
@@ -119,7 +129,7 @@ struct UnprotectedPath {
     kLargeOpenDatabase,
     kHardLink,
     kLocalDatabase,      // a SQLite file that has come to a waiting machine, and is not stored
-    kUnwritable,         // a directory in which the program can write on the holder, but not here
+    kUnwritable,         // only from a waiting launcher of version 0.30.0: a directory that it cannot write
     kCopyOfKey,          // a copy of the cluster key, which is not stored
     kStoredKey,          // only from a launcher of version 0.30.0: the node's key, which it has stored
     kSideFile,           // a database, one of whose side files cannot be stored

@@ -43,6 +43,7 @@ inline constexpr const char* kSpillPrefix = "spill-";
 inline constexpr const char* kLauncherLockEnding = ".lock";
 inline constexpr const char* kStatusEnding = ".status";
 inline constexpr const char* kRisksEnding = ".risks";
+inline constexpr const char* kWatchesEnding = ".watches";
 inline constexpr const char* kChosenEnding = ".chosen";
 inline constexpr const char* kAppliedStateEnding = ".state";
 inline constexpr const char* kBarrierSocketEnding = ".socket";

@@ -28,7 +28,8 @@ struct Advice {
   std::string left_by_lock{};
   // True if that happens only if the program is killed.
   bool is_stored_at_exit = false;
-  // The lock whose successor would lack some files if this machine were lost now. Otherwise empty.
+  // The lock whose successor would lack some files if this machine were lost now. On a waiting machine, and unless `left_by_lock` is set:
+  // the lock whose program would not work here. Otherwise empty.
   std::string lost_with_lock{};
 };
 

@@ -62,6 +62,7 @@ void warn_of_unprotected_paths(const codec::FilesRisks& risks, const std::string
         warnings.emplace_back(unprotected_warning(codec::unprotected_path_text(path), lock, when));
     // The program has not changed such a file, which may be the copy that setup has kept.
     if (path.cause == UnprotectedPath::Cause::kLocalDatabase) warning.lost_with_lock.clear();
+    if (path.cause == UnprotectedPath::Cause::kUnwritable) warning.lost_with_lock = lock;
     named_count++;
   }
   if (risks.unprotected_count <= named_count) return;
@@ -73,6 +74,19 @@ void warn_of_unprotected_paths(const codec::FilesRisks& risks, const std::string
   rest.command = files_command("unprotected", lock);
   rest.is_local = true;
   warnings.push_back(std::move(rest));
+}
+
+void warn_of_watch_limit(const std::string& directory, const std::string& lock,
+                         std::vector<Advice>& warnings) {
+  const std::string note = base::read_note(codec::files_state_path(directory, lock, base::kWatchesEnding));
+  codec::FilesWatches watches;
+  if (!read_fields(Bytes(note.begin(), note.end()), watches)) return;
+  if (watches.limit == 0 || 4 * watches.needed < 3 * watches.limit) return;
+
+  warnings.push_back(
+      {"the files of the lock '" + lock + "' are in " + std::to_string(watches.needed) +
+       " directories, and the limit of inotify is " + std::to_string(watches.limit) +
+       "; raise the sysctl fs.inotify.max_user_watches on every machine, because COMMITs and responses fail at that limit"});
 }
 
 }  // namespace
@@ -157,6 +171,7 @@ std::vector<Advice> files_warnings(const std::string& directory) {
                           .lost_with_lock = status.lock});
     }
     warn_of_unprotected_paths(risks, status.lock, warnings);
+    warn_of_watch_limit(directory, status.lock, warnings);
     if (status.bytes > codec::kMaxStoredBytes / 4 * 3) {
       warnings.push_back({"the files of the lock '" + status.lock + "' take " +
                           base::amount_text(status.bytes) +

@@ -89,7 +89,16 @@ std::string failover_text(const std::string& obstacle) {
 }
 
 std::string files_problem_of(const HealthFacts& facts, const std::string& lock) {
-  const auto found = std::ranges::find(facts.files_warnings, lock, &Advice::lost_with_lock);
+  const bool is_waiting = std::ranges::any_of(facts.status.locks, [&](const raft::LockStatus& each) {
+    const raft::NodeId self = facts.status.identity.node_id;
+    return each.view.name == lock && each.view.member != self &&
+           std::ranges::count(each.view.waiters, self, &codec::LockView::Waiter::member) != 0;
+  });
+
+  // A waiter's unprotected paths do not keep the program from working there.
+  const auto found = std::ranges::find_if(facts.files_warnings, [&](const Advice& each) {
+    return each.lost_with_lock == lock && (!is_waiting || each.left_by_lock.empty());
+  });
   return found == facts.files_warnings.end() ? "" : found->text.substr(0, found->text.find("; "));
 }
 

@@ -14,7 +14,8 @@ namespace dqlite::extension {
 std::string failover_obstacle(const HealthFacts& facts);
 // Returns "yes", or "no: " and the obstacle.
 std::string failover_text(const std::string& obstacle);
-// Returns why another machine would lack some of this machine's files of the lock, or an empty text.
+// Returns why another machine would lack some of this machine's files of the lock or, on a waiting machine, why its files would stop the
+// program there. Otherwise returns an empty text.
 std::string files_problem_of(const HealthFacts& facts, const std::string& lock);
 
 }  // namespace dqlite::extension

@@ -4,6 +4,7 @@ import os
 import pathlib
 import subprocess
 
+from nodes import NODES
 from replicated_files import FilesTest, write
 from single import NOT_COMMITTED
 from supervising import until
@@ -60,12 +61,50 @@ class FaultTest(FilesTest):
     def test_the_limit_of_inotify(self):
         limit = "/proc/sys/user/max_inotify_watches"
         program = self.start_alone(f"echo 3 >{limit}")
+        program.run(write, "n1/a/b/file", "shallow")
+        self.expect_status("n1", "are in 3 directories, and the limit of inotify is 3")
         program.run(write, "n1/a/b/c/d/file", "deep")
         self.expect_refused_commit(program, "max_user_watches")
 
         program.run(shell, f"echo 100 >{limit}")
         program.insert(1)
         self.assertIn("a/b/c/d/file", self.ctl("n1", "files").stdout)
+
+    def test_an_idle_waiter_reports_what_would_stop_the_program_until_the_cause_is_gone(self):
+        """Both waiters get their faults at once, because each check takes seconds to come."""
+        write(self.directory / "n1/files/uploads/photo", "existing")
+        (self.directory / "n1/files/settings").mkdir()
+        for name in NODES:
+            setup = f"mount -t tmpfs -o size=4m,nr_inodes=50 none {name}/files; mkdir {name}/files/settings" if name != "n1" else ":"
+            (self.directory / name / "files").mkdir(exist_ok=True)
+            read_only = f"mount --bind -o ro {name}/files/settings {name}/files/settings"
+            self.launch(name, "--files", f"{name}/files", program=["sleep", "1000"],
+                        prefix=[*OWN_MOUNTS, "sh", "-ec", f'{setup}; {read_only}; exec "$@"', "sh"])
+        self.assertEqual("n1", self.run_number(1).launcher)
+        self.wait_for_waiters("n1", 2)
+        self.assertNotIn("cannot write", self.ctl("n1", "status").stdout)  # the holder cannot write to `settings` either
+
+        def on(name, command):
+            self.output("nsenter", "--target", str(self.launchers[name].pid), "--user", "--mount", "--preserve-credentials",
+                        "sh", "-c", f"cd {self.directory}/{name}/files; {command}")
+
+        on("n2", "head -c 5M /dev/zero 2>/dev/null >dqlite-node.filler || :")
+        on("n3", "mount --bind -o ro uploads uploads")
+        self.expect_status("n1", "n2/files: its disk is full")
+        self.expect_status("n1", "n3/files/uploads: Read-only file system")
+        self.wait_for_waiters("n1", 2)  # such a machine is better than none
+
+        on("n2", "rm dqlite-node.filler; seq -f dqlite-node.%g 50 | xargs touch 2>/dev/null || :")
+        on("n3", "umount uploads; echo 2 >/proc/sys/user/max_inotify_watches")
+        self.expect_status("n1", "n2/files: its disk has no free inodes")
+        self.expect_status("n1", "the limit of inotify, 2 for all processes of this user, is reached")
+        self.wait_for_waiters("n1", 1)
+
+        on("n2", "rm dqlite-node.*")
+        on("n3", "echo 4 >/proc/sys/user/max_inotify_watches")
+        until(lambda: "cannot w" not in self.ctl("n1", "status").stdout, "the warnings to end")
+        self.expect_status("n1", "are in 3 directories, and the limit of inotify is 4")
+        self.wait_for_waiters("n1", 2)
 
     def test_a_full_disk_under_the_store(self):
         program = self.start_alone("mount -t tmpfs -o size=40m none n1", files="n2")

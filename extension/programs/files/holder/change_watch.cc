@@ -5,9 +5,9 @@
 
 #include <array>
 #include <cerrno>
-#include <cstring>
 
 #include "codec/base/system/proc_files.h"
+#include "extension/programs/files/local/watch_limit.h"
 
 namespace dqlite::launcher::files {
 namespace {
@@ -27,10 +27,8 @@ uint64_t mount_of(const Descriptor& directory) {
 }  // namespace
 
 Result<ChangeWatch> ChangeWatch::open(const Tree& tree) {
-  Descriptor events(::inotify_init1(IN_NONBLOCK | IN_CLOEXEC));
-  if (events.is_open()) return ChangeWatch(tree, std::move(events));
-  return Status(Code::kFull, std::string("cannot watch the files: ") + std::strerror(errno) +
-                                 "; raise the sysctl fs.inotify.max_user_instances");
+  DQLITE_TRY_VALUE(Descriptor events, open_inotify());
+  return ChangeWatch(tree, std::move(events));
 }
 
 Status ChangeWatch::watch(const std::string& prefix, Tree::Visitor visitor) {
@@ -43,10 +41,7 @@ Status ChangeWatch::add_watch(const std::string& prefix, const Descriptor& direc
   begin_step();
   const std::string path = tree_.path_of(prefix);
   const int number = ::inotify_add_watch(events_.get(), path.c_str(), kWatchedEvents);
-  if (number < 0 && errno == ENOSPC)
-    return {Code::kFull,
-            "cannot watch " + path +
-                ": the limit of inotify is reached; raise the sysctl fs.inotify.max_user_watches"};
+  if (number < 0 && errno == ENOSPC) return watch_limit_reached();
   if (number < 0 && (errno == ENOTDIR || errno == ELOOP)) errno = ENOENT;
 
   FileInfo info{};

@@ -39,6 +39,7 @@ class ChangeWatch {
   std::set<std::string> take_written() { return std::exchange(written_, {}); }
   // True if such a file was first written after the previous call.
   bool take_new_writer() { return !std::exchange(newly_written_, {}).empty(); }
+  [[nodiscard]] size_t watch_count() const { return watches_.size(); }
   [[nodiscard]] size_t overflows() const { return overflows_; }
 
  private:

@@ -241,6 +241,12 @@ bool has_foreign_owner(const FileInfo& file, const Entry& entry) {
   return own != 0 && file.st_uid != own && user_id(entry.owner) == own;
 }
 
+bool grants_write(const Entry& entry) {
+  const uid_t own = ::geteuid();
+  if (own == 0 || user_id(entry.owner) == own) return (entry.mode & S_IWUSR) != 0;
+  return (entry.mode & (is_own_group(group_id(entry.group)) ? S_IWGRP : S_IWOTH)) != 0;
+}
+
 bool has_attributes(const FileInfo& file, const Entry& entry) {
   if (!has_mode(file, entry) || has_foreign_owner(file, entry)) return false;
   if (!entry.is_directory() && mtime_ns_of(file) != entry.mtime_ns) return false;

@@ -32,6 +32,8 @@ Status pages_do_not_match(const std::string& path);
 bool has_mode(const FileInfo& file, const Entry& entry);
 // True if the entry belongs to this user, who is not root, and the file does not.
 bool has_foreign_owner(const FileInfo& file, const Entry& entry);
+// True if the entry's owner, group and mode let this user write.
+bool grants_write(const Entry& entry);
 // Only root compares all owners, and sets them. No call is made that would change nothing.
 bool has_attributes(const FileInfo& file, const Entry& entry);
 Status set_attributes(const Place& place, const Entry& entry);

@@ -1,5 +1,6 @@
 #include "extension/programs/files/local/shared_storage.h"
 
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -55,7 +56,26 @@ Status list_own_mounts(const Tree& tree, Store& store, const RunId& run) {
   DQLITE_TRY_VALUE(const std::set<std::string> listed, probe_rows(store, true));
   std::set<std::string> rows = own_candidates(tree);
   rows.insert(row_of(run));
+  for (const Mount& mount : mounts_of(tree)) {
+    if (mount.is_selected_directory()) continue;
+
+    struct statvfs disk {};
+    if (::statvfs(tree.path_of(mount.key).c_str(), &disk) == 0 && (disk.f_flag & ST_RDONLY) != 0)
+      rows.insert(mount.key + "//");
+  }
   return change_probe_rows(store, listed, rows);
+}
+
+Result<std::set<std::string>> read_only_mounts_of_holder(Store& store) {
+  std::set<std::string> prefixes;
+  DQLITE_TRY_VALUE(const bool has_table, store.has_table("probe"));
+  if (!has_table) return prefixes;
+
+  DQLITE_TRY_VALUE(const std::set<std::string> rows, probe_rows(store, true));
+  for (const std::string& row : rows) {
+    if (row.ends_with("//")) prefixes.insert(row.substr(0, row.size() - 1));
+  }
+  return prefixes;
 }
 
 Status answer_probes(const Tree& tree, Store& store) {

@@ -194,6 +194,11 @@ Status Store::list_with_size(uint64_t size, const TakeEntry& take) {
   return database_.run("SELECT * FROM entry WHERE size = ?", {size}, passing_entries_to(take));
 }
 
+Status Store::list_directories(const TakeEntry& take) {
+  return database_.run("SELECT * FROM entry WHERE mode & ? = ?", {int64_t{S_IFMT}, int64_t{S_IFDIR}},
+                       passing_entries_to(take));
+}
+
 Status Store::changes_since(int64_t version, const TakeEntry& take) {
   return database_.run("SELECT * FROM entry WHERE version > ?", {version}, passing_entries_to(take));
 }

@@ -76,8 +76,9 @@ class Store {
   Result<std::optional<Entry>> find(const std::string& key);
   // `prefix` is empty, or ends with a slash. In the order of the keys.
   Status list(const std::string& prefix, const TakeEntry& take);
-  // Reads all entries.
+  // These two read all entries.
   Status list_with_size(uint64_t size, const TakeEntry& take);
+  Status list_directories(const TakeEntry& take);
   Status changes_since(int64_t version, const TakeEntry& take);
   // Returns kCorrupt if the chunk is missing, or has another checksum.
   Result<Bytes> read_chunk(const ChunkRef& chunk);

@@ -22,10 +22,6 @@ LocalVersion::Type type_of(const FileInfo& file) {
                                                         : LocalVersion::Type::kSpecial;
 }
 
-bool is_unwritable(int directory, const char* name) {
-  return ::faccessat(directory, name, W_OK, 0) != 0 && errno == EACCES;
-}
-
 }  // namespace
 
 uint64_t identity_of(const FileInfo& file) {
@@ -206,11 +202,8 @@ Status Planner::collect_all() {
       }));
   DQLITE_TRY(applied_.for_each_key(add));
 
-  for (const Root& root : tree_.selection().roots()) {
+  for (const Root& root : tree_.selection().roots())
     DQLITE_TRY(tree_.walk(root.prefix, {.key = add, .temporary = delete_temporary}));
-    if (is_unwritable(tree_.directory_of(root).descriptor(), "."))
-      plan_.unprotected.add(tree_, root.prefix, Cause::kUnwritable);
-  }
   return Status::ok();
 }
 
@@ -285,7 +278,7 @@ Status Planner::examine(const std::string& key, Item& item) {
   DQLITE_TRY_VALUE(const std::optional<Tree::Found> found, tree_.examine(key));
   if (!found || take_vacant_name(*found, item)) return Status::ok();
 
-  const auto& [place, info] = *found;
+  const FileInfo& info = found->info;
   item.signature = signature_of(info);
   item.local_identity = identity_of(info);
   item.local_size = static_cast<uint64_t>(info.st_size);
@@ -313,11 +306,6 @@ Status Planner::examine(const std::string& key, Item& item) {
 
   item.disposal = dispose_of(item.local, item.stored ? std::optional(item.stored->digest()) : std::nullopt,
                              item.applied ? std::optional(item.applied->digest) : std::nullopt);
-
-  const bool is_foreign_directory =
-      item.is_directory() && item.stored && !item.unstorable && has_foreign_owner(info, *item.stored);
-  if (is_foreign_directory && is_unwritable(place.parent.get(), place.name.c_str()))
-    plan_.unprotected.add(tree_, key, Cause::kUnwritable);
   return Status::ok();
 }
 

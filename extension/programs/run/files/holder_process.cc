@@ -257,6 +257,7 @@ class Holder {
     status_.set_marked_machine(!marks_problem_.empty());
     status_.set_unprotected(unprotected());
     status_.set_notice(notice());
+    status_.set_watch_count(watch_.watch_count());
     status_.save();
 
     DQLITE_TRY(session_.tree().check_in_place());

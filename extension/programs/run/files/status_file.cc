@@ -8,6 +8,7 @@
 #include "codec/fields.h"
 #include "codec/unprotected_path_text.h"
 #include "extension/archive/settings/utc_time.h"
+#include "extension/programs/files/local/watch_limit.h"
 #include "extension/programs/run/messages.h"
 
 namespace dqlite::launcher::files {
@@ -38,6 +39,10 @@ void StatusFile::set_notice(const std::string& notice) {
   status_.notice = notice.substr(0, kMaxStatusTextBytes);
 }
 
+void StatusFile::set_watch_count(size_t count) {
+  watches_ = {count, watch_limit()};
+}
+
 void StatusFile::set_unprotected(const UnprotectedList& list) {
   std::set<std::pair<std::string, Cause>> printed;
   for (const codec::UnprotectedPath& each : std::exchange(risks_.unprotected, {}))
@@ -66,6 +71,8 @@ void StatusFile::save() {
   if (is_marked_ != saved_marked_ && write(kMarkedEnding, Bytes(1, is_marked_ == true ? kMarkedByte : '0')))
     saved_marked_ = is_marked_;
   if (risks_ != saved_risks_ && write(base::kRisksEnding, write_fields(risks_))) saved_risks_ = risks_;
+  if (watches_ != saved_watches_ && write(base::kWatchesEnding, write_fields(watches_)))
+    saved_watches_ = watches_;
   if (status_ != saved_status_ && write(base::kStatusEnding, write_fields(status_))) saved_status_ = status_;
 }
 

@@ -16,6 +16,8 @@ class StatusFile {
   // `is_blocking` is codec::FilesRisks::is_blocked.
   void set_problem(const std::string& problem, bool is_blocking);
   void set_notice(const std::string& notice);
+  // Also reads the limit of inotify.
+  void set_watch_count(size_t count);
   void set_marked_machine(bool is_marked) { is_marked_ = is_marked; }
   // Also prints the paths that are new on the list.
   void set_unprotected(const UnprotectedList& list);
@@ -30,6 +32,8 @@ class StatusFile {
   codec::FilesStatus saved_status_;
   codec::FilesRisks risks_;
   std::optional<codec::FilesRisks> saved_risks_;
+  codec::FilesWatches watches_;
+  std::optional<codec::FilesWatches> saved_watches_;
   std::optional<bool> is_marked_;  // unset if it is unknown, so that the file stays as it is
   std::optional<bool> saved_marked_;
 };

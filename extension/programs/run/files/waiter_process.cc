@@ -6,10 +6,10 @@
 
 #include "codec/base/system/large_blocks.h"
 #include "codec/fields.h"
-#include "extension/programs/files/holder/change_watch.h"
 #include "extension/programs/files/local/first_content.h"
 #include "extension/programs/files/local/shared_storage.h"
 #include "extension/programs/files/waiter/placeholder.h"
+#include "extension/programs/files/waiter/takeover_check.h"
 #include "extension/programs/run/files/status_file.h"
 #include "extension/programs/run/supervisor/process_setup.h"
 
@@ -23,16 +23,12 @@ constexpr int kTakeoversPerComparison = 12;
 constexpr std::chrono::milliseconds kMaxComparisonInterval = std::chrono::minutes(2);
 // With unprotected paths, so that their warning ends soon after the remedy.
 constexpr std::chrono::milliseconds kRecheckInterval = std::chrono::seconds(10);
+// An obstacle to a takeover goes unnoticed for this long. With very many directories, the checks take at most this part of the time.
+constexpr std::chrono::seconds kTakeoverCheckInterval{5};
+constexpr int kTakeoverCheckTimeShare = 50;
 constexpr std::chrono::milliseconds kWaiterExpirySlice{100};
 
 enum class Severity : uint8_t { kNormal, kWarning, kBlocksProgram };
-
-// A holder needs a watch for each directory.
-Status check_can_watch(const Tree& tree) {
-  DQLITE_TRY_VALUE(ChangeWatch watch, ChangeWatch::open(tree));
-  for (const Root& root : tree.selection().roots()) DQLITE_TRY(watch.watch(root.prefix, {}));
-  return Status::ok();
-}
 
 class Waiter {
  public:
@@ -49,11 +45,14 @@ class Waiter {
   }
 
  private:
-  void report(const FilesReport& next, Severity severity = Severity::kNormal) {
+  void report(FilesReport next, Severity severity = Severity::kNormal) {
     status_.set_behind(!next.is_ready);
     status_.set_problem(severity == Severity::kNormal ? "" : next.obstacle,
                         severity == Severity::kBlocksProgram);
     status_.save();
+
+    // The supervisor asks for no lock while it knows of an obstacle.
+    if (next.is_ready) next.obstacle.clear();
     if (std::exchange(reported_, next) != next) send_packet(supervisor_, write_fields(next));
   }
 
@@ -61,6 +60,7 @@ class Waiter {
   void fail(const Status& failure) {
     first_content_.reset();
     sharing_.reset();
+    takeover_check_.reset();
     session_.reset();
     followed_.reset();
 
@@ -119,6 +119,14 @@ class Waiter {
       if (marks != marks_) followed_.reset();
     }
 
+    // The comparison may repair a directory, so it precedes the report of an obstacle.
+    if (followed_ && Clock::now() >= check_takeover_at_) {
+      const TakeoverObstacle before = obstacle_;
+      DQLITE_TRY(check_takeover(*followed_));
+      if (obstacle_ != before) compare_at_ = {};
+      status_.save();
+    }
+
     const Deadline began = Clock::now();
     const bool compares_all = !followed_ || began >= compare_at_;
     if (!compares_all && followed_ == head) return Status::ok();
@@ -150,7 +158,7 @@ class Waiter {
     if (plan.has_stale_copy()) {
       report({false, stale_copy_text(plan.marks, session_->command_options())}, Severity::kBlocksProgram);
     } else {
-      report({true});
+      report({!obstacle_.prevents_start, obstacle_.text}, Severity::kWarning);
     }
     if (is_new_run) (void)register_for_stored_key();  // the next comparison retries
     return Status::ok();
@@ -196,9 +204,21 @@ class Waiter {
     return session_->store().register_launcher(facts.member);
   }
 
+  Status check_takeover(const Head& head) {
+    const Deadline began = Clock::now();
+    if (!takeover_check_) takeover_check_.emplace(session_->tree(), session_->store());
+    DQLITE_TRY_VALUE(obstacle_, takeover_check_->run(head.position));
+
+    const Clock::duration spent = Clock::now() - began;
+    check_takeover_at_ =
+        began + std::max<Clock::duration>(kTakeoverCheckInterval, kTakeoverCheckTimeShare * spent);
+    status_.set_watch_count(takeover_check_->watch_count());
+    return Status::ok();
+  }
+
   Status end_comparison(const Plan& plan, Deadline began) {
     status_.set_unprotected(plan.unprotected);
-    DQLITE_TRY(check_can_watch(session_->tree()));
+    DQLITE_TRY(check_takeover(plan.head));
 
     const auto usual = std::min(kTakeoversPerComparison * task_.takeover, kMaxComparisonInterval);
     const Deadline next = next_scan_time(began, plan.unprotected.by_key().empty() ? usual : kRecheckInterval);
@@ -268,6 +288,9 @@ class Waiter {
   std::unique_ptr<Session> session_;
   std::optional<FirstContent> first_content_;
   std::optional<SharingProbe> sharing_;
+  std::optional<TakeoverCheck> takeover_check_;
+  TakeoverObstacle obstacle_;  // as of its last run
+  Deadline check_takeover_at_{};
   RunId probed_run_;
   StoredMarks marks_;             // as of the last update
   std::optional<Head> followed_;  // set once all files have been compared

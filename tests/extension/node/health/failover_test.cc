@@ -74,6 +74,18 @@ TEST(FailoverAnswer, a_program_needs_a_ready_waiter_on_another_machine) {
   expect("no: no launcher on another machine waits for the lock 'app'");
 }
 
+TEST(FailoverAnswer, a_waiter_reports_only_what_would_stop_the_program) {
+  status.identity.node_id = 3;
+  facts.files_warnings = {{.text = "a is not protected", .left_by_lock = "app", .lost_with_lock = "app"}};
+  STRCMP_EQUAL("", files_problem_of(facts, "app").c_str());
+
+  facts.files_warnings.push_back({.text = "its disk is full; free some space", .lost_with_lock = "app"});
+  STRCMP_EQUAL("its disk is full", files_problem_of(facts, "app").c_str());
+
+  status.identity.node_id = 2;
+  STRCMP_EQUAL("a is not protected", files_problem_of(facts, "app").c_str());
+}
+
 TEST(FailoverAnswer, unprotected_files_of_the_holder_and_a_broken_forwarder_count) {
   lock().forward_problem = "cannot listen on :80";
   expect("no: a launcher of the lock 'app' cannot listen on :80");
