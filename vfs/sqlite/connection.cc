@@ -489,12 +489,18 @@ int Connection::acquire_write() {
     return lock_.refuse(attempt.grant.status());
   if (has_read) return write_after_reading(attempt);
 
-  if (const int refused = attempt.grant ? reads_.confirm_writer() : SQLITE_OK; refused != SQLITE_OK) {
+  const auto is_current = [this] {
+    return view_.is_valid() && !schema_.shows_placeholder() && view_.is_tip();
+  };
+  if (!attempt.grant || !is_current()) return lock_.refuse_statement(attempt);
+
+  // A newer commit may arrive during the confirmation. The statement then begins again.
+  const int confirmed = reads_.confirm_writer();
+  if (!is_current()) return lock_.refuse_statement(attempt);
+  if (confirmed != SQLITE_OK) {
     lock_.release();
-    return refused;
+    return confirmed;
   }
-  if (!attempt.grant || !view_.is_valid() || schema_.shows_placeholder() || !view_.is_tip())
-    return lock_.refuse_statement(attempt);
   return write_.begin(std::move(*attempt.grant), std::nullopt);
 }
 

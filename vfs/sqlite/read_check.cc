@@ -200,7 +200,7 @@ Status ReadCheck::await_first_readiness() {
 }
 
 // Ends early if the read is allowed for another reason. The barrier of a guest counts only for the memory of the host that
-// has answered it.
+// has answered it, except for a writer, whose snapshot is then compared with the tip of the present host.
 Status ReadCheck::barrier(Deadline deadline, const Cancel& gives_up) {
   const auto is_allowed = [this] { return mode_ != ReadMode::kLinearizable && allows_read(); };
   const auto is_over = [&] { return handle_.is_interrupted() || is_allowed() || gives_up(); };
@@ -212,7 +212,8 @@ Status ReadCheck::barrier(Deadline deadline, const Cancel& gives_up) {
   for (int attempt = 0; attempt < kBarrierAttempts; attempt++) {
     const uint64_t host = access_.state->read_lease().host;
     Status status = access_.node->read_barrier(deadline, is_over);
-    if (status.is_ok() && present_host() == host && host != 0) return status;
+    if (status.is_ok() && (writer_ == Writer::kHasLock || (present_host() == host && host != 0)))
+      return status;
 
     // The gateway's busy handler keeps its statements from failing while the process exits, when SQLite's log is unusable.
     if (failure_class(status.code()) == FailureClass::kFatal) (void)handle_.call_busy_handler();

@@ -42,7 +42,7 @@ class ReadCheck {
   void unlock_read();
   // Called when a read lock is refused.
   void cancel() { is_unconfirmed_ = is_for_schema_ = shows_other_version_ = false; }
-  // Called when the statement that began the snapshot has been granted the write lock, before the snapshot is compared with the tip.
+  // Called when the statement that began the snapshot has been granted the write lock. The snapshot must be compared with the tip afterwards.
   int confirm_writer();
   [[nodiscard]] bool is_local() const { return reads_locally(mode_, access_.state->read_lease()); }
 
