@@ -47,10 +47,11 @@ inline std::chrono::milliseconds time_to_kill(uint32_t takeover_ms) {
 // What a launcher says about its program and its files.
 struct RunReport {
   enum class Service : uint8_t {
-    kUnknown,   // the launcher has neither --forward nor --health-check, or runs no program
+    kUnknown,   // the launcher has none of --forward, --health-check and --unit
     kStarting,  // no check has succeeded yet
     kServing,
     kFailing,
+    kStopped,  // only in a view; see raft/locks/service_memory.h
   };
 
   // Always true, because version 0.30.0 would otherwise take the launcher for an old one.
@@ -59,7 +60,7 @@ struct RunReport {
   bool has_health_check = false;
   uint32_t failed_runs = 0;  // how many runs in a row, on any machine, have ended because they did not serve
   std::string problem{};     // with kFailing: the cause, and what happens next
-  std::string files_problem{};  // set by the node: why the successor would lack some of the holder's files
+  std::string files_problem{};  // set by the node; see files_problem_of in extension/node/health/failover.h
 
   static void fields(auto& m, auto& each) {
     each(m.is_known, m.service, m.has_health_check, m.failed_runs, m.problem, m.files_problem);
@@ -75,12 +76,29 @@ struct LastRun {
   static void fields(auto& m, auto& each) { each(m.member, m.epoch, m.comes_last, m.is_witnessed); }
 };
 
+// The part of a request that version 0.30.0 does not know. It is encoded apart from the rest, and is not sent to such a leader.
+struct LauncherDetails {
+  enum class Ending : uint8_t {
+    kOrdinary,
+    kFailed,  // the program has crashed or failed its health check, or the launcher has met an error
+    kKilled,  // the launcher was killed, and its node process releases the lock
+  };
+
+  Ending ending = Ending::kOrdinary;  // in a release
+  std::string obstacle{};             // why the program would not work on this machine; may be empty
+  std::string waits{};                // names what has kept clients waiting for seconds; may be empty
+  std::vector<uint64_t> unreached{};  // set by the node: the members that do not respond to it
+
+  static void fields(auto& m, auto& each) { each(m.ending, m.obstacle, m.waits, m.unreached); }
+};
+
 struct LockRequest {
   enum class Action : uint8_t {
     kList = 1,
     kClaim,       // waits for the lock, or renews it
     kRelease,     // gives up the lock, or the wait
     kSwitchover,  // asks the holder of `fence` to give the lock to `successor`
+    kForget,      // retires a service that has no launchers
   };
 
   Action action = Action::kList;
@@ -109,6 +127,7 @@ struct LockRequest {
 
   RunReport report{};
   std::vector<uint64_t> returned{};  // in a release; see LockView
+  LauncherDetails details{};
 
   static void fields(auto& m, auto& each) {
     each(m.action, m.name, m.fence, m.successor, m.takeover_ms, m.waited_ms, m.unix_time_ms, m.forward,
@@ -116,20 +135,24 @@ struct LockRequest {
     each(m.is_stopping, m.has_finished, m.forward_problem, m.comes_last, m.obeys_force, m.is_forced,
          m.last_run, m.report, m.returned);
 
-    each.require(m.action >= Action::kList && m.action <= Action::kSwitchover);
+    each.require(m.action >= Action::kList && m.action <= Action::kForget);
     each.require(m.action == Action::kList || is_lock_name(m.name));
     each.require(m.action != Action::kClaim ||
                  (m.takeover_ms >= kMinTakeoverMs && m.takeover_ms <= kMaxTakeoverMs));
   }
 };
 
-// One lock as the leader sees it. Its fields are encoded in three groups, because a reply with several locks has one group of all
+// One lock as the leader sees it. Its fields are encoded in four groups, because a reply with several locks has one group of all
 // locks before the next group.
 struct LockView {
   struct Waiter {
     uint64_t member = 0;
     std::string address{};
     bool is_ready = false;
+    // These two belong to the evidence.
+    std::string obstacle{};  // why the program would not work there; may be empty
+    std::vector<uint64_t> unreached{};
+
     static void fields(auto& m, auto& each) { each(m.member, m.address, m.is_ready); }
   };
 
@@ -151,12 +174,18 @@ struct LockView {
   bool is_forced = false;         // true if the holder will kill its program for the switchover
 
   // The report.
-  RunReport report{};  // of the holder
+  RunReport report{};  // of the holder, with the leader's verdict on the service
   // The connections that exiting launchers have lately reset without passing them on (extension/programs/run/single/relay_connection.h).
   // The list is sorted.
   std::vector<uint64_t> returned{};
   // Always true, because launchers of version 0.30.0 would otherwise send urgent data.
   bool knows_returned = true;
+
+  // The evidence, which neither launchers nor members of version 0.30.0 get.
+  uint64_t down_ms = 0;  // for these three, see raft/locks/service_memory.h
+  bool has_crashed = false;
+  std::vector<uint64_t> failed_members{};
+  std::vector<std::string> waits{};  // of each launcher that has some, after its address
 
   [[nodiscard]] bool is_failing() const { return report.service == RunReport::Service::kFailing; }
   // True if the holder has been asked to stop its program, even if it has not reported that yet.
@@ -170,6 +199,10 @@ struct LockView {
   }
   static void details(auto& m, auto& each) { each(m.is_stopping, m.forward_problem, m.is_forced); }
   static void report_fields(auto& m, auto& each) { each(m.report, m.returned, m.knows_returned); }
+  static void evidence(auto& m, auto& each) {
+    each(m.down_ms, m.has_crashed, m.failed_members, m.waits);
+    for (auto& waiter : m.waiters) each(waiter.obstacle, waiter.unreached);
+  }
 };
 
 // Returns a free lock if `locks` has none of that name.

@@ -312,7 +312,11 @@ int run_single(const Options& options, const std::string& extension, const std::
     if (options.unit) return become_program_or_unit(options, library, is_plain, run);
     return become_with_preload(options, library, !is_plain && reach->accepts_preload != 0);
   };
-  return fail(1, launcher::supervise_single(task, *options.single, files, execute).message());
+
+  launcher::SingleOptions single = *options.single;
+  single.is_unit = options.unit.has_value();
+  single.program = options.program[0];
+  return fail(1, launcher::supervise_single(task, single, files, execute).message());
 }
 
 // Variables with untidy names get their exact ones, since shells do not pass the others on.

@@ -30,9 +30,11 @@ Result<SqlRows> run_in_directory(sqlite3_value* value, const AdminCommand& comma
 Result<SqlRows> run_claim(int count, sqlite3_value** values) {
   const std::string request = bytes_of_value(values[3]);
   const int64_t readiness = count > 4 ? sqlite3_value_int64(values[4]) : 0;
-  return run_in_directory(values[0], kClaimCommand,
-                          {.arguments = {nullptr, bytes_of_value(values[1]), nullptr, readiness, request},
-                           .timeout_ms = sqlite3_value_int(values[2])});
+  const std::string details = count > 5 ? bytes_of_value(values[5]) : "";
+  return run_in_directory(
+      values[0], kClaimCommand,
+      {.arguments = {nullptr, bytes_of_value(values[1]), nullptr, readiness, request, details},
+       .timeout_ms = sqlite3_value_int(values[2])});
 }
 
 template <const AdminCommand& kCommand>
@@ -78,8 +80,9 @@ int register_claim_function(sqlite3* handle) {
     return sqlite3_create_function_v2(handle, name, count, SQLITE_UTF8 | SQLITE_DIRECTONLY, nullptr, function,
                                       nullptr, nullptr, nullptr);
   };
-  int code = define("dqlite_run_claim", 4, claim_function);
-  if (code == SQLITE_OK) code = define("dqlite_run_claim", 5, claim_function);
+  int code = SQLITE_OK;
+  for (int count = 4; count <= 6 && code == SQLITE_OK; count++)
+    code = define("dqlite_run_claim", count, claim_function);
   if (code == SQLITE_OK) code = define("dqlite_run_files", 2, files_function<kFilesFactsCommand>);
   if (code == SQLITE_OK) code = define("dqlite_run_files_details", 2, files_function<kFilesDetailsCommand>);
   if (code == SQLITE_OK) code = define("dqlite_run_files_waiters", 2, files_function<kFilesWaitersCommand>);

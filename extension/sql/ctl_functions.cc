@@ -58,7 +58,7 @@ Result<SqlRows> call_in_directory(sqlite3* handle, const SqlRow& arguments) {
   for (const AdminCommand* command :
        {&kFoundCommand, &kRecoverCommand, &kTransferCommand, &kRemoveCommand, &kRoleCommand,
         &kCheckpointCommand, &kDropCommand, &kIsLostCommand, &kDropLostCommand, &kUnreplicatedCommand,
-        &kSwitchoverCommand, &kCatchUpCommand, &kArchiveProbeCommand}) {
+        &kSwitchoverCommand, &kForgetCommand, &kCatchUpCommand, &kArchiveProbeCommand}) {
     if (text_at(arguments, 2) != command->name) continue;
     DQLITE_TRY_VALUE(const vfs::OpenedNode opened, vfs::open_node(text_at(arguments, 0)));
     const auto* timeout_ms = value_at<int64_t>(arguments, 1);

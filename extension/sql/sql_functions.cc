@@ -450,6 +450,8 @@ constexpr Function kFunctions[] = {
     {"dqlite_switchover", 1, SQLITE_DIRECTONLY, kWithNode<interruptible<switch_program_over>>},
     {"dqlite_switchover", 2, SQLITE_DIRECTONLY, kWithNode<interruptible<switch_program_over>>},
     {"dqlite_switchover", 3, SQLITE_DIRECTONLY, kWithNode<interruptible<switch_program_over>>},
+    {"dqlite_forget", 0, SQLITE_DIRECTONLY, kWithNode<run_command<kForgetCommand>>},
+    {"dqlite_forget", 1, SQLITE_DIRECTONLY, kWithNode<run_command<kForgetCommand>>},
     {"dqlite_remove", 1, SQLITE_DIRECTONLY, kWithNode<run_command<kRemoveCommand>>},
     {"dqlite_role", 2, SQLITE_DIRECTONLY, kWithNode<run_command<kRoleCommand>>},
     {"dqlite_recover", 0, SQLITE_DIRECTONLY, kWithNode<run_command<kRecoverCommand>>},

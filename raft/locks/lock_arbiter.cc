@@ -97,13 +97,50 @@ Status LockArbiter::handle(const codec::LockRequest& request, const Configuratio
     case codec::LockRequest::Action::kList:
       break;
     case codec::LockRequest::Action::kClaim:
+      note_service(request, now);
       return claim(request, now);
     case codec::LockRequest::Action::kRelease:
+      note_service(request, now);
       release(request, now);
       break;
     case codec::LockRequest::Action::kSwitchover:
       return switch_over(request, configuration, now);
+    case codec::LockRequest::Action::kForget:
+      return forget(request.name, now);
   }
+  return Status::ok();
+}
+
+bool LockArbiter::has_launchers(const std::string& name) const {
+  const auto found = locks_.find(name);
+  if (found == locks_.end()) return false;
+
+  const Lock& lock = found->second;
+  return (lock.holder && !lock.tenure.is_released) || !queue_of(lock).empty();
+}
+
+void LockArbiter::note_service(const codec::LockRequest& request, Deadline now) {
+  ServiceMemory::Context context{.has_launchers = has_launchers(request.name)};
+  if (const auto found = locks_.find(request.name); found != locks_.end()) {
+    // A claim that was delayed beyond its release would make a stopped service look abandoned.
+    const auto waiter = found->second.waiters.find(request.fence.claim);
+    const bool has_left = waiter != found->second.waiters.end() && waiter->second.has_left;
+    if (has_left && request.action == codec::LockRequest::Action::kClaim) return;
+
+    context.is_from_holder = is_from_holder(request, found->second.holder);
+  }
+  services_.note(request, context, now);
+}
+
+// Succeeds for an unknown name, because a request may be repeated.
+Status LockArbiter::forget(const std::string& name, Deadline now) {
+  if (is_gathering(now)) return {Code::kBusy, "the leader has not heard all launchers yet"};
+  if (has_launchers(name)) {
+    return {Code::kRefused,
+            "cannot forget the service of the lock '" + name + "': it still has launchers; stop them first"};
+  }
+
+  services_.forget(name);
   return Status::ok();
 }
 
@@ -134,6 +171,7 @@ Status LockArbiter::claim(const codec::LockRequest& request, Deadline now) {
     if (has_started) lock.tenure.forward = request.forward;
     lock.tenure.forward_problem = request.forward_problem;
     lock.tenure.report = request.report;
+    lock.tenure.waits = request.details.waits;
     lock.tenure.is_stopping = request.is_stopping;
     return Status::ok();
   }
@@ -249,6 +287,13 @@ bool LockArbiter::awaits_restart(const Lock& lock, const codec::LockRequest& nex
   });
 }
 
+// Returns why the program would not work under this waiter, or an empty text.
+std::string LockArbiter::obstacle_of(const codec::LockRequest& claim) const {
+  if (!claim.details.obstacle.empty()) return claim.details.obstacle;
+  if (!claim.report.files_problem.empty()) return claim.report.files_problem;
+  return services_.has_failed_on(claim.name, claim.member) ? "its last run there has failed" : "";
+}
+
 std::vector<const LockArbiter::Waiter*> LockArbiter::queue_of(const Lock& lock) const {
   std::vector<const Waiter*> queue;
   for (const auto& [claim, waiter] : lock.waiters) {
@@ -257,8 +302,11 @@ std::vector<const LockArbiter::Waiter*> LockArbiter::queue_of(const Lock& lock) 
 
   std::ranges::stable_sort(queue, {}, [&](const Waiter* waiter) {
     const codec::LockRequest& request = waiter->request;
+    // The previous holder may have changes that no other machine has.
+    const bool returns = request.member == lock.last_run.member && !lock.last_run.comes_last;
+    const bool is_unfit = !returns && !obstacle_of(request).empty();
     return std::tuple(!request.is_ready, leaving_.contains(request.member), request.member != lock.successor,
-                      request.member != first_holder_for(request),
+                      request.member != first_holder_for(request), is_unfit,
                       rank_for_lock(request.member, request.weight, lock.last_run), waiter->waits_since);
   });
   return queue;
@@ -284,30 +332,46 @@ std::optional<HeldLock> LockArbiter::next_change(const Configuration& configurat
   return std::nullopt;
 }
 
+codec::LockView LockArbiter::view_of_lock(const std::string& name, const Lock& lock,
+                                          const Configuration& configuration) const {
+  codec::LockView view{name};
+  if (lock.holder) {
+    view = view_of(*lock.holder, configuration);
+    view.is_running = lock.tenure.is_running;
+    view.forward = lock.tenure.forward;
+    view.forward_problem = lock.tenure.forward_problem;
+    view.report = lock.tenure.report;
+    view.is_stopping = lock.tenure.is_stopping;
+    view.is_switching = lock.tenure.is_switching;
+    view.is_forced = lock.tenure.is_forced;
+    view.successor = lock.successor;
+    if (!lock.tenure.waits.empty()) view.waits.push_back(view.address + ": " + lock.tenure.waits);
+  }
+
+  for (const auto& [connection, forgotten_at] : lock.returned) view.returned.push_back(connection);
+  for (const Waiter* waiter : queue_of(lock)) {
+    const codec::LockRequest& request = waiter->request;
+    const std::string address = address_in(configuration, request.member);
+    view.waiters.push_back(
+        {request.member, address, request.is_ready, obstacle_of(request), request.details.unreached});
+    if (view.forward_problem.empty()) view.forward_problem = request.forward_problem;
+    if (!request.details.waits.empty()) view.waits.push_back(address + ": " + request.details.waits);
+  }
+  return view;
+}
+
 std::vector<codec::LockView> LockArbiter::views(const Configuration& configuration, Deadline now) {
   observe(configuration, now);
-  std::vector<codec::LockView> views;
+  std::map<std::string, codec::LockView> by_name;
+  for (const std::string& name : services_.names()) by_name[name] = {name};
   for (const auto& [name, lock] : locks_) {
-    codec::LockView view{name};
-    if (lock.holder) {
-      view = view_of(*lock.holder, configuration);
-      view.is_running = lock.tenure.is_running;
-      view.forward = lock.tenure.forward;
-      view.forward_problem = lock.tenure.forward_problem;
-      view.report = lock.tenure.report;
-      view.is_stopping = lock.tenure.is_stopping;
-      view.is_switching = lock.tenure.is_switching;
-      view.is_forced = lock.tenure.is_forced;
-      view.successor = lock.successor;
-    }
+    if (lock.holder || has_launchers(name)) by_name[name] = view_of_lock(name, lock, configuration);
+  }
 
-    for (const auto& [connection, forgotten_at] : lock.returned) view.returned.push_back(connection);
-    for (const Waiter* waiter : queue_of(lock)) {
-      const codec::LockRequest& request = waiter->request;
-      view.waiters.push_back({request.member, address_in(configuration, request.member), request.is_ready});
-      if (view.forward_problem.empty()) view.forward_problem = request.forward_problem;
-    }
-    if (lock.holder || !view.waiters.empty()) views.push_back(std::move(view));
+  std::vector<codec::LockView> views;
+  for (auto& [name, view] : by_name) {
+    services_.describe(view, configuration, now);
+    views.push_back(std::move(view));
   }
   return views;
 }

@@ -20,6 +20,7 @@
 #include "codec/base/clock.h"
 #include "codec/cluster_lock.h"
 #include "raft/core/configuration.h"
+#include "raft/locks/service_memory.h"
 
 namespace dqlite::raft {
 
@@ -53,6 +54,10 @@ class LockArbiter {
   // `configuration` is that of the election.
   LockArbiter(Deadline elected_at, const Configuration& configuration, WeightOf weight_of = {});
 
+  // See ServiceMemory::inherit.
+  void inherit_services(const std::vector<codec::LockView>& views, Deadline viewed_at) {
+    services_.inherit(views, viewed_at);
+  }
   // Called repeatedly while a new cluster waits for its voters. The founder's launcher cannot claim until then.
   // The last calls may come after the voters have joined, and even after a program has run.
   void postpone_first_start();
@@ -78,6 +83,7 @@ class LockArbiter {
     std::string forward{};
     std::string forward_problem{};
     codec::RunReport report{};
+    std::string waits{};
     bool is_stopping = false;
     bool is_switching = false;
     bool is_forced = false;
@@ -102,10 +108,16 @@ class LockArbiter {
   };
 
   void observe(const Configuration& configuration, Deadline now);
+  void note_service(const codec::LockRequest& request, Deadline now);
+  Status forget(const std::string& name, Deadline now);
   Status claim(const codec::LockRequest& request, Deadline now);
   static void note_run(Lock& lock, const codec::LockRequest& request);
   void release(const codec::LockRequest& request, Deadline now);
   Status switch_over(const codec::LockRequest& request, const Configuration& configuration, Deadline now);
+  [[nodiscard]] bool has_launchers(const std::string& name) const;
+  [[nodiscard]] std::string obstacle_of(const codec::LockRequest& claim) const;
+  [[nodiscard]] codec::LockView view_of_lock(const std::string& name, const Lock& lock,
+                                             const Configuration& configuration) const;
   [[nodiscard]] std::vector<const Waiter*> queue_of(const Lock& lock) const;
   [[nodiscard]] NodeId first_holder_for(const codec::LockRequest& claim) const;
   [[nodiscard]] bool awaits_first_holder(const Lock& lock, const codec::LockRequest& next,
@@ -118,6 +130,7 @@ class LockArbiter {
   const Deadline gathers_until_;
   const WeightOf weight_of_;
   std::map<std::string, Lock> locks_;
+  ServiceMemory services_;
   std::set<NodeId> leaving_;
   std::optional<FirstStart> first_start_;  // unset in an established cluster
 };

@@ -37,7 +37,8 @@ void LockClient::begin(codec::LockRequest request, Deadline deadline, LocksCompl
         Status(Code::kBusy, "this node has not reached the feature level of locks yet"));
 
   request.member = core_.self();
-  for (std::string* text : {&request.forward_problem, &request.report.problem, &request.report.files_problem})
+  for (std::string* text : {&request.forward_problem, &request.report.problem, &request.report.files_problem,
+                            &request.details.obstacle, &request.details.waits})
     limit_problem(*text);
   const auto run = local_runs_.find(request.name);
   const bool is_release = request.action == codec::LockRequest::Action::kRelease;
@@ -54,11 +55,16 @@ void LockClient::send(uint64_t id) {
   const NodeId leader = core_.leader();
   if (leader == 0 || (call.asked == leader && call.asked_in == core_.term())) return;
 
-  if (leader != core_.self() && !network_.send_lock_call(leader, {id, call.request})) return;
+  const bool is_old = leader != core_.self() && is_old_(leader);
+  net::LockCall message{id, call.request, !is_old};
+  // Such a leader remembers no service.
+  if (is_old && call.request.action == codec::LockRequest::Action::kForget)
+    message.request = {.member = core_.self()};
+  if (leader != core_.self() && !network_.send_lock_call(leader, message)) return;
 
   call.asked = leader;
   call.asked_in = core_.term();
-  if (leader == core_.self()) ask_here_({id, call.request});
+  if (leader == core_.self()) ask_here_(message);
 }
 
 void LockClient::handle_reply(const net::LockReply& reply) {
@@ -124,7 +130,10 @@ void LockClient::tick() {
 }
 
 void LockClient::maybe_refresh() {
-  const bool has_locks = !core_.committed_configuration().locks.empty() || !views_.empty();
+  // The configuration does not show a service that nobody runs, so a node asks once after its start.
+  const Configuration& committed = core_.committed_configuration();
+  const bool may_have_service = !viewed_at_ && committed.feature_level >= kFeatureLevelLocks;
+  const bool has_locks = !committed.locks.empty() || !views_.empty() || may_have_service;
   if (!has_locks || !calls_.empty() || core_.leader() == 0) return;
 
   const Index configuration = core_.committed_configuration_index();

@@ -24,11 +24,18 @@ class LockClient {
  public:
   // Passes a call to this node's own LockServer, which may answer at once.
   using AskHere = std::function<void(const net::LockCall&)>;
+  // True for a member of version 0.30.0, which would refuse a call with details.
+  using IsOld = std::function<bool(NodeId)>;
 
   // `first_id` must differ from the IDs of this member's earlier processes; a random number will do.
-  LockClient(const Core& core, net::Network& network, const EventLoop& loop, AskHere ask_here,
+  LockClient(const Core& core, net::Network& network, const EventLoop& loop, AskHere ask_here, IsOld is_old,
              uint64_t first_id)
-      : core_(core), network_(network), loop_(loop), ask_here_(std::move(ask_here)), next_id_(first_id) {}
+      : core_(core),
+        network_(network),
+        loop_(loop),
+        ask_here_(std::move(ask_here)),
+        is_old_(std::move(is_old)),
+        next_id_(first_id) {}
 
   void begin(codec::LockRequest request, Deadline deadline, LocksCompletion completion);
   void handle_reply(const net::LockReply& reply);
@@ -39,6 +46,9 @@ class LockClient {
   void fail_all(const Status& reason);
 
   [[nodiscard]] std::vector<LockStatus> status() const;
+  // These two return the newest reply of any leader, however old it is, and its time.
+  [[nodiscard]] const std::vector<codec::LockView>& last_views() const { return views_; }
+  [[nodiscard]] std::optional<Deadline> viewed_at() const { return viewed_at_; }
   // Returns the locks whose programs have just succeeded on this machine.
   [[nodiscard]] std::set<std::string> finished_jobs() const;
 
@@ -66,6 +76,7 @@ class LockClient {
   net::Network& network_;
   const EventLoop& loop_;
   const AskHere ask_here_;
+  const IsOld is_old_;
   uint64_t next_id_;
   std::map<uint64_t, Call> calls_;
 

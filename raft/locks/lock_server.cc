@@ -18,7 +18,11 @@ bool LockServer::follow_leadership() {
 
   term_ = term;
   arbiter_.reset();
-  if (term != 0) arbiter_.emplace(loop_.now(), core_.configuration(), weight_of_);
+  if (term != 0) {
+    arbiter_.emplace(loop_.now(), core_.configuration(), weight_of_);
+    arbiter_->inherit_services(client_.last_views(), client_.viewed_at().value_or(loop_.now()));
+  }
+
   for (const auto& [ticket, pending] : std::exchange(pending_, {}))
     answer(pending.from, {pending.id, not_the_lock_server()});
   return term != 0;
@@ -32,7 +36,7 @@ void LockServer::handle(net::ConnectionId from, const net::LockCall& call) {
   advance();
 
   const uint64_t ticket = next_ticket_++;
-  pending_[ticket] = {from, call.id};
+  pending_[ticket] = {from, call.id, call.has_details};
   confirm_([this, ticket](const Status& confirmed) {
     const auto found = pending_.find(ticket);
     if (found != pending_.end()) found->second.is_confirmed = confirmed.is_ok();
@@ -66,13 +70,15 @@ bool LockServer::answer_confirmed() {
     if (each.second.is_confirmed) confirmed.push_back(each.second);
     return each.second.is_confirmed;
   });
-  for (const Pending& pending : confirmed)
-    answer(pending.from, {pending.id, Status::ok(), arbiter_->views(core_.configuration(), loop_.now())});
+  for (const Pending& pending : confirmed) {
+    answer(pending.from, {pending.id, Status::ok(), arbiter_->views(core_.configuration(), loop_.now()),
+                          pending.has_details});
+  }
   return false;
 }
 
 void LockServer::answer(net::ConnectionId to, const net::LockReply& reply) {
-  if (to == 0) return answer_here_(reply);
+  if (to == 0) return client_.handle_reply(reply);
   network_.reply(to, reply);
 }
 

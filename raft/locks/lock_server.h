@@ -10,6 +10,7 @@
 
 #include "raft/core/core.h"
 #include "raft/locks/lock_arbiter.h"
+#include "raft/locks/lock_client.h"
 #include "raft/loop/event_loop.h"
 #include "raft/net/network.h"
 
@@ -19,15 +20,15 @@ class LockServer {
  public:
   // Begins a ReadIndex round in the present term, and calls its argument once with the outcome.
   using Confirm = std::function<void(std::function<void(const Status&)>)>;
-  using AnswerHere = std::function<void(const net::LockReply&)>;
 
-  LockServer(Core& core, net::Network& network, const EventLoop& loop, Confirm confirm,
-             AnswerHere answer_here, LockArbiter::WeightOf weight_of)
+  // `client` is this node's own, and is not used by the constructor.
+  LockServer(Core& core, net::Network& network, const EventLoop& loop, Confirm confirm, LockClient& client,
+             LockArbiter::WeightOf weight_of)
       : core_(core),
         network_(network),
         loop_(loop),
         confirm_(std::move(confirm)),
-        answer_here_(std::move(answer_here)),
+        client_(client),
         weight_of_(std::move(weight_of)) {}
 
   // `from` is 0 for this node itself. The answer may come before this returns.
@@ -44,6 +45,7 @@ class LockServer {
   struct Pending {
     net::ConnectionId from = 0;
     uint64_t id = 0;
+    bool has_details = false;
     bool is_confirmed = false;
   };
 
@@ -56,7 +58,7 @@ class LockServer {
   net::Network& network_;
   const EventLoop& loop_;
   const Confirm confirm_;
-  const AnswerHere answer_here_;
+  LockClient& client_;
   const LockArbiter::WeightOf weight_of_;
 
   Term term_ = 0;                        // of `arbiter_`

@@ -315,7 +315,11 @@ struct LockCall {
   static constexpr const char* kName = "lock request";
   uint64_t id = 0;
   codec::LockRequest request;
-  static void fields(auto& m, auto& each) { each(m.id, m.request); }
+  bool has_details = false;  // false from and for a member of version 0.30.0
+  static void fields(auto& m, auto& each) {
+    each(m.id, m.request);
+    if (each.follows(m.has_details)) each(m.request.details);
+  }
 };
 
 // The answer to a LockCall, with all locks. After a temporary failure or kNotLeader, the call is repeated.
@@ -325,10 +329,13 @@ struct LockReply {
   uint64_t id = 0;
   Status status;
   std::vector<codec::LockView> locks{};
+  bool has_evidence = false;  // true if the call had details
   static void fields(auto& m, auto& each) {
     each(m.id, StatusCode(m.status), m.locks, StatusText(m.status));
     for (auto& lock : m.locks) codec::LockView::details(lock, each);
     for (auto& lock : m.locks) codec::LockView::report_fields(lock, each);
+    if (!each.follows(m.has_evidence)) return;
+    for (auto& lock : m.locks) codec::LockView::evidence(lock, each);
   }
 };
 

@@ -92,11 +92,12 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
       lock_server_(
           core_, services.network, services.loop,
           [this](std::function<void(const Status&)> done) { confirm_term(core_.term(), std::move(done)); },
-          [this](const net::LockReply& reply) { lock_client_.handle_reply(reply); },
+          lock_client_,
           [this](NodeId id) { return services_.handshake.placement_of(id).value_or(Placement{}).weight; }),
       lock_client_(
           core_, services.network, services.loop,
-          [this](const net::LockCall& call) { lock_server_.handle(0, call); }, identity.boot_nonce),
+          [this](const net::LockCall& call) { lock_server_.handle(0, call); },
+          [this](NodeId id) { return services_.handshake.lacks_read_leases(id); }, identity.boot_nonce),
       space_(files.log, services.writer, services.options),
       peer_records_(
           {core_, services.network, services.loop, services.reader, services.disk, services.handshake,

@@ -30,6 +30,9 @@ enum class AdviceKind : uint8_t { kOther, kRecover, kFound, kChangeRole, kImport
 // The column `failover` if the cluster would survive the loss of the active machine. Any other text names an obstacle.
 constexpr const char* kFailoverWorks = "yes";
 
+// The column `service` of dqlite_single if the last launcher was asked to stop, or its program has exited with 0.
+constexpr const char* kServiceStopped = "stopped";
+
 // The column `reads` if a read with default settings sees every transaction whose COMMIT has returned.
 constexpr const char* kReadsAreFresh = "fresh";
 // Otherwise, the column has this prefix, and then the cause.

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "codec/base/text/lists.h"
+#include "extension/node/health/failover.h"
 #include "extension/node/health/node_condition.h"
 #include "raft/net/mtu_probes.h"
 
@@ -288,7 +289,9 @@ void advise_on_data(const HealthFacts& facts, AdviceList& all) {
 void advise_on_programs(const raft::NodeStatus& status, AdviceList& all) {
   for (const raft::LockStatus& lock : status.locks) {
     const codec::LockView& view = lock.view;
-    if (!view.is_failing()) continue;
+    for (const std::string& waits : view.waits)
+      all.push_back({.text = "the lock '" + view.name + "' on " + waits, .is_about_other_member = true});
+    if (service_state(lock) != ServiceState::kFailing) continue;
 
     const std::string place = view.address.empty() ? "" : " on " + view.address;
     all.push_back({.text = "the program of the lock '" + view.name + "'" + place +

@@ -43,45 +43,144 @@ std::string quorum_obstacle(const raft::NodeStatus& status, raft::NodeId lost) {
   return "the database would have no majority, because " + causes;
 }
 
-std::string program_obstacle(const raft::LockStatus& lock) {
-  const codec::LockView& view = lock.view;
-  const std::string name = "the lock '" + view.name + "'";
-  if (!lock.is_from_leader) return "the leader has not said who waits for " + name;
-  if (!view.fence.is_set()) return "nobody holds " + name;
-  if (view.is_failing()) return "the program of " + name + " does not serve";
-  if (view.report.service == codec::RunReport::Service::kStarting)
-    return "the program of " + name + " does not serve yet";
-
-  const auto is_elsewhere = [&view](const codec::LockView::Waiter& each) {
-    return each.member != view.member;
-  };
-  const auto successor = std::ranges::find_if(view.waiters, is_elsewhere);  // the ready ones come first
-  if (successor == view.waiters.end()) return "no launcher on another machine waits for " + name;
-  // A marked path is the reason why no waiter is ready.
-  if (!view.report.files_problem.empty()) return view.report.files_problem;
-  if (!successor->is_ready)
-    return "the launcher on " + successor->address + " waits for " + name +
-           ", but its node or its files are not ready";
-
-  return view.forward_problem.empty() ? "" : "a launcher of " + name + " " + view.forward_problem;
+bool reports_unreached(const codec::LockView& lock, raft::NodeId from, raft::NodeId to) {
+  return std::ranges::any_of(lock.waiters, [&](const codec::LockView::Waiter& each) {
+    return each.member == from && std::ranges::count(each.unreached, to) != 0;
+  });
 }
 
-}  // namespace
+// Returns which two members keep `successor` from a majority of the voters that would remain, or an empty text. Those voters must
+// reach each other in both directions.
+std::string network_obstacle(const raft::NodeStatus& status, const codec::LockView& lock,
+                             const codec::LockView::Waiter& successor) {
+  std::vector<const raft::Member*> remaining;
+  size_t voters = 0;
+  for (const raft::MemberStatus& each : status.members) {
+    if (each.member.role != raft::MemberRole::kVoter) continue;
 
-std::string failover_obstacle(const HealthFacts& facts) {
-  const raft::NodeStatus& status = facts.status;
+    voters++;
+    if (each.member.id != lock.member && voter_obstacle(status, each).empty())
+      remaining.push_back(&each.member);
+  }
+
+  std::string cause;
+  const auto are_connected = [&](raft::NodeId id, const std::string& address, const raft::Member& other) {
+    if (!reports_unreached(lock, id, other.id) && !reports_unreached(lock, other.id, id)) return true;
+    if (cause.empty()) cause = address + " and " + other.address + " cannot reach each other";
+    return false;
+  };
+  for (const raft::Member* leader : remaining) {
+    const auto followers = std::ranges::count_if(remaining, [&](const raft::Member* each) {
+      return are_connected(leader->id, leader->address, *each);
+    });
+    if (2 * static_cast<size_t>(followers) > voters &&
+        are_connected(successor.member, successor.address, *leader))
+      return "";
+  }
+  return "the remaining machines would have no majority, because " + cause;
+}
+
+// Returns why no waiter on another machine could take over, or an empty text.
+std::string successor_obstacle(const raft::NodeStatus& status, const codec::LockView& lock,
+                               const std::string& name) {
+  std::string first;  // the waiters are in the order of their fitness
+  for (const codec::LockView::Waiter& waiter : lock.waiters) {
+    if (waiter.member == lock.member) continue;
+
+    std::string obstacle = network_obstacle(status, lock, waiter);
+    if (!waiter.obstacle.empty())
+      obstacle = "no waiting machine is fit to run the program of " + name + "; on " + waiter.address + ", " +
+                 waiter.obstacle;
+    if (!waiter.is_ready)
+      obstacle = "the launcher on " + waiter.address + " waits for " + name +
+                 ", but its node or its files are not ready";
+    if (obstacle.empty()) return "";
+    if (first.empty()) first = obstacle;
+  }
+  return first.empty() ? "no launcher on another machine waits for " + name : first;
+}
+
+std::string program_obstacle(const raft::NodeStatus& status, const raft::LockStatus& lock) {
+  const codec::LockView& view = lock.view;
+  const std::string name = "the lock '" + view.name + "'";
+  const ServiceState state = service_state(lock);
+  if (!lock.is_from_leader) return "the leader has not said who waits for " + name;
+  if (state == ServiceState::kStopped) return "the service of " + name + " is stopped";
+  if (!view.fence.is_set()) return "nobody holds " + name;
+  if (state == ServiceState::kFailing) return "the program of " + name + " does not serve";
+  if (state == ServiceState::kStarting) return "the program of " + name + " does not serve yet";
+
+  // A marked path is the reason why no waiter is ready.
+  const bool has_waiter = std::ranges::any_of(
+      view.waiters, [&view](const codec::LockView::Waiter& each) { return each.member != view.member; });
+  if (has_waiter && !view.report.files_problem.empty()) return view.report.files_problem;
+
+  if (has_waiter && !view.forward_problem.empty())
+    return "a launcher of " + name + " " + view.forward_problem;
+  return successor_obstacle(status, view, name);
+}
+
+// Returns why this node cannot judge, or why the database would stop without the member `lost`. Otherwise returns an empty text.
+std::string database_obstacle(const raft::NodeStatus& status, raft::NodeId lost) {
   if (status.node_state == raft::NodeState::kNew || status.node_state == raft::NodeState::kJoining)
     return "this node is not a member of a cluster yet";
   if (!takes_part(status)) return "this node takes no part in the cluster; ask another member";
   if (status.leader == 0) return "no leader is known";
-  if (status.locks.empty()) return quorum_obstacle(status, status.leader);
+  return quorum_obstacle(status, lost);
+}
 
+}  // namespace
+
+ServiceState service_state(const raft::LockStatus& lock) {
+  switch (lock.view.report.service) {
+    case codec::RunReport::Service::kStarting:
+      return ServiceState::kStarting;
+    case codec::RunReport::Service::kServing:
+      return ServiceState::kServing;
+    case codec::RunReport::Service::kFailing:
+      return ServiceState::kFailing;
+    case codec::RunReport::Service::kStopped:
+      return ServiceState::kStopped;
+    default:
+      return ServiceState::kUnchecked;
+  }
+}
+
+const char* service_word(ServiceState state) {
+  constexpr const char* kWords[] = {"", "starting", "serving", "failing", kServiceStopped};
+  return kWords[static_cast<size_t>(state)];
+}
+
+std::vector<ServiceVerdict> judge_services(const HealthFacts& facts) {
+  const raft::NodeStatus& status = facts.status;
+  std::vector<ServiceVerdict> verdicts;
   for (const raft::LockStatus& lock : status.locks) {
-    const raft::NodeId active = lock.view.fence.is_set() ? lock.view.member : status.leader;
-    if (std::string obstacle = quorum_obstacle(status, active); !obstacle.empty()) return obstacle;
-    if (std::string obstacle = program_obstacle(lock); !obstacle.empty()) return obstacle;
+    ServiceVerdict verdict{lock.view.name, service_state(lock)};
+    if (verdict.state == ServiceState::kFailing) verdict.problem = lock.view.report.problem;
+
+    verdict.failover_obstacle =
+        database_obstacle(status, lock.view.fence.is_set() ? lock.view.member : status.leader);
+    if (verdict.failover_obstacle.empty()) verdict.failover_obstacle = program_obstacle(status, lock);
+    verdicts.push_back(std::move(verdict));
+  }
+  return verdicts;
+}
+
+std::string failover_obstacle(const HealthFacts& facts) {
+  if (facts.status.locks.empty()) return database_obstacle(facts.status, facts.status.leader);
+
+  for (const ServiceVerdict& verdict : judge_services(facts)) {
+    if (!verdict.failover_obstacle.empty()) return verdict.failover_obstacle;
   }
   return "";
+}
+
+std::vector<uint64_t> unreached_members(const raft::NodeStatus& status) {
+  std::vector<uint64_t> ids;
+  for (const raft::MemberStatus& each : status.members) {
+    if (is_silent(each) || each.is_refused || each.misses_large_packets) ids.push_back(each.member.id);
+  }
+  return ids;
 }
 
 std::string failover_text(const std::string& obstacle) {

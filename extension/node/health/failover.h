@@ -1,21 +1,30 @@
-// Decides whether the cluster would survive the loss of its active machine now: the database, and each program of `dqlite-run --single`
-// with its files. That machine is the holder of a lock or, without locks, the leader. Pure functions.
+// Decides whether each program of `dqlite-run --single` works, and whether the cluster would survive the loss of its active machine now:
+// the database, and each program with its files. That machine is the holder of a lock or, without locks, the leader. Pure functions.
 //
-// Members differ only if they see different voters as silent. `dqlite-ctl status` then prefers the leader's answer.
+// The evidence about programs comes from the leader's view (raft/locks/service_memory.h). So members differ only if they see different voters
+// as silent, and `dqlite-ctl status` then prefers the leader's answer.
 #pragma once
 
 #include <string>
+#include <vector>
 
 #include "extension/node/health/health.h"
 
 namespace dqlite::extension {
 
-// Returns why it would not, or an empty text.
+ServiceState service_state(const raft::LockStatus& lock);
+// Returns an empty text for kUnchecked.
+const char* service_word(ServiceState state);
+// Returns the verdict on each lock.
+std::vector<ServiceVerdict> judge_services(const HealthFacts& facts);
+// Returns the first obstacle of those verdicts or, without locks, that of the database. It is empty if the cluster would survive.
 std::string failover_obstacle(const HealthFacts& facts);
 // Returns "yes", or "no: " and the obstacle.
 std::string failover_text(const std::string& obstacle);
 // Returns why another machine would lack some of this machine's files of the lock or, on a waiting machine, why its files would stop the
 // program there. Otherwise returns an empty text.
 std::string files_problem_of(const HealthFacts& facts, const std::string& lock);
+// Returns the members on which this node could not rely for a majority.
+std::vector<uint64_t> unreached_members(const raft::NodeStatus& status);
 
 }  // namespace dqlite::extension

@@ -207,6 +207,7 @@ Health assess_health(const HealthFacts& facts) {
   add_notices(all, facts.notices);
   health.advice = advise(facts, all);
   health.failover_obstacle = failover_obstacle(facts);
+  health.services = judge_services(facts);
   health.context = context_on_machine(status.address, facts.directory);
   for (const Advice& each : health.advice) {
     if (each.is_warning) health.warnings.push_back(advice_text(each, health.context));

@@ -54,6 +54,22 @@ struct HealthFacts {
   raft::NodeId archiving_member = 0;  // see StoredFacts::archiving_member
 };
 
+enum class ServiceState : uint8_t {
+  kUnchecked,  // a job, or a lock without the leader's view
+  kStarting,
+  kServing,
+  kFailing,
+  kStopped,
+};
+
+// Whether the program of one lock works, and whether it would survive the loss of its machine (failover.h).
+struct ServiceVerdict {
+  std::string name;
+  ServiceState state = ServiceState::kUnchecked;
+  std::string problem{};  // with kFailing: the cause and the remedy
+  std::string failover_obstacle{};
+};
+
 struct Health {
   bool is_live = false;     // the node has neither failed nor stopped
   bool is_ready = false;    // it would serve a read of current data and a write
@@ -69,6 +85,7 @@ struct Health {
   // normal: while it starts, as a spare, and after dqlite_stop().
   std::vector<std::string> warnings;
   std::string failover_obstacle;  // see failover.h
+  std::vector<ServiceVerdict> services;
 };
 
 Health assess_health(const HealthFacts& facts);

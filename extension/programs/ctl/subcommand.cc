@@ -70,7 +70,8 @@ constexpr Subcommand kSubcommands[] = {
          "It is 1 for two members of which one votes, until --voters says whether that is wanted.\n"
          "It is 1 if the archive fails or is five minutes behind, or ten seconds behind with a store that has not worked yet.\n"
          "A member that runs but cannot report, because it accepts no clients, counts as ready.\n"
-         "The locks of dqlite-run --single follow the members. The exit status is 1 if a program does not serve. The line\n"
+         "The locks of dqlite-run --single follow the members. The exit status is 1 if a program fails its checks, or\n"
+         "if a service has not served on any machine for 45 s and was not stopped. The line\n"
          "'failover:' says whether the cluster would survive the loss of the active machine, and does not affect it.\n"
          "The line 'feature level' appears once the cluster uses a feature that prevents a downgrade to some versions.\n"
          "A note names the members whose reads may be stale, because of their role or of a member's older version.\n"
@@ -107,6 +108,16 @@ constexpr Subcommand kSubcommands[] = {
          "Ctrl-C the switchover continues, and 'dqlite-ctl status' shows its outcome.",
      .example = "10.0.0.2:9001 --single scheduler --database /var/lib/app/app.db",
      .run = switch_over},
+    {.name = "forget",
+     .arguments = "",
+     .options = {"single"},
+     .summary = "retire a service of dqlite-run --single that has no launchers any more",
+     .details =
+         "The cluster remembers a service after its launchers have gone, so that 'status' can say that it is stopped or\n"
+         "failing. This command ends that. It deletes no data, and the next launcher makes the service known again.\n"
+         "--single NAME is required if there are several services.",
+     .example = "--single scheduler --database /var/lib/app/app.db",
+     .run = forget_service},
     {.name = "remove",
      .arguments = "MEMBER",
      .least_arguments = 1,

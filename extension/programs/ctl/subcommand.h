@@ -70,6 +70,7 @@ Status show_status(const Invocation& invocation);
 Status wait_until_ready(const Invocation& invocation);
 Status transfer_leadership(const Invocation& invocation);
 Status switch_over(const Invocation& invocation);
+Status forget_service(const Invocation& invocation);
 Status remove_member(const Invocation& invocation);
 Status set_role(const Invocation& invocation);
 Status found_cluster(const Invocation& invocation);

@@ -99,6 +99,7 @@ Status ask_for_launcher(LocalNode& node, LockRequest request, const std::string&
     answer.is_ready = request.is_ready =
         files != codec::FilesReadiness::kNotReady && is_ready_for_program(node, facts, database);
     request.report.files_problem = files_problem_of(facts, request.name);
+    request.details.unreached = unreached_members(facts.status);
   }
 
   const raft::NodeStatus status = consensus.recent_status();
@@ -131,6 +132,9 @@ Result<SqlRows> answer_launcher(LocalNode& node, const CommandCall& call) {
   LockRequest request;
   if (!read_fields(Bytes(encoded.begin(), encoded.end()), request))
     return Status(Code::kInvalid, "malformed lock request: dqlite-run and the node have different versions");
+
+  const std::string details = text_at(call.arguments, 5);
+  if (!read_fields(Bytes(details.begin(), details.end()), request.details)) request.details = {};
 
   codec::LockAnswer answer;
   const auto* readiness = value_at<int64_t>(call.arguments, 3);
@@ -166,14 +170,6 @@ Result<SqlRows> list_locks(LocalNode& node, const CommandCall&) {
 SqlValue program_state(const LockView& lock) {
   if (lock.is_program_stopping()) return "stopping";
   if (lock.is_running) return "running";
-  return nullptr;
-}
-
-SqlValue service_state(const codec::RunReport& report) {
-  using Service = codec::RunReport::Service;
-  if (report.service == Service::kStarting) return "starting";
-  if (report.service == Service::kServing) return "serving";
-  if (report.service == Service::kFailing) return "failing";
   return nullptr;
 }
 
@@ -312,6 +308,45 @@ Result<SqlRows> switch_over(LocalNode& node, const CommandCall& call) {
                     " instead, because the chosen launcher has stopped waiting or its node is not ready");
 }
 
+// --- forget ---
+
+Result<std::string> choose_service(std::vector<LockView> locks, const SqlRow& arguments) {
+  const bool is_named = !arguments.empty() && value_at<std::nullptr_t>(arguments, 0) == nullptr;
+  const std::string name = text_at(arguments, 0);
+  if (is_named && !codec::is_lock_name(name)) {
+    return Status(Code::kInvalid,
+                  std::string("invalid argument to dqlite_forget(): expected the name of a lock as text; ") +
+                      codec::kLockNameRule);
+  }
+
+  std::erase_if(
+      locks, [](const LockView& lock) { return lock.report.service == codec::RunReport::Service::kUnknown; });
+  if (locks.empty()) return Status(Code::kNotFound, "nothing to forget: the cluster remembers no service");
+  if (!is_named && locks.size() == 1) return locks.front().name;
+  if (std::ranges::count(locks, name, &LockView::name) != 0) return name;
+
+  const std::string cause =
+      is_named ? "no service has the lock '" + name + "'" : "there are several services";
+  return Status(Code::kRefused, "nothing forgotten: " + cause +
+                                    "; name one of these locks: " + base::join(locks, ", ", &LockView::name));
+}
+
+Result<SqlRows> forget_service(LocalNode& node, const CommandCall& call) {
+  raft::Node& consensus = node.consensus();
+  std::vector<LockView> locks;
+  if (consensus.status().feature_level >= raft::kFeatureLevelLocks) {
+    DQLITE_TRY_VALUE(locks, consensus.ask_locks({}, call.deadline()));
+  }
+
+  DQLITE_TRY_VALUE(const std::string name, choose_service(std::move(locks), call.arguments));
+  DQLITE_TRY_VALUE(locks, consensus.ask_locks({LockRequest::Action::kForget, name}, call.deadline()));
+  if (std::ranges::count(locks, name, &LockView::name) == 0) return one_value(name);
+
+  // A leader of version 0.30.0 refuses nothing.
+  return Status(Code::kRefused,
+                "cannot forget the service of the lock '" + name + "': it has launchers; stop them first");
+}
+
 }  // namespace
 
 SqlRow lock_row(const raft::LockStatus& lock) {
@@ -334,7 +369,7 @@ SqlRow lock_row(const raft::LockStatus& lock) {
           text_or_null(waiting_on),
           program_state(view),
           text_or_null(view.forward_problem),
-          service_state(view.report),
+          text_or_null(service_word(service_state(lock))),
           text_or_null(view.report.problem),
           number_if(view.report.has_health_check, view.report.failed_runs)};
 }
@@ -352,5 +387,6 @@ const AdminCommand kClaimCommand = {"claim", answer_launcher};
 const AdminCommand kFenceCommand = {"check_fence", check_caller_fence};
 const AdminCommand kLocksCommand = {"dqlite_single", list_locks};
 const AdminCommand kSwitchoverCommand = {"dqlite_switchover", switch_over, AdminCommand::Effect::kOnce};
+const AdminCommand kForgetCommand = {"dqlite_forget", forget_service, AdminCommand::Effect::kOnce};
 
 }  // namespace dqlite::extension

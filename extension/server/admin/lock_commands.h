@@ -6,8 +6,8 @@
 
 namespace dqlite::extension {
 
-// Takes five arguments: NULL, the name of the launcher's database or an empty text, NULL, a codec::FilesReadiness, and an encoded
-// codec::LockRequest. Guests and hosts of version 0.30.0 use these positions.
+// Takes six arguments: NULL, the name of the launcher's database or an empty text, NULL, a codec::FilesReadiness, an encoded
+// codec::LockRequest, and its encoded details. Guests and hosts of version 0.30.0 use the first five positions.
 // Returns an encoded codec::LockAnswer.
 extern const AdminCommand kClaimCommand;
 // Fails with kNotCommitted if this node knows that the fence of the call is out of date.
@@ -16,6 +16,8 @@ extern const AdminCommand kFenceCommand;
 extern const AdminCommand kLocksCommand;
 // Takes a member, the name of a lock and 'force', each of which may be NULL. Returns the address at which the program then runs.
 extern const AdminCommand kSwitchoverCommand;
+// Takes the name of a lock, or NULL for the only service. Retires that service, and returns its name.
+extern const AdminCommand kForgetCommand;
 
 // Returns a value for each of kLockColumns.
 SqlRow lock_row(const raft::LockStatus& lock);

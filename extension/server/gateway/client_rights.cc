@@ -34,6 +34,7 @@ constexpr LimitedFunction kLimitedFunctions[] = {{"dqlite_checkpoint", Caller::k
                                                  {"dqlite_role", Caller::kNode},
                                                  {"dqlite_transfer", Caller::kNode},
                                                  {"dqlite_switchover", Caller::kNode},
+                                                 {"dqlite_forget", Caller::kNode},
                                                  {"dqlite_backup", Caller::kNobody},
                                                  {"dqlite_backup_all", Caller::kNobody},
                                                  {"dqlite_recover", Caller::kNobody},

@@ -50,7 +50,7 @@ const AdminCommand* find_command(const std::string& name) {
                                       &kLocksCommand,         &kSwitchoverCommand,
                                       &kArchiveProbeCommand,  &kFilesFactsCommand,
                                       &kFilesDetailsCommand,  &kFilesWaitersCommand,
-                                      &kFilesPagesCommand}) {
+                                      &kFilesPagesCommand,    &kForgetCommand}) {
     if (name == command->name) return command;
   }
   return nullptr;

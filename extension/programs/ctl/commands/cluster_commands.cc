@@ -279,17 +279,28 @@ static Result<Table> order_switchover(const Invocation& invocation, const std::s
   return change_cluster(target, "dqlite_switchover", "address", arguments);
 }
 
+// Returns the value of --single as SQL.
+static Result<std::string> lock_literal(const Invocation& invocation) {
+  if (!invocation.line.values.contains("single")) return std::string("NULL");
+
+  const std::string name = invocation.option("single");
+  if (codec::is_lock_name(name)) return base::sql_literal(name);
+  return Status(Code::kInvalid, "invalid --single '" + name + "': " + codec::kLockNameRule);
+}
+
+Status forget_service(const Invocation& invocation) {
+  DQLITE_TRY_VALUE(const std::string lock, lock_literal(invocation));
+  DQLITE_TRY(invocation.target.reach_node());
+  DQLITE_TRY_VALUE(const Table result, change_cluster(invocation.target, "dqlite_forget", "name", {lock}));
+  invocation.report(result,
+                    "the cluster has forgotten the service of the lock '" + result.at(0, "name").text + "'");
+  return Status::ok();
+}
+
 // The wait lasts as long as the program's shutdown, so it can be interrupted. The switchover then continues.
 Status switch_over(const Invocation& invocation) {
   Target& target = invocation.target;
-  std::string lock = "NULL";
-  if (invocation.line.values.contains("single")) {
-    const std::string name = invocation.option("single");
-    if (!codec::is_lock_name(name))
-      return {Code::kInvalid, "invalid --single '" + name + "': " + codec::kLockNameRule};
-    lock = base::sql_literal(name);
-  }
-
+  DQLITE_TRY_VALUE(const std::string lock, lock_literal(invocation));
   DQLITE_TRY(target.reach_node());
   const LeftPaths left = find_left_paths(invocation);
   DQLITE_TRY(check_not_stopped());

@@ -79,8 +79,9 @@ Status await_service(const Invocation& invocation, const std::string& address, D
   if (run.has_check) return await_health_check(invocation, program, run, deadline);
 
   if (is_starting())
-    std::cerr << "warning: " << program
-              << " has not opened a port of --forward yet; unless it is still starting, see its log\n";
+    std::cerr
+        << "warning: " << program
+        << " has not opened a port of --forward yet, or a run has just crashed; unless it is still starting, see its log\n";
   return Status::ok();
 }
 

@@ -59,6 +59,7 @@ Table status_table(const HealthReport& health) {
 std::string waiters_text(const Table& locks, size_t row) {
   if (locks.at(row, "waiting").type == Cell::Type::kNull) return "unknown without a leader";
   if (locks.at(row, "waiting").text != "0") return locks.at(row, "waiting_on").text;
+  if (locks.at(row, "service").text == extension::kServiceStopped) return "nobody";
   return locks.at(row, "holder").type == Cell::Type::kNull ? "no machine is ready" : "nobody: no failover";
 }
 
@@ -81,6 +82,9 @@ void print_locks(const Table& locks) {
     const std::string problem = locks.at(row, "forward_problem").text;
     const std::string lock = "lock " + locks.at(row, "name").text + ": ";
     if (!problem.empty()) std::cout << base::one_line(lock + problem) << "\n";
+    if (locks.at(row, "service").text == extension::kServiceStopped)
+      std::cout << lock
+                << "the service is stopped on all machines; start it, or retire it with dqlite-ctl forget\n";
 
     const std::string failed_runs = locks.at(row, "failed_runs").text;
     if (locks.at(row, "service").text == "serving" && !failed_runs.empty() && failed_runs != "0")

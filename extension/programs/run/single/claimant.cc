@@ -89,6 +89,7 @@ void Claimant::program_exited(bool has_succeeded, Deadline now) {
   if (has_program() && now >= stopping_until_) {
     comes_last_ = true;
     has_finished_ = has_succeeded;
+    has_failed_ |= !has_succeeded;
   }
   report_stop(Deadline::max(), now);
 }
@@ -136,6 +137,7 @@ std::optional<codec::LockRequest> Claimant::take_request(Deadline now) {
   request.is_stopping = now < stopping_until_;
   request.has_finished = is_release_open_ && has_finished_;
   request.comes_last = is_release_open_ && comes_last_;
+  if (is_release_open_ && has_failed_) request.details.ending = codec::LauncherDetails::Ending::kFailed;
   return request;
 }
 
@@ -178,6 +180,7 @@ Claimant::Action Claimant::maybe_move(const codec::LockView& lock, Deadline now)
 
   claim_.successor = lock.successor;
   comes_last_ = true;
+  has_failed_ |= is_unhealthy;
   if (lock.is_forced) return handle(Event::kOverdue, now);
 
   // A program is not checked while it stops, so it could hang then.

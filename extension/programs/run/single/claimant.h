@@ -57,10 +57,11 @@ class Claimant {
   Action handle_answer(const codec::LockAnswer& answer, Deadline now);
   // Gives up the wait. Has no effect after the program has started.
   void withdraw(Deadline now) { (void)handle(Event::kWithdrawn, now); }
-  // These three tell whether the program serves. The first is called when its process starts, which may be long after the grant.
+  // These four tell whether the program serves. The first is called when its process starts, which may be long after the grant.
   void program_started(Deadline now) { service_.begin_run(now); }
   void note_check(const std::string& failure, Deadline now) { service_.note_check(failure, now); }
   void note_open_port(Deadline now) { service_.note_open_port(now); }
+  void note_forwarder(bool listens) { service_.note_forwarder(listens); }
   // Called when somebody else has asked the program to stop. It is killed after --stop-timeout, if that is set.
   void program_stopping(Deadline now);
   // Called after a signal that not every program takes for that request, as Java does not with SIGQUIT. The program counts as
@@ -70,9 +71,11 @@ class Claimant {
   void program_exited(bool has_succeeded, Deadline now);
   // Gives up a run that cannot continue on this machine. The launcher waits again afterwards.
   Action abandon(Deadline now) {
-    comes_last_ = true;
+    comes_last_ = has_failed_ = true;
     return handle(Event::kLost, now);
   }
+  // Called when the launcher exits because of an error, which the cluster must not take for a requested stop.
+  void launcher_failed() { has_failed_ = true; }
   // Ends the run like a switchover, but this launcher should get the lock again.
   Action restart(Deadline now);
   // Called when the program and all its processes have ended.
@@ -117,6 +120,7 @@ class Claimant {
   bool comes_last_ = false;
   bool was_overdue_ = false;
   bool has_finished_ = false;  // true if the program has succeeded before anybody asked it to stop
+  bool has_failed_ = false;    // see LauncherDetails::Ending
 
   std::optional<Deadline> sent_at_;  // of the open request
   bool is_release_open_ = false;     // true if that request is a release

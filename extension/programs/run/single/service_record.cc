@@ -23,15 +23,16 @@ uint32_t failed_runs_after(const codec::RunReport& run) {
 
 }  // namespace
 
-ServiceRecord::ServiceRecord(std::optional<HealthLimits> health, bool has_ports, uint32_t failed_runs)
+ServiceRecord::ServiceRecord(std::optional<HealthLimits> health, bool has_ports, uint32_t failed_runs,
+                             bool is_unit)
     : health_(health), has_ports_(has_ports) {
-  if (health_ || has_ports_) report_.service = Service::kStarting;
+  if (health_ || has_ports_ || is_unit) report_.service = Service::kStarting;
   report_.has_health_check = health_.has_value();
   report_.failed_runs = health_ ? failed_runs : 0;
 }
 
 ServiceRecord ServiceRecord::for_next_claim() const {
-  return {health_, has_ports_, failed_runs_after(report_)};
+  return {health_, has_ports_, failed_runs_after(report_), is_service()};
 }
 
 void ServiceRecord::follow(const codec::RunReport& holder) {
@@ -39,7 +40,7 @@ void ServiceRecord::follow(const codec::RunReport& holder) {
 }
 
 void ServiceRecord::begin_run(Deadline now) {
-  if (health_ || has_ports_) judged_at_ = serves_since_ = check_.at = port_.at = now;
+  if (is_service()) judged_at_ = serves_since_ = check_.at = port_.at = now;
 }
 
 void ServiceRecord::note_check(const std::string& failure, Deadline now) {
@@ -89,6 +90,11 @@ std::string ServiceRecord::check_problem() const {
          " failed too; check its log, its load and the services that it needs";
 }
 
+bool ServiceRecord::serves(Deadline now) const {
+  if (health_ && !check_.has_occurred) return false;
+  return !has_ports_ || (is_forwarder_listening_ && port_.has_occurred && now - port_.at < kSilentPortsTime);
+}
+
 void ServiceRecord::judge(Deadline now) {
   if (!judged_at_) return;
 
@@ -102,10 +108,8 @@ void ServiceRecord::judge(Deadline now) {
                       "; unless it is still starting, see its log, or move it with dqlite-ctl switchover";
   }
 
-  const bool has_started = (!health_ || check_.has_occurred) && (!has_ports_ || port_.has_occurred);
-  report_.service = !report_.problem.empty() ? Service::kFailing
-                    : has_started            ? Service::kServing
-                                             : Service::kStarting;
+  report_.service = serves(now) ? Service::kServing : Service::kStarting;
+  if (!report_.problem.empty()) report_.service = Service::kFailing;
   if (report_.service != Service::kServing) serves_since_ = now;
   if (health_ && now - serves_since_ >= kTimeoutsUntilStable * health_->timeout) report_.failed_runs = 0;
 }

@@ -21,13 +21,16 @@ class ServiceRecord {
  public:
   // A program without an open port is reported after this time. It is never replaced for that.
   static constexpr std::chrono::seconds kClosedPortsTime{45};
+  // It no longer counts as serving after this time, which must exceed the interval of the checks of a hidden port.
+  static constexpr std::chrono::seconds kSilentPortsTime{14};
   static constexpr uint32_t kMaxDoublings = 5;
   // Earlier failures are forgotten when a run has served for so many times the timeout.
   static constexpr int kTimeoutsUntilStable = 20;
 
   ServiceRecord() = default;
-  // `health` is set with --health-check, and `has_ports` with --forward.
-  ServiceRecord(std::optional<HealthLimits> health, bool has_ports, uint32_t failed_runs = 0);
+  // `health` is set with --health-check, `has_ports` with --forward, and `is_unit` with --unit. A unit without checks serves while it runs.
+  ServiceRecord(std::optional<HealthLimits> health, bool has_ports, uint32_t failed_runs = 0,
+                bool is_unit = false);
 
   // Returns the record for this launcher's next claim.
   [[nodiscard]] ServiceRecord for_next_claim() const;
@@ -38,6 +41,8 @@ class ServiceRecord {
   // `failure` is empty after a success.
   void note_check(const std::string& failure, Deadline now);
   void note_open_port(Deadline now);
+  // Called before each renewal. No client reaches a program whose forwarder cannot listen.
+  void note_forwarder(bool listens) { is_forwarder_listening_ = listens; }
   // Called with each confirmed renewal, until the program is asked to stop. Updates the report.
   void judge(Deadline now);
 
@@ -50,6 +55,8 @@ class ServiceRecord {
     Deadline at{};  // before the first one, the start of the run
   };
 
+  [[nodiscard]] bool is_service() const { return report_.service != codec::RunReport::Service::kUnknown; }
+  [[nodiscard]] bool serves(Deadline now) const;
   void exclude_outage(Deadline now);
   [[nodiscard]] Clock::duration allowed_time() const;
   [[nodiscard]] bool fails_check(Deadline now) const;
@@ -57,6 +64,7 @@ class ServiceRecord {
 
   std::optional<HealthLimits> health_;
   bool has_ports_ = false;
+  bool is_forwarder_listening_ = true;
   codec::RunReport report_;
   bool must_replace_ = false;
 

@@ -27,6 +27,9 @@ struct SingleOptions {
   bool is_forward_off = false;
   std::optional<HealthCheck> health_check{};
   HealthLimits health_limits{};
+  // These two repeat other options of dqlite-run.
+  bool is_unit = false;
+  std::string program{};  // the first word of the command
 };
 
 inline constexpr std::string_view kSingleOptionNames[] = {

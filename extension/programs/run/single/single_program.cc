@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <climits>
 #include <ctime>
 #include <utility>
 
@@ -15,6 +16,10 @@
 #include "extension/programs/run/messages.h"
 #include "extension/programs/run/supervisor/process_setup.h"
 #include "extension/programs/run/supervisor/service_program.h"
+
+extern "C" {
+#include "extension/programs/common/binaries/program_file.h"
+}
 
 namespace dqlite::launcher {
 namespace {
@@ -32,6 +37,8 @@ constexpr std::chrono::seconds kDefaultDrainTime{6};
 constexpr std::chrono::seconds kShortestDrainTime{2};
 // A service manager may kill the launcher after the same time as --stop-timeout.
 constexpr std::chrono::seconds kDrainMargin{1};
+// A waiting launcher looks for the program's file this often.
+constexpr std::chrono::seconds kProgramCheckInterval{3};
 
 constexpr const char* kLastChangesMissing =
     "the last changes of the files may not be stored; this machine will keep them, in place or in dqlite-node/files-aside";
@@ -43,6 +50,12 @@ bool shares_terminal_with(pid_t sender) {
   const int terminal = ::open("/dev/tty", O_RDONLY | O_NONBLOCK | O_CLOEXEC);
   if (terminal >= 0) ::close(terminal);
   return terminal >= 0;
+}
+
+// A script may change PATH through env, so only the exec shows whether env finds its program.
+bool has_executable(const std::string& program) {
+  char file[PATH_MAX];
+  return find_command(program.c_str(), kInPath, file) != 0 && follow_interpreters(file, kEnvItself) != 0;
 }
 
 // An ignored signal, as under nohup, stays ignored.
@@ -181,6 +194,7 @@ void SingleProgram::fail(const std::string& message) {
   if (std::exchange(has_failed_, true)) return;
 
   print_problem(LOG_ERR, message);
+  claimant_->launcher_failed();
   if (child_) child_->end_as_failed();
   begin_exit();
 }
@@ -238,12 +252,14 @@ bool SingleProgram::finish_exit() {
 void SingleProgram::send_request() {
   if (!node_.takes_claim()) return;
 
+  claimant_->note_forwarder(forwarder_.listens());
   std::optional<codec::LockRequest> request = claimant_->take_request(boot_time());
   if (!request) return;
 
   request->unix_time_ms = static_cast<uint64_t>(extension::archive::utc_now().time_since_epoch().count());
   request->forward_problem = forwarder_.problem();
   request->returned = forwarder_.returned();
+  if (is_waiting()) request->details.obstacle = find_obstacle();
 
   using Readiness = codec::FilesReadiness;
   Readiness files = files_ ? files_->readiness() : Readiness::kUnused;
@@ -254,6 +270,17 @@ void SingleProgram::send_request() {
 
   node_.send_claim(*request, claimant_->request_timeout(), files);
   handle(Event::kRequestSent);
+}
+
+// Returns why the program would not work on this machine, or an empty text. The node adds what it knows of the files.
+std::string SingleProgram::find_obstacle() {
+  if (Clock::now() >= program_check_at_) {
+    program_check_at_ = Clock::now() + kProgramCheckInterval;
+    has_program_file_ = has_executable(options_.program);
+  }
+
+  if (!has_program_file_) return options_.program + " or its interpreter is missing, or not executable";
+  return forwarder_.listens() ? "" : "its forwarder " + forwarder_.problem();
 }
 
 // --- actions ---
@@ -303,8 +330,8 @@ void SingleProgram::handle(Event event) {
 void SingleProgram::begin_claim() {
   const Result<uint64_t> claim = base::random_number();
   const auto limits = options_.health_check ? std::optional(options_.health_limits) : std::nullopt;
-  ServiceRecord service =
-      claimant_ ? claimant_->service().for_next_claim() : ServiceRecord(limits, !options_.forward.empty());
+  ServiceRecord service = claimant_ ? claimant_->service().for_next_claim()
+                                    : ServiceRecord(limits, !options_.forward.empty(), 0, options_.is_unit);
   claimant_.emplace(codec::LockRequest{.name = options_.name,
                                        .fence = {0, claim.is_ok() ? *claim : 0},
                                        .takeover_ms = options_.takeover_ms,

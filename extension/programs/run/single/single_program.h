@@ -49,6 +49,7 @@ class SingleProgram : public Program {
   void close_ports();
   bool finish_exit();
   void send_request();
+  std::string find_obstacle();
 
   // Changes the phase, and carries out the action. An action may cause further events.
   void handle(Event event);
@@ -74,6 +75,8 @@ class SingleProgram : public Program {
   std::optional<ChildProgram> child_;  // set in kRunning and kLastRun
   std::optional<ServiceWatch> watch_;  // set while `child_` is
   std::string own_address_;            // of the node
+  bool has_program_file_ = true;
+  Deadline program_check_at_{};
 
   std::optional<Deadline> drain_until_;  // by Clock; set when a signal or a failure has begun the exit
   bool has_failed_ = false;              // true if the exit status is 1, whatever the program has returned

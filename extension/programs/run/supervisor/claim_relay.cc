@@ -43,13 +43,14 @@ Result<Bytes> ClaimRelay::call_node(const ClaimPacket& claim) {
 
   Bytes answer;
   const Bytes request = write_fields(claim.request);
-  const Status asked = memory_.run(
-      "SELECT dqlite_run_claim(?, ?, ?, ?, ?)",
-      {directory_, name_, int64_t{claim.timeout_ms}, ByteView(request), static_cast<int64_t>(claim.files)},
-      [&answer](const SqlRow& row) {
-        const ByteView bytes = row.bytes(0);
-        answer.assign(bytes.begin(), bytes.end());
-      });
+  const Bytes details = write_fields(claim.request.details);
+  const Status asked = memory_.run("SELECT dqlite_run_claim(?, ?, ?, ?, ?, ?)",
+                                   {directory_, name_, int64_t{claim.timeout_ms}, ByteView(request),
+                                    static_cast<int64_t>(claim.files), ByteView(details)},
+                                   [&answer](const SqlRow& row) {
+                                     const ByteView bytes = row.bytes(0);
+                                     answer.assign(bytes.begin(), bytes.end());
+                                   });
   if (!asked.is_ok())
     return Status(Code::kFull, "cannot ask the node: its process lacks memory, or has an older dqlite.so");
   return answer;

@@ -22,7 +22,9 @@ struct ClaimPacket {
   int32_t timeout_ms = 0;
   codec::LockRequest request{};
   codec::FilesReadiness files = codec::FilesReadiness::kUnused;
-  static void fields(auto& m, auto& each) { each(m.program, m.timeout_ms, m.request, m.files); }
+  static void fields(auto& m, auto& each) {
+    each(m.program, m.timeout_ms, m.request, m.request.details, m.files);
+  }
 };
 
 Bytes encode_claim_packet(const ClaimPacket& claim);

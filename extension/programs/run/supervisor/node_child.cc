@@ -59,6 +59,7 @@ void relay_claims(const NodeTask& task, WatchedProgram program, int socket) {
   outlast_program(program);
   if (!last) return;
   last->request.action = codec::LockRequest::Action::kRelease;
+  last->request.details.ending = codec::LauncherDetails::Ending::kKilled;
   (void)relay.ask(*last);
 }
 
