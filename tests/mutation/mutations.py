@@ -806,7 +806,7 @@ mutation("a forwarded command loses its fence", "raft/pipeline/proposer.cc", "  
 mutation("a fence is current until the next grant is committed", "raft/core/proposals.cc",
          "!configuration().is_current(proposal.fence)", "!configurations.at(commit).second.is_current(proposal.fence)", sim_group="SimLocks")
 mutation("a renewal is confirmed without a majority", "raft/locks/lock_server.cc",
-         "{from, call.id};", "{from, call.id, true};", sim_group="SimLocks")
+         "{from, call.id, call.has_details};", "{from, call.id, call.has_details, true};", sim_group="SimLocks")
 mutation("a new leader gives a holder half a period", ARBITER, "lock.tenure = {.renewed_at = now};",
          "lock.tenure = {.renewed_at = now - std::chrono::milliseconds(is_gathering(now) ? held.takeover_ms / 2 : 0)};", sim_group="SimLocks")
 mutation("a holder counts its period from the confirmation", CLAIMANT,

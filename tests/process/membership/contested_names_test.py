@@ -110,7 +110,7 @@ class ContestedNamesTest(ExistingDataTest):
         self.launch_with_different()
         lost, reader = (name for name in NODES if self.programs[name].status("node_id") != 1)
         self.programs[lost].kill()
-        self.assertEqual(["same"], self.programs[reader].insist(application, f"{reader}/users.db"))
+        self.assertEqual(["same"], self.programs[reader].insist(application, f"{reader}/users.db", also="not replicated yet"))
 
     def test_found_does_not_decide_between_other_machines(self):
         for path in ("n1/app.db", "n2/app.db", "n2/users.db", "n3/users.db"):
