@@ -52,9 +52,7 @@ void ServiceMemory::note(const codec::LockRequest& request, Context context, Dea
 // A service that was stopped gets the whole time for its start. A restart must not hide a program that keeps exiting.
 void ServiceMemory::note_start(Service& service, Deadline now) {
   if (!service.stopped_at) return;
-
-  const bool keeps_exiting = service.has_crashed || service.has_finished;
-  if (!keeps_exiting || now >= *service.stopped_at + kDownTime) service.served_at = now;
+  if (!service.has_crashed || now >= *service.stopped_at + kDownTime) service.served_at = now;
 }
 
 void ServiceMemory::note_renewal(Service& service, const codec::LockRequest& request, Deadline now) {
@@ -78,14 +76,15 @@ void ServiceMemory::note_release(Service& service, const codec::LockRequest& req
     service.failed_members.insert(request.member);
   }
 
-  // A program that exits with 0 right after each start, and never serves, has not been stopped by anybody.
-  const bool was_brief =
-      service.run.epoch != request.fence.epoch || now < service.run.began_at + kLastingTime;
-  const bool has_finished = request.has_finished && !(was_brief && now >= service.served_at + kDownTime);
-  const bool is_orderly =
-      request.details.ending == LauncherEnding::kOrdinary && (has_finished || !request.comes_last);
+  // A program that keeps exiting with 0 right after its start has not been stopped by anybody.
+  const bool is_brief = service.run.epoch != request.fence.epoch || now < service.run.began_at + kLastingTime;
+  const bool exits_at_once = request.has_finished && is_brief;
+  service.has_crashed |= exits_at_once;
 
-  service.has_finished = has_finished;
+  const bool keeps_exiting = exits_at_once && now >= service.served_at + kDownTime;
+  const bool was_asked = !request.comes_last;
+  const bool is_orderly = request.details.ending == LauncherEnding::kOrdinary &&
+                          (was_asked || (request.has_finished && !keeps_exiting));
   service.stopped_at = is_orderly ? std::optional(now) : std::nullopt;
 }
 
@@ -112,8 +111,8 @@ std::string ServiceMemory::down_problem(const Service& service, const codec::Loc
   const std::string retire = "; to retire the service, run dqlite-ctl forget";
   const bool has_launchers = view.fence.is_set() || !view.waiters.empty();
   if (service.has_crashed) {
-    return down + ", and the program has failed" + (failed.empty() ? "" : " on " + failed) +
-           "; see its log there" + (has_launchers ? "" : retire);
+    return down + ", and the program has " + (failed.empty() ? "exited" : "failed on " + failed) +
+           "; see its log" + (has_launchers ? "" : retire);
   }
 
   if (!has_launchers)

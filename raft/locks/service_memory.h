@@ -54,11 +54,11 @@ class ServiceMemory {
   struct Service {
     Deadline served_at{};  // before the first run that counts, the start of the first launcher
     Run run{};
-    bool has_crashed = false;  // true from a failed run until another one counts
+    bool has_crashed =
+        false;  // true from a run that has failed, or has exited at once, until another one counts
     std::set<NodeId> failed_members{};
     // Set if the last request was an orderly exit. The service is stopped if no other launcher is left.
     std::optional<Deadline> stopped_at{};
-    bool has_finished = false;  // true if that exit was the program's own
   };
 
   static void note_start(Service& service, Deadline now);

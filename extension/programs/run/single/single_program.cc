@@ -6,7 +6,6 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <climits>
 #include <ctime>
 #include <utility>
 
@@ -16,10 +15,6 @@
 #include "extension/programs/run/messages.h"
 #include "extension/programs/run/supervisor/process_setup.h"
 #include "extension/programs/run/supervisor/service_program.h"
-
-extern "C" {
-#include "extension/programs/common/binaries/program_file.h"
-}
 
 namespace dqlite::launcher {
 namespace {
@@ -37,8 +32,6 @@ constexpr std::chrono::seconds kDefaultDrainTime{6};
 constexpr std::chrono::seconds kShortestDrainTime{2};
 // A service manager may kill the launcher after the same time as --stop-timeout.
 constexpr std::chrono::seconds kDrainMargin{1};
-// A waiting launcher looks for the program's file this often.
-constexpr std::chrono::seconds kProgramCheckInterval{3};
 
 constexpr const char* kLastChangesMissing =
     "the last changes of the files may not be stored; this machine will keep them, in place or in dqlite-node/files-aside";
@@ -50,12 +43,6 @@ bool shares_terminal_with(pid_t sender) {
   const int terminal = ::open("/dev/tty", O_RDONLY | O_NONBLOCK | O_CLOEXEC);
   if (terminal >= 0) ::close(terminal);
   return terminal >= 0;
-}
-
-// A script may change PATH through env, so only the exec shows whether env finds its program.
-bool has_executable(const std::string& program) {
-  char file[PATH_MAX];
-  return find_command(program.c_str(), kInPath, file) != 0 && follow_interpreters(file, kEnvItself) != 0;
 }
 
 // An ignored signal, as under nohup, stays ignored.
@@ -132,6 +119,7 @@ void SingleProgram::handle_answer(const codec::LockAnswer& answer) {
   report_.report_service(claimant_->service().report());
 
   if (is_waiting()) report_.report_wait(answer, claim, files_ ? files_->obstacle() : "");
+  if (is_waiting() && answer.status.is_ok()) successor_check_.follow(answer, Clock::now());
   if (is_waiting() && files_ && answer.status.is_ok()) files_->keep_current();
   if (answer.status.is_ok()) forwarder_.follow(answer, claim, is_waiting());
 }
@@ -259,7 +247,8 @@ void SingleProgram::send_request() {
   request->unix_time_ms = static_cast<uint64_t>(extension::archive::utc_now().time_since_epoch().count());
   request->forward_problem = forwarder_.problem();
   request->returned = forwarder_.returned();
-  if (is_waiting()) request->details.obstacle = find_obstacle();
+  request->details.obstacle =
+      forwarder_.listens() ? successor_check_.obstacle() : "its forwarder " + forwarder_.problem();
 
   using Readiness = codec::FilesReadiness;
   Readiness files = files_ ? files_->readiness() : Readiness::kUnused;
@@ -270,17 +259,6 @@ void SingleProgram::send_request() {
 
   node_.send_claim(*request, claimant_->request_timeout(), files);
   handle(Event::kRequestSent);
-}
-
-// Returns why the program would not work on this machine, or an empty text. The node adds what it knows of the files.
-std::string SingleProgram::find_obstacle() {
-  if (Clock::now() >= program_check_at_) {
-    program_check_at_ = Clock::now() + kProgramCheckInterval;
-    has_program_file_ = has_executable(options_.program);
-  }
-
-  if (!has_program_file_) return options_.program + " or its interpreter is missing, or not executable";
-  return forwarder_.listens() ? "" : "its forwarder " + forwarder_.problem();
 }
 
 // --- actions ---

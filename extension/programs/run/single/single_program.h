@@ -13,6 +13,7 @@
 #include "extension/programs/run/single/port_forwarder.h"
 #include "extension/programs/run/single/service_watch.h"
 #include "extension/programs/run/single/single_options.h"
+#include "extension/programs/run/single/successor_check.h"
 #include "extension/programs/run/single/wait_report.h"
 #include "extension/programs/run/supervisor/child_program.h"
 #include "extension/programs/run/supervisor/node_keeper.h"
@@ -49,7 +50,6 @@ class SingleProgram : public Program {
   void close_ports();
   bool finish_exit();
   void send_request();
-  std::string find_obstacle();
 
   // Changes the phase, and carries out the action. An action may cause further events.
   void handle(Event event);
@@ -68,6 +68,7 @@ class SingleProgram : public Program {
   PortForwarder forwarder_;
   std::optional<files::FilesKeeper> files_;
   WaitReport report_;
+  SuccessorCheck successor_check_{options_};
   const int timer_;  // open until the process exits; negative if the kernel has none
 
   Lifecycle lifecycle_;
@@ -75,8 +76,6 @@ class SingleProgram : public Program {
   std::optional<ChildProgram> child_;  // set in kRunning and kLastRun
   std::optional<ServiceWatch> watch_;  // set while `child_` is
   std::string own_address_;            // of the node
-  bool has_program_file_ = true;
-  Deadline program_check_at_{};
 
   std::optional<Deadline> drain_until_;  // by Clock; set when a signal or a failure has begun the exit
   bool has_failed_ = false;              // true if the exit status is 1, whatever the program has returned
