@@ -240,6 +240,7 @@ Status FollowedDatabases::read_ahead(bool may_program_write) {
       DQLITE_TRY(reader.read_some(count, passing_pages_to(*followed.changes)));
       DQLITE_TRY(may_program_write ? writer_.maybe_spool(*followed.changes)
                                    : writer_.maybe_write_ahead(*followed.changes));
+      writer_.note_progress(key);
       left -= count;
       if (left > 0) keep_up();
     }

@@ -383,6 +383,7 @@ Status Recorder::read_file(const std::string& key, const Place& place) {
     const bool is_unchanged = index < likely.size() && likely[index].checksum == checksum;
     const Result<ChunkRef> chunk = is_unchanged ? likely[index] : writer_.add_chunk(data, checksum);
     if (chunk.is_ok()) writer_.keep_chunk(entry.chunks.emplace_back(*chunk));
+    writer_.note_progress(key);
     stored = chunk.status();
     return stored;
   };

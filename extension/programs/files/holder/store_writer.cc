@@ -183,6 +183,7 @@ Status StoreWriter::write_spooled_pages(const std::function<void()>& between) {
       DQLITE_TRY_VALUE(const bool has_pages, changes.unspool(limits().transaction_bytes));
       if (!has_pages) break;
       DQLITE_TRY(maybe_write_ahead(changes));
+      note_progress(key);
     }
   }
   return Status::ok();

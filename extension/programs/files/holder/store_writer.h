@@ -3,6 +3,7 @@
 // Any call may be repeated after a failure, also if its outcome is unknown. kPoisoned: somebody else has changed the store.
 #pragma once
 
+#include <functional>
 #include <map>
 #include <optional>
 #include <string>
@@ -32,6 +33,12 @@ class StoreWriter {
   [[nodiscard]] const Head& head() const { return head_; }
   [[nodiscard]] const Limits& limits() const { return settings_.limits; }
   Status check_unchanged();
+
+  // Whoever reads a key for the store calls `note_progress` after each part. The observer can then report a long flush.
+  void set_observer(std::function<void(const std::string& key)> observer) { observer_ = std::move(observer); }
+  void note_progress(const std::string& key) const {
+    if (observer_) observer_(key);
+  }
 
   // Returns a chunk with that content, which is kept until `release_chunks`.
   Result<ChunkRef> add_chunk(ByteView data, uint64_t checksum);
@@ -81,6 +88,7 @@ class StoreWriter {
 
   Store& store_;
   const WriterSettings settings_;
+  std::function<void(const std::string& key)> observer_;
   Head head_;
   bool may_have_marks_ = true;
   bool may_change_format_ = false;  // true if the open transaction has written something that decides it

@@ -9,6 +9,7 @@
 
 #include "codec/base/io/node_names.h"
 #include "codec/base/system/large_blocks.h"
+#include "codec/base/text/amount_text.h"
 #include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
 #include "codec/fields.h"
@@ -38,6 +39,8 @@ constexpr std::chrono::seconds kBarrierTimeout{10};
 constexpr std::chrono::seconds kProblemDelay{2};
 constexpr std::chrono::seconds kCheckInterval{1};
 constexpr std::chrono::seconds kReviewInterval{10};
+// The status names a flush that has taken this long.
+constexpr std::chrono::seconds kLongFlushTime{2};
 // Looking for mapped files takes at most this part of the time.
 constexpr int kMappingTimeShare = 100;
 // Deleting the files that were kept delays a barrier by at most this time.
@@ -55,6 +58,15 @@ std::string rollback_journal_text(const std::string& path) {
          " has a rollback journal, so all of it is read at each commit, which delays responses by about half a second for each GB; " +
          "convert it once on the active machine, with: sqlite3 " + base::shell_word(path) +
          " 'PRAGMA journal_mode = WAL'";
+}
+
+std::string long_flush_text(const Tree& tree, const std::string& key, Clock::duration time) {
+  const std::optional<Tree::Found> found = tree.find(key);
+  const std::string size =
+      found ? " (" + base::amount_text(static_cast<uint64_t>(found->info.st_size)) + ")" : "";
+  return "responses and COMMITs wait, because storing the changes has taken " +
+         std::to_string(time / std::chrono::seconds(1)) + " s so far, and is now at " + tree.path_of(key) +
+         size;
 }
 
 class Holder {
@@ -138,7 +150,7 @@ class Holder {
     barrier_.set_state(base::BarrierState::kBusy);
     const Deadline began = Clock::now();
     poll_program(began);
-    Status outcome = recorder_.flush(began + kFlushSlice);
+    Status outcome = flush_and_report(began, began + kFlushSlice);
     const Deadline now = Clock::now();
     has_background_work_ = true;
     if (std::exchange(had_marks_, recorder_.has_marks()) != recorder_.has_marks()) check_at_ = now;
@@ -152,6 +164,24 @@ class Holder {
     barrier_.answer(outcome, may_pass ? now - kBarrierTimeout : Deadline::max());
     flush_at_ = recorder_.has_changes() ? now + (outcome.is_ok() || may_pass ? kFlushDelay : kCheckInterval)
                                         : Deadline::max();
+    return outcome;
+  }
+
+  // No check runs during a flush, so the flush itself must update the status. The next check removes the notice.
+  Status flush_and_report(Deadline began, Deadline deadline) {
+    const bool has_status = check_at_ != Deadline();  // false before the program's start
+    Deadline report_at = has_status ? began + kLongFlushTime : Deadline::max();
+    writer_.set_observer([&](const std::string& key) {
+      const Deadline now = Clock::now();
+      if (now < report_at) return;
+
+      report_at = now + kCheckInterval;
+      status_.set_notice(long_flush_text(session_.tree(), key, now - began));
+      status_.save();
+    });
+
+    Status outcome = recorder_.flush(deadline);
+    writer_.set_observer({});
     return outcome;
   }
 
@@ -177,7 +207,7 @@ class Holder {
   Status flush_with_retries() {
     for (const Deadline deadline = Clock::now() + kBarrierTimeout;; ::poll(nullptr, 0, kFlushDelay.count())) {
       poll_named_database();
-      Status outcome = recorder_.flush(deadline);
+      Status outcome = flush_and_report(Clock::now(), deadline);
       if (!is_temporary(outcome) || Clock::now() >= deadline) return outcome;
     }
   }
