@@ -3,6 +3,7 @@
 import concurrent.futures
 import itertools
 import os
+import pathlib
 import random
 import signal
 import socket
@@ -54,6 +55,28 @@ class DrainTest(SiteTest):
         self.assertEqual([DOWNLOAD_BYTES] * 2, [len(read_body(each)) for each in downloads])
         self.assertEqual(0, self.launchers[active].process.wait(TIMEOUT_S))
         self.assertNotIn("resetting", self.errors(active))
+
+    def test_an_exit_waits_for_a_download_that_pauses_but_not_for_connections_that_never_end(self):
+        _, waiter, _ = self.launch_sites("--stop-timeout", "1h")
+        self.get(waiter)
+        download, events, websocket, polling = (self.send(waiter, f"GET {path} HTTP/1.1") for path in ("/parts", "/events", "/socket/a", "/kept/b"))
+        for connection in events, websocket, polling:
+            connection.recv(1000)
+        download.recv(1, socket.MSG_PEEK)
+        self.launchers[waiter].process.terminate()
+
+        def keep_talking(connection, message):
+            with self.assertRaises(ConnectionError):
+                until(lambda: connection.sendall(message) or not connection.recv(1 << 20), "the reset")
+
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            list(pool.map(keep_talking, (events, websocket, polling), (b"", b"p", b"GET /kept/c HTTP/1.1\r\n\r\n")))
+        self.expect_error_output(waiter, "waiting for forwarded requests and downloads to finish")
+
+        self.set_mode("well")
+        until(lambda: download.recv(1000, socket.MSG_PEEK).endswith(b"ab"), "the rest of the download")
+        self.launchers[waiter].process.wait(TIMEOUT_S)
+        self.assertNotIn("resetting", self.errors(waiter))
 
     def test_without_a_stop_timeout_a_stalled_download_is_reset(self):
         self.launch_site("n1", alone=True, host="127.0.0.1")
@@ -159,9 +182,30 @@ class FilesWaitTest(SiteTest):
             connection.setblocking(False)
             self.assertRaises(BlockingIOError, connection.recv, 1)
             connection.settimeout(TIMEOUT_S)
+        self.expect_status("n1", "4 responses have waited")
 
         os.kill(files, signal.SIGCONT)
         self.assertEqual([100, 100, 100, 1], [len(read_body(each)) for each in waiting])
+
+    def test_status_names_the_large_file_that_responses_wait_for(self):
+        self.launch_site("n1", "--files", "n1", alone=True, host="127.0.0.1")
+        self.get("n1")
+        files, video = self.files_process("n1"), self.directory / "n1/video"
+        with open(self.directory / "draft", "w") as draft:
+            draft.truncate(3 << 30)
+        os.rename(draft.name, video)
+
+        # The pause makes the wait long on any machine.
+        until(lambda: any(each.resolve() == video.resolve() for each in pathlib.Path(f"/proc/{files}/fd").iterdir()), "the file to be read")
+        stop_process(files)
+        response = self.send("n1", "GET / HTTP/1.0")
+        self.expect_status("n1", "1 response has waited")
+        os.kill(files, signal.SIGCONT)
+        self.expect_status("n1", "video (3072 MB)")
+
+        os.truncate(video, 0)
+        self.assertEqual(b"n1", read_body(response))
+        until(lambda: "video" not in self.ctl("n1", "status").stdout, "the end of the wait")
 
     def test_a_wait_covers_no_byte_that_the_program_sends_later(self):
         self.launch_site("n1", "--files", "n1", alone=True, host="127.0.0.1")

@@ -389,6 +389,20 @@ class MappedPortTest(ForwardTest):
                 until(lambda: "cannot forward" not in status(), "the end of the problems")
         self.assertEqual(2, self.errors(waiter).count("cannot forward"))
 
+    def test_the_ports_share_the_descriptors_and_status_names_their_end(self):
+        mail, program = free_port(), free_port()
+        self.endpoints["mail"] = self.hosts["n1"], mail
+        self.launch("n1", f"--forward={self.port}:{program}", f"--forward={mail}:{program}", alone=True,
+                    program=shlex.split(server_command("n1", "127.0.0.1", program)), prefix=["prlimit", "--nofile=128:224"])
+        sessions = [self.session("n1", "echo") for _ in range(100)]
+        waiting = self.request("mail", "name")
+
+        until(lambda: "limit of 224 descriptors allows only 100 connections" in self.ctl("n1", "status").stdout, "the wait in the status")
+        self.assertEqual(0, self.ctl("n1", "status").returncode)
+        sessions.pop().close()
+        self.assertEqual("n1", read_line(waiting))
+        until(lambda: "descriptors" not in self.ctl("n1", "status").stdout, "the end of the wait")
+
     def test_probe_does_not_connect_to_itself(self):
         if self.execute(*OWN_NETWORK, "true").returncode != 0:
             self.skipTest("cannot create a network namespace")

@@ -14,6 +14,7 @@
 #include "codec/fields.h"
 #include "extension/programs/common/child_process.h"
 #include "extension/programs/run/messages.h"
+#include "extension/programs/run/single/relay_port.h"
 #include "extension/programs/run/single/relay_sockets.h"
 #include "extension/programs/run/supervisor/process_setup.h"
 
@@ -25,6 +26,8 @@ constexpr std::chrono::milliseconds kYieldPortTimeout{1000};
 constexpr int kPortProbeIntervalMs = 10;
 // The waiters need this long to get the returned connections from the leader, which may be the node of this launcher.
 constexpr auto kListTime = 3 * codec::kIdleClaimInterval;
+// Unless a port is mapped, the waiters connect to the program directly. They need this long to learn that it stops.
+constexpr auto kWaitersNoticeTime = codec::kIdleClaimInterval + codec::kClaimInterval;
 // The release of the lock waits for this long at most.
 constexpr std::chrono::milliseconds kStopReportTimeout{1000};
 
@@ -51,6 +54,7 @@ void PortForwarder::follow(const codec::LockAnswer& answer, uint64_t claim, bool
 
   if (pid_ == 0) start_relay();
   router_.follow(answer, claim, is_waiting);
+  if (program_stops_since_) router_.expect_closed_targets();  // the answer may be older than the stop
   if (router_.is_program_unreachable() && !std::exchange(has_warned_of_loopback_, true)) {
     print_warning(
         "the host of --forward-to is ignored: other members cannot reach a loopback address; replace both options with " +
@@ -75,7 +79,27 @@ void PortForwarder::yield_port() {
     ::poll(nullptr, 0, kPortProbeIntervalMs);
 }
 
+void PortForwarder::begin_program_stop() {
+  if (program_stops_since_) return;
+
+  program_stops_since_ = Clock::now();
+  router_.expect_closed_targets();
+  (void)send_command({RelayCommand::Action::kFollow, router_.routes()});
+}
+
+bool PortForwarder::has_settled(Clock::duration limit) {
+  const Deadline now = Clock::now();
+  if (now >= *program_stops_since_ + std::min<Clock::duration>(limit, kSettleTime)) return true;
+
+  const bool is_only_path = std::ranges::all_of(router_.rules(), &ForwardRule::is_mapped);
+  if (!is_only_path && now < *program_stops_since_ + kWaitersNoticeTime) return false;
+
+  read_reports(now);
+  return pid_ == 0 || state_.has_settled;
+}
+
 void PortForwarder::end_run() {
+  program_stops_since_.reset();
   router_.expect_closed_targets();
   (void)send_command({RelayCommand::Action::kFollow, router_.routes()});
 }
@@ -84,6 +108,7 @@ void PortForwarder::stop(Deadline deadline) {
   if (drain_until_) return;
 
   drain_until_ = deadline;
+  drain_notice_at_ = Clock::now() + kLongWait;
   if (!send_command({RelayCommand::Action::kStop})) return kill_relay();
   read_reports(Clock::now() + kStopReportTimeout);
 }
@@ -94,6 +119,13 @@ bool PortForwarder::has_drained() {
         LOG_NOTICE,
         "resetting the forwarded connections that are still open; --stop-timeout sets how long they may take");
     kill_relay();
+  }
+
+  if (pid_ != 0 && Clock::now() >= drain_notice_at_) {
+    drain_notice_at_ = Deadline::max();
+    print_problem(
+        LOG_INFO,
+        "waiting for forwarded requests and downloads to finish; --stop-timeout sets how long they may take");
   }
 
   if (!listed_until_) listed_until_ = Clock::now() + kListTime;
@@ -151,9 +183,11 @@ void PortForwarder::start_relay() {
   socket_ = forked->socket;
 }
 
-bool PortForwarder::send_command(const RelayCommand& command) const {
+bool PortForwarder::send_command(const RelayCommand& command) {
   if (pid_ == 0) return false;
 
+  // Unread reports could leave no room for a confirmation.
+  read_reports(Clock::now());
   const Bytes packet = write_fields(command);
   return ::send(socket_, packet.data(), packet.size(), MSG_DONTWAIT | MSG_NOSIGNAL) > 0;
 }

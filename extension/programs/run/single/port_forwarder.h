@@ -30,7 +30,10 @@ class PortForwarder {
   // Returns why connections could not be passed on at the last call of `follow`, or an empty text.
   [[nodiscard]] const std::string& problem() const { return state_.problem; }
   // False while a port that this launcher should have cannot be bound. True if it leaves the port to a program, or has not tried yet.
-  [[nodiscard]] bool listens() const { return state_.listens; }
+  [[nodiscard]] bool listens() const { return listen_problem().empty(); }
+  [[nodiscard]] const std::string& listen_problem() const { return state_.listen_problem; }
+  // Returns which connections have waited for long, or an empty text.
+  [[nodiscard]] const std::string& waits() const { return state_.waits; }
   // Returns the child process, or 0.
   [[nodiscard]] pid_t relay() const { return pid_; }
 
@@ -39,6 +42,10 @@ class PortForwarder {
   // Called before the program starts. Returns when the shared ports are free, or after a second if another process keeps one.
   // Connections that are held then go to that program.
   void yield_port();
+  // Called before the program is asked to stop. New connections are then held for its successor (relay_port.h).
+  void begin_program_stop();
+  // Called after that. Returns true when SIGTERM would cut off no new connection, or at the latest after `limit` or kSettleTime.
+  bool has_settled(Clock::duration limit);
   // Called when the program has ended, so that its closed port is not reported.
   void end_run();
   // Called before the launcher's last release. Closes the ports, and lets the open connections finish until `deadline`. Waits briefly
@@ -55,7 +62,7 @@ class PortForwarder {
 
  private:
   void start_relay();
-  [[nodiscard]] bool send_command(const RelayCommand& command) const;
+  [[nodiscard]] bool send_command(const RelayCommand& command);
   bool read_reports(Deadline deadline);
   void kill_relay();
   void forget_relay();
@@ -65,7 +72,9 @@ class PortForwarder {
   pid_t pid_ = 0;
   int socket_ = -1;
   RelayState state_;
+  std::optional<Deadline> program_stops_since_;
   std::optional<Deadline> drain_until_;
+  Deadline drain_notice_at_ = Deadline::max();
   std::vector<uint64_t> returned_;
   std::optional<Deadline> listed_until_;
   bool has_warned_of_fork_ = false;

@@ -21,8 +21,10 @@ constexpr std::chrono::milliseconds kRelayHoldTimeout = std::chrono::minutes(2);
 // The machine of a former holder may be dead, and would then never close its connections.
 constexpr std::chrono::milliseconds kFormerHolderTimeout{3000};
 constexpr int kFormerHolderKeepAlives = 3;
-// If this were shorter, the exit of a launcher would cut off more responses that pause.
-constexpr std::chrono::seconds kPauseBetweenRequests{1};
+// During an exit, a client gets this long to close its side after the end of the response.
+constexpr std::chrono::seconds kClientCloseTime{1};
+// This relay may learn of a new holder this much later than the former holder's relay.
+constexpr std::chrono::seconds kRouteDelay{2};
 // The release that lists a returned connection may take three seconds, and then reaches this relay with its next route.
 constexpr std::chrono::milliseconds kReturnListTimeout{4000};
 // After this many system calls, the other connections have their turn.
@@ -35,7 +37,7 @@ uint64_t connection_id(const base::SocketAddress& client, const base::SocketAddr
 }  // namespace
 
 RelayConnection::RelayConnection(int epoll, int client, Deadline now)
-    : epoll_(epoll), client_(client), accepted_at_(now) {
+    : epoll_(epoll), client_(client), accepted_at_(now), traffic_(now) {
   configure_relayed_socket(client_);
   watch(client_);
 }
@@ -54,7 +56,7 @@ void RelayConnection::connect(OutgoingSocket attempt, const ForwardRoute& route,
                               std::shared_ptr<RelayBarrier> barrier) {
   barrier_ = std::move(barrier);
   // After a switchover, the former holder's relay takes a shared port back from its program.
-  may_be_held_by_target_ = route.target.may_be_relay || route.is_program_stopping;
+  may_be_held_by_target_ = route.target.may_be_relay || (route.is_program_stopping && !route.target.is_local);
   request_.is_repeatable = may_be_held_by_target_;
 
   watch(attempt.descriptor());
@@ -93,7 +95,9 @@ bool RelayConnection::check_first_response(int target, Deadline now) {
     set_socket_option(target, IPPROTO_TCP, TCP_USER_TIMEOUT, 0);
     configure_relayed_socket(target);
   }
+  may_reach_successor_ = false;
   may_be_held_by_target_ = false;
+  target_responded_at_ = now;
   request_.is_repeatable = false;
   return true;
 }
@@ -106,6 +110,7 @@ bool RelayConnection::hold_again() {
   awaits_return_until_.reset();
   is_established_ = false;
   holder_changed_at_ = Deadline::max();
+  may_reach_successor_ = false;
   request_.state = Flow::State::kOpen;
   request_.has_read_end = false;
   request_.begin = 0;
@@ -138,7 +143,7 @@ bool RelayConnection::handle_event(Deadline now) {
 
     set_socket_option(client_, IPPROTO_TCP, TCP_USER_TIMEOUT, static_cast<int>(kRelayHoldTimeout.count()));
   }
-  return has_undelivered_bytes(client_);
+  return undelivered_bytes(client_) != 0;
 }
 
 // If a peer no longer reads, its last bytes are still passed on, such as the error for an upload that is too large.
@@ -187,9 +192,22 @@ void RelayConnection::receive(Flow& flow, int source, const Flow& reverse, ssize
     return;
   }
 
-  flow.end += static_cast<size_t>(size);
-  flow.has_read_end = size == 0;
-  if (&flow == &response_) await_files(source, static_cast<size_t>(size), now);
+  const std::string_view bytes(&flow.buffer[flow.end], static_cast<size_t>(size));
+  if (&flow == &request_ && !bytes.empty()) {
+    // A client that keeps asking would hold the exit. The program never sees this request, so the client can repeat it elsewhere.
+    if (exit_began_at_ && traffic_.is_next_request(bytes)) {
+      flow.state = Flow::State::kRefused;
+      return;
+    }
+    traffic_.note_request(bytes, now);
+  }
+
+  flow.end += bytes.size();
+  flow.has_read_end = bytes.empty();
+  if (&flow != &response_) return;
+
+  if (!bytes.empty()) traffic_.note_response(bytes, now);
+  await_files(source, bytes.size(), now);
 }
 
 // --- waiting for the files ---
@@ -222,6 +240,11 @@ bool RelayConnection::is_awaiting_files() {
   return has_failed;
 }
 
+std::optional<Deadline> RelayConnection::awaits_files_since() const {
+  if (wait_ == nullptr) return std::nullopt;
+  return waits_since_;
+}
+
 // --- ending ---
 
 void RelayConnection::handle_new_holder(Deadline now) {
@@ -229,8 +252,10 @@ void RelayConnection::handle_new_holder(Deadline now) {
   holder_changed_at_ = std::min(holder_changed_at_, now);
 
   // A former holder passes its held connections on to its successor, so they may stay idle for as long as its machine answers.
+  // A response that has just arrived may already be the successor's.
+  may_reach_successor_ |= may_be_held_by_target_ || now < target_responded_at_ + kRouteDelay;
   const int target = target_->descriptor();
-  if (may_be_held_by_target_) {
+  if (may_reach_successor_) {
     set_socket_option(target, IPPROTO_TCP, TCP_KEEPINTVL, 1);
     set_socket_option(target, IPPROTO_TCP, TCP_KEEPIDLE, 1);
 
@@ -245,25 +270,39 @@ void RelayConnection::handle_new_holder(Deadline now) {
   set_socket_option(target, IPPROTO_TCP, TCP_USER_TIMEOUT, static_cast<int>(kFormerHolderTimeout.count()));
 }
 
-bool RelayConnection::is_between_requests() const {
-  return response_.state != Flow::State::kOpen || request_.active_at == Deadline() ||
-         response_.active_at > request_.active_at;
+bool RelayConnection::is_open_stream() const {
+  return !is_held() && traffic_.is_stream() && response_.state == Flow::State::kOpen;
 }
 
-bool RelayConnection::must_end(Deadline now, bool is_stopping) {
-  if (is_held()) return now >= accepted_at_ + (is_stopping ? kFormerHolderTimeout : kRelayHoldTimeout);
-  if (awaits_return_until_) return is_stopping;  // no further route will arrive
+bool RelayConnection::is_unanswered_since(Deadline time, Deadline now) const {
+  if (!target_ || target_->began_at() <= time) return false;
+  return response_.state == Flow::State::kOpen && !has_finished() && traffic_.is_in_exchange(now);
+}
+
+// A client that reads slowly is not idle.
+void RelayConnection::note_delivery(Deadline now) {
+  const size_t buffered = response_.state == Flow::State::kOpen ? response_.end - response_.begin : 0;
+  const size_t undelivered = buffered + undelivered_bytes(client_);
+  if (undelivered != 0) delivering_at_ = now;
+  traffic_.note_undelivered(undelivered, now);
+}
+
+bool RelayConnection::must_end(Deadline now) {
+  const bool is_exiting = exit_began_at_.has_value();
+  if (is_held()) return now >= accepted_at_ + (is_exiting ? kFormerHolderTimeout : kRelayHoldTimeout);
+  if (awaits_return_until_) return is_exiting;  // no further route will arrive
   if (wait_ != nullptr) return now >= waits_since_ + kRelayHoldTimeout;
-  if (!is_stopping && holder_changed_at_ == Deadline::max()) return false;
+  if (!is_exiting && holder_changed_at_ == Deadline::max()) return false;
 
-  // A client that reads slowly is not idle.
-  const bool has_buffered_bytes = response_.state == Flow::State::kOpen && response_.begin < response_.end;
-  if (has_buffered_bytes || has_undelivered_bytes(client_)) delivering_at_ = now;
-
+  note_delivery(now);
   const Deadline idle_since =
       std::max({accepted_at_, delivering_at_, request_.active_at, response_.active_at});
-  if (is_stopping && is_between_requests() && now >= idle_since + kPauseBetweenRequests) return true;
-  return now - (may_be_held_by_target_ ? kRelayHoldTimeout : kFormerHolderTimeout) >=
+  if (is_exiting) {
+    const bool is_awaited = response_.state == Flow::State::kOpen ? traffic_.holds_exit(*exit_began_at_, now)
+                                                                  : now < idle_since + kClientCloseTime;
+    if (!is_awaited) return true;
+  }
+  return now - (may_reach_successor_ ? kRelayHoldTimeout : kFormerHolderTimeout) >=
          std::max(holder_changed_at_, idle_since);
 }
 

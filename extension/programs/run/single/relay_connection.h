@@ -7,6 +7,9 @@
 // The holder's relay accepts connections from other relays even while its program is closed, and may then have to exit. So it
 // *returns* the connections that it has not passed on: it resets them, and its launcher lists them in the release of the lock. A
 // relay that finds its connection in that list holds it again, if the whole request is still in its buffer.
+//
+// A request that has reached the program is never repeated, because a reset does not tell whether the program has acted on it.
+// relay_port.h therefore keeps new connections away from a program that stops.
 #pragma once
 
 #include <array>
@@ -17,6 +20,7 @@
 #include "codec/base/clock.h"
 #include "extension/programs/run/single/relay_barrier.h"
 #include "extension/programs/run/single/relay_sockets.h"
+#include "extension/programs/run/single/relay_traffic.h"
 
 namespace dqlite::launcher {
 
@@ -35,6 +39,8 @@ class RelayConnection {
   // Returns false if the connection has ended.
   bool handle_event(Deadline now);
   void handle_new_holder(Deadline now);
+  // Called when the launcher exits. From then on, the connection only finishes its current work.
+  void begin_exit(Deadline now) { exit_began_at_ = now; }
   // Holds the connection again if it is one of `returned`. Returns true if it does.
   bool take_back(const std::vector<uint64_t>& returned);
   // Returns the entry for that list. The connection must be held, and must be destroyed next.
@@ -44,15 +50,22 @@ class RelayConnection {
   [[nodiscard]] bool is_connecting() const { return is_held() && target_.has_value(); }
   // True if `handle_event` must be called even without an event.
   [[nodiscard]] bool needs_tick() const { return is_connecting() || awaits_return_until_ || has_finished(); }
-  // True if it has waited or been idle for too long. With `is_stopping`, also if it is between two requests.
-  bool must_end(Deadline now, bool is_stopping);
+  // True if it has waited or been idle for too long, or if the exit need not wait for it.
+  bool must_end(Deadline now);
+  // True if it is a WebSocket or an event stream that the program has not ended.
+  [[nodiscard]] bool is_open_stream() const;
+  // True if it was passed on after `time`, and the program has not answered it yet.
+  [[nodiscard]] bool is_unanswered_since(Deadline time, Deadline now) const;
+  [[nodiscard]] Deadline accepted_at() const { return accepted_at_; }
+  // Returns since when its response waits for the files, if it does.
+  [[nodiscard]] std::optional<Deadline> awaits_files_since() const;
   // Returns the port that this connection leaves in TIME_WAIT on its way to the target, or 0.
   [[nodiscard]] uint16_t port_in_time_wait() const;
 
  private:
   // One direction. The source is read only when all of the buffer has been sent.
   struct Flow {
-    enum class State : uint8_t { kOpen, kEnded, kSourceFailed, kSinkFailed };
+    enum class State : uint8_t { kOpen, kEnded, kSourceFailed, kSinkFailed, kRefused };
 
     State state = State::kOpen;
     Deadline active_at{};
@@ -71,7 +84,7 @@ class RelayConnection {
   void await_files(int target, size_t size, Deadline now);
   bool is_awaiting_files();
   [[nodiscard]] bool has_finished() const;
-  [[nodiscard]] bool is_between_requests() const;
+  void note_delivery(Deadline now);
 
   const int epoll_;
   const int client_;
@@ -80,9 +93,13 @@ class RelayConnection {
   bool is_established_ = false;
   bool has_client_ended_first_ = false;
   Deadline holder_changed_at_ = Deadline::max();
-  Deadline delivering_at_{};  // when the client last had bytes of the response still to receive
+  bool may_reach_successor_ = false;  // true if the former holder may have passed it on
+  Deadline delivering_at_{};          // when the client last had bytes of the response still to receive
+  std::optional<Deadline> exit_began_at_;
+  RelayTraffic traffic_;
 
   bool may_be_held_by_target_ = false;  // true until a target that may be a relay has responded
+  Deadline target_responded_at_{};
   // Set if that target has reset the connection before any response, and may have returned it.
   std::optional<Deadline> awaits_return_until_;
 

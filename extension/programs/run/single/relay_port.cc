@@ -3,11 +3,14 @@
 #include <sys/epoll.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstring>
 #include <utility>
 
+#include "codec/base/text/lists.h"
 #include "extension/programs/run/messages.h"
+#include "extension/programs/run/supervisor/process_setup.h"
 
 namespace dqlite::launcher {
 namespace {
@@ -16,6 +19,36 @@ namespace {
 constexpr size_t kMaxHeldConnections = 1024;
 // Fewer failures are no reason for a warning, because a program that has just lost its lock may still be exiting.
 constexpr int kListenFailuresBeforeWarning = 5;
+// Both count from the beginning of a stop. Most programs have closed their port two seconds after SIGTERM, and have said goodbye on
+// their streams a second later.
+constexpr auto kStopHoldTime = kSettleTime + std::chrono::seconds(2);
+constexpr auto kStopStreamTime = kStopHoldTime + std::chrono::seconds(1);
+
+// The waits of one kind that have lasted for kLongWait.
+class LongWaits {
+ public:
+  explicit LongWaits(Deadline now) : now_(now) {}
+
+  void add(Deadline since) {
+    if (now_ < since + kLongWait) return;
+
+    count_++;
+    longest_ = std::max(longest_, now_ - since);
+  }
+
+  [[nodiscard]] bool empty() const { return count_ == 0; }
+  // Returns a text such as "2 responses have waited for up to 5 s".
+  [[nodiscard]] std::string text(const std::string& noun) const {
+    const std::string seconds = std::to_string(longest_ / std::chrono::seconds(1)) + " s";
+    if (count_ == 1) return "1 " + noun + " has waited for " + seconds;
+    return std::to_string(count_) + " " + noun + "s have waited for up to " + seconds;
+  }
+
+ private:
+  const Deadline now_;
+  size_t count_ = 0;
+  Clock::duration longest_{};
+};
 
 std::string explain_listen_failure(int error, const ForwardRule& rule) {
   const std::string cause = std::strerror(error);
@@ -42,8 +75,14 @@ void RelayPort::follow(const ForwardRoute& route, const std::vector<uint64_t>& r
   }
 
   const bool is_new_target = route.epoch != previous.epoch || route.target != previous.target;
+  const bool is_stopping = route.is_program_stopping && !route.target.may_be_relay;
+  const bool needs_reset = is_new_target || is_stopping != stopping_since_.has_value();
+  if (needs_reset) {
+    stopping_since_ = is_stopping ? std::optional(context_.now) : std::nullopt;
+    streams_end_at_ = is_stopping ? context_.now + kStopStreamTime : Deadline::max();
+    reset_target();
+  }
   if (is_new_target) {
-    target_.reset(route.target);
     const bool has_files = route.target.is_local && !context_.barrier_path.empty();
     barrier_ = has_files ? std::make_shared<RelayBarrier>(context_.epoll, context_.barrier_path) : nullptr;
     barriers_.push_back(barrier_);
@@ -51,20 +90,25 @@ void RelayPort::follow(const ForwardRoute& route, const std::vector<uint64_t>& r
   }
   listen_on(route.listen);
 
-  if (is_new_target) {
+  if (needs_reset) {
     for (const int client : held_) target_.note_client(client);
   }
   connect_held();
   report_target();
 }
 
+// The manual allows an empty connection to the program only for a mapped port.
+void RelayPort::reset_target() {
+  target_.reset(route_.target, /*must_accept=*/stopping_since_ && rule_.is_mapped());
+}
+
 void RelayPort::stop(std::vector<uint64_t>& returned) {
-  is_stopping_ = true;
   listen_on({});
   for (const int client : has_no_program() ? std::exchange(held_, {}) : std::set<int>()) {
     returned.push_back(connections_.at(client).give_back());
-    connections_.erase(client);
+    erase(connections_.find(client));
   }
+  for (auto& [client, connection] : connections_) connection.begin_exit(context_.now);
   tick();
 }
 
@@ -82,15 +126,39 @@ void RelayPort::tick() {
   }
   connect_held();
 
+  // This happens only once, because a program that ignores the signal may serve further streams.
+  const bool ends_streams = context_.now >= streams_end_at_;
+  if (ends_streams) streams_end_at_ = Deadline::max();
+
   for (auto each = connections_.begin(); each != connections_.end();) {
-    const bool ends = each->second.must_end(context_.now, is_stopping_);
-    if (ends) held_.erase(each->first);
-    each = ends ? connections_.erase(each) : std::next(each);
+    RelayConnection& connection = each->second;
+    const bool ends = connection.must_end(context_.now) || (ends_streams && connection.is_open_stream());
+    each = ends ? erase(each) : std::next(each);
   }
   report_target();
+  report_waits();
+}
+
+bool RelayPort::needs_ticks() const {
+  return has_connections() || may_accept_ || target_.is_probing() || !waits_.empty();
+}
+
+bool RelayPort::has_settled() const {
+  if (!route_.is_program_stopping) return false;
+  if (!stopping_since_ || context_.now >= *stopping_since_ + kSettleTime) return true;
+
+  return std::ranges::none_of(connections_, [this](const auto& each) {
+    return each.second.is_unanswered_since(context_.now - kSettleTime, context_.now);
+  });
 }
 
 // --- connections ---
+
+RelayPort::Connections::iterator RelayPort::erase(Connections::iterator connection) {
+  held_.erase(connection->first);
+  context_.connections--;
+  return connections_.erase(connection);
+}
 
 // Called when the launcher exits, so that no further route will arrive.
 bool RelayPort::has_no_program() const {
@@ -121,7 +189,7 @@ void RelayPort::advance(int client) {
   if (is_open) return;
 
   if (const uint16_t port = connection.port_in_time_wait()) target_.note_closed(port, context_.now);
-  connections_.erase(client);
+  erase(connections_.find(client));
 }
 
 void RelayPort::connect_held() {
@@ -131,6 +199,8 @@ void RelayPort::connect_held() {
     // A probe without a client reaches the program as an empty connection. The manual allows that only for a mapped port.
     if (!rule_.is_mapped() && !target_.is_probing()) return;
   }
+
+  if (stopping_since_ && (held_.empty() || context_.now < *stopping_since_ + kStopHoldTime)) return;
 
   std::optional<OutgoingSocket> probe = target_.probe(!held_.empty(), context_.now);
   const std::optional<base::SocketAddress>& address = target_.open_address();
@@ -169,6 +239,63 @@ const std::string& RelayPort::problem() const {
   return target_problem_;
 }
 
+// --- long waits ---
+
+void RelayPort::report_waits() {
+  LongWaits held(context_.now);
+  LongWaits responses(context_.now);
+  size_t streams = 0;
+  for (const auto& [client, connection] : connections_) {
+    if (connection.is_held()) held.add(connection.accepted_at());
+    if (const std::optional<Deadline> since = connection.awaits_files_since()) responses.add(*since);
+    if (connection.is_open_stream()) streams++;
+  }
+
+  std::vector<std::string> texts;
+  const size_t open = connections_.size() - held_.size();
+  if (stopping_since_ && context_.now >= *stopping_since_ + kLongWait && open != 0) {
+    texts.push_back("the stopping program has " + std::to_string(open) +
+                    (open == 1 ? " open connection" : " open connections") +
+                    (streams == 0 ? "" : " (event streams and WebSockets: " + std::to_string(streams) + ")"));
+  }
+  if (!held.empty()) texts.push_back(held.text("connection") + ", because " + hold_cause());
+  if (!responses.empty()) texts.push_back(responses.text("response") + ", because files are being stored");
+  if (std::string backlog = backlog_wait(); !backlog.empty()) texts.push_back(std::move(backlog));
+
+  waits_ = texts.empty()
+               ? ""
+               : "on port " + std::to_string(rule_.listen.port) + ", " + base::join(texts, ", and ");
+}
+
+std::string RelayPort::hold_cause() const {
+  if (!route_.target.is_set()) return "the program has not started";
+  if (stopping_since_) return "the program is stopping";
+  if (route_.target.is_local) return "the program has not opened its port";
+  return route_.target.text() + " does not answer";
+}
+
+// Returns an empty text unless the listener has had connections for long that it has no descriptor for.
+std::string RelayPort::backlog_wait() {
+  const bool is_full = context_.connections >= context_.max_connections;
+  if (!may_accept_ || !(is_full || accept_error_ != 0) || !is_readable(listener_)) {
+    backlog_since_.reset();
+    return "";
+  }
+
+  if (!backlog_since_) backlog_since_ = context_.now;
+  if (context_.now < *backlog_since_ + kLongWait) return "";
+
+  const std::string text =
+      is_full ? "new connections wait, because the forwarder's limit of " +
+                    std::to_string(context_.descriptor_limit) + " descriptors allows only " +
+                    std::to_string(context_.max_connections) +
+                    " connections; raise LimitNOFILE= of the service, or ulimit -Hn"
+              : std::string("new connections wait, because the forwarder cannot accept them: ") +
+                    std::strerror(accept_error_);
+  if (!std::exchange(has_warned_of_backlog_, true)) print_warning(text);
+  return text;
+}
+
 // --- the listener ---
 
 // A failure is retried at the next command and not by a timer, because only a fresh answer shows that the port may be taken.
@@ -184,7 +311,7 @@ void RelayPort::listen_on(const base::Address& address) {
 
   // An address that was open may now lead to the new listener.
   const Status opened = open_listener();
-  if (opened.is_ok()) return target_.reset(route_.target);
+  if (opened.is_ok()) return reset_target();
 
   listen_lookup_.refresh();
   if (++listen_failures_ < kListenFailuresBeforeWarning) return;
@@ -227,14 +354,16 @@ void RelayPort::accept_connections() {
 }
 
 void RelayPort::accept_up_to(size_t max_held) {
-  while (may_accept_ && held_.size() < max_held && connections_.size() < context_.max_connections) {
+  while (may_accept_ && held_.size() < max_held && context_.connections < context_.max_connections) {
     const int client = ::accept4(listener_, nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC);
+    accept_error_ = client < 0 ? errno : 0;
     if (client < 0) {
       may_accept_ = errno != EAGAIN;
       return;
     }
 
     connections_.try_emplace(client, context_.epoll, client, context_.now);
+    context_.connections++;
     held_.insert(client);
     target_.note_client(client);
   }

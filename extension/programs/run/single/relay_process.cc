@@ -6,10 +6,11 @@
 
 #include <algorithm>
 #include <array>
-#include <list>
+#include <deque>
 #include <span>
 #include <utility>
 
+#include "codec/base/text/lists.h"
 #include "codec/fields.h"
 #include "extension/programs/run/single/relay_port.h"
 #include "extension/programs/run/supervisor/process_setup.h"
@@ -20,17 +21,20 @@ namespace {
 // Held connections are retried, and timeouts are checked, this often.
 constexpr std::chrono::milliseconds kRelayTick{100};
 
-// Returns how many connections fit on each port. Each needs two descriptors; otherwise held connections could take them all.
-size_t raise_relay_descriptor_limit(size_t ports) {
-  const rlim_t reserved = 12 + 6 * ports;
-  const rlim_t limit = raise_descriptor_limit();
-  return static_cast<size_t>((std::max(limit, reserved + 2 * ports) - reserved) / (2 * ports));
+// Each connection counts with two descriptors, because held connections could otherwise take them all.
+size_t max_relayed_connections(size_t descriptor_limit, size_t ports) {
+  const size_t reserved = 12 + 6 * ports;
+  return (std::max(descriptor_limit, reserved + 2 * ports) - reserved) / 2;
 }
 
 class RelayLoop {
  public:
   RelayLoop(int supervisor, int epoll, const std::vector<ForwardRule>& rules, const std::string& barrier_path)
-      : supervisor_(supervisor), context_{epoll, raise_relay_descriptor_limit(rules.size()), barrier_path} {
+      : supervisor_(supervisor),
+        context_{.epoll = epoll,
+                 .descriptor_limit = static_cast<size_t>(raise_descriptor_limit()),
+                 .barrier_path = barrier_path} {
+    context_.max_connections = max_relayed_connections(context_.descriptor_limit, rules.size());
     watch_socket(epoll, supervisor_, EPOLLIN, supervisor_);
     for (const ForwardRule& rule : rules) ports_.emplace_back(rule, context_);
   }
@@ -46,7 +50,7 @@ class RelayLoop {
       for (const epoll_event& event : std::span(events.data(), static_cast<size_t>(std::max(count, 0))))
         handle_event(event.data.fd);
       if (context_.now >= next_tick_at_) tick();
-      for (RelayPort& port : ports_) port.accept_connections();
+      accept_connections();
       send_report(false);
     }
   }
@@ -59,6 +63,13 @@ class RelayLoop {
   void handle_event(int socket) {
     if (socket == supervisor_) return read_commands();
     for (RelayPort& port : ports_) port.handle_event(socket);
+  }
+
+  // The ports take turns in going first, because one of them could otherwise take each descriptor that becomes free.
+  void accept_connections() {
+    const size_t first = turns_++;
+    for (size_t index = 0; index < ports_.size(); index++)
+      ports_[(first + index) % ports_.size()].accept_connections();
   }
 
   void tick() {
@@ -96,10 +107,11 @@ class RelayLoop {
   }
 
   [[nodiscard]] RelayState state() const {
-    RelayState state;
+    RelayState state{.has_settled = std::ranges::all_of(ports_, &RelayPort::has_settled)};
     for (const RelayPort& port : ports_) {
       if (state.problem.empty()) state.problem = port.problem();
-      if (!port.listens()) state.listens = false;
+      if (state.listen_problem.empty()) state.listen_problem = port.listen_problem();
+      if (!port.waits().empty()) base::append_item(state.waits, port.waits(), "; ");
     }
     return state;
   }
@@ -115,7 +127,8 @@ class RelayLoop {
 
   const int supervisor_;
   RelayContext context_;
-  std::list<RelayPort> ports_;
+  std::deque<RelayPort> ports_;
+  size_t turns_ = 0;
   RelayState reported_state_;
   Deadline next_tick_at_{};
   bool is_stopping_ = false;

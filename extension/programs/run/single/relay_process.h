@@ -25,11 +25,13 @@ struct RelayCommand {
 };
 
 struct RelayState {
-  std::string problem{};  // of the first port that has one
-  bool listens = true;    // false if a port cannot be bound
+  std::string problem{};         // of the first port that has one
+  std::string listen_problem{};  // of the first port that cannot be bound
+  std::string waits{};           // of all ports
+  bool has_settled = false;      // true if the program stops, and all ports have settled
 
   bool operator==(const RelayState&) const = default;
-  static void fields(auto& m, auto& each) { each(m.problem, m.listens); }
+  static void fields(auto& m, auto& each) { each(m.problem, m.listen_problem, m.waits, m.has_settled); }
 };
 
 // One packet from the relay, after kYield and kStop, or if its state has changed.

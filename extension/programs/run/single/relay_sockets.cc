@@ -81,13 +81,15 @@ size_t unread_bytes(int socket) {
   return ::ioctl(socket, SIOCINQ, &count) == 0 ? static_cast<size_t>(count) : 0;
 }
 
-bool has_undelivered_bytes(int socket) {
+size_t undelivered_bytes(int socket) {
   int count = 0;
-  if (::ioctl(socket, SIOCOUTQ, &count) != 0 || count == 0) return false;
+  if (::ioctl(socket, SIOCOUTQ, &count) != 0 || count == 0) return 0;
 
   tcp_info info{};
   socklen_t size = sizeof info;
-  return ::getsockopt(socket, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 && info.tcpi_state != TCP_CLOSE;
+  if (::getsockopt(socket, IPPROTO_TCP, TCP_INFO, &info, &size) != 0 || info.tcpi_state == TCP_CLOSE)
+    return 0;
+  return static_cast<size_t>(count);
 }
 
 void watch_socket(int epoll, int socket, uint32_t events, int key) {

@@ -27,8 +27,8 @@ int bind_tcp_socket(const base::SocketAddresses& addresses);
 // Lets the kernel hold as much for this socket as it would for a fast, distant peer.
 void enlarge_receive_buffer(int socket);
 size_t unread_bytes(int socket);
-// True if the peer has not acknowledged all that was sent, and still may.
-bool has_undelivered_bytes(int socket);
+// Returns how many of the sent bytes the peer has not acknowledged, and still may.
+size_t undelivered_bytes(int socket);
 // Adds `socket` to `epoll`, or renews it, so that events that apply now are reported again. They carry `key` as their data.
 void watch_socket(int epoll, int socket, uint32_t events, int key);
 

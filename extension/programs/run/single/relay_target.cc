@@ -1,6 +1,7 @@
 #include "extension/programs/run/single/relay_target.h"
 
 #include <sys/epoll.h>
+#include <sys/socket.h>
 
 #include <algorithm>
 #include <cerrno>
@@ -25,8 +26,9 @@ void add_distinct_address(base::SocketAddresses& addresses, const base::SocketAd
 
 }  // namespace
 
-void RelayTarget::reset(const ForwardTarget& target) {
+void RelayTarget::reset(const ForwardTarget& target, bool must_accept) {
   target_ = target;
+  must_accept_ = must_accept;
   lookups_.clear();
   for (const std::string& host : target.hosts) lookups_.emplace_back(base::Address{host, target.port});
   source_lookup_ = target.source.empty() ? HostLookup() : HostLookup({target.source, target.port});
@@ -104,10 +106,11 @@ std::optional<OutgoingSocket> RelayTarget::probe(bool has_clients, Deadline now)
   for (; !untried_.empty(); untried_.erase(untried_.begin())) {
     if (!probe_) {
       probe_.emplace(connect(untried_.front(), now));
+      awaits_accept_ = false;
       watch_socket(epoll_, probe_->descriptor(), EPOLLOUT | EPOLLET, probe_->descriptor());
     }
 
-    const int error = probe_->connect_result(now);
+    const int error = probe_result(now);
     if (error == EINPROGRESS) return std::nullopt;
     if (error == 0) {
       open_address_ = untried_.front();
@@ -115,6 +118,10 @@ std::optional<OutgoingSocket> RelayTarget::probe(bool has_clients, Deadline now)
       closed_since_.reset();
       failure_.reset();
       untried_.clear();
+      if (must_accept_) {
+        set_reset_on_close(probe_->descriptor(), false);
+        probe_.reset();
+      }
       return std::exchange(probe_, std::nullopt);
     }
 
@@ -122,6 +129,21 @@ std::optional<OutgoingSocket> RelayTarget::probe(bool has_clients, Deadline now)
     probe_.reset();
   }
   return std::nullopt;
+}
+
+// Returns 0 if the target is open, EINPROGRESS during the attempt, and otherwise the error.
+int RelayTarget::probe_result(Deadline now) {
+  if (!awaits_accept_) {
+    const int error = probe_->connect_result(now);
+    if (error != 0 || !must_accept_) return error;
+
+    ::shutdown(probe_->descriptor(), SHUT_WR);
+    awaits_accept_ = true;
+  }
+
+  char first = 0;
+  if (::recv(probe_->descriptor(), &first, 1, MSG_PEEK) >= 0) return 0;
+  return errno == EAGAIN ? EINPROGRESS : errno;
 }
 
 // A program that listens on all addresses may have begun to do so in the middle of a round. It would then be reached at the source

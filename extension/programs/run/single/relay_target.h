@@ -17,7 +17,9 @@ class RelayTarget {
   // The probe reports its events to `epoll`. `listeners` are the addresses of this process, to which it must not connect.
   RelayTarget(int epoll, const base::SocketAddresses& listeners) : epoll_(epoll), listeners_(listeners) {}
 
-  void reset(const ForwardTarget& target);
+  // With `must_accept`, the target counts as open only when it has accepted and closed an empty connection. The kernel alone would
+  // complete connections for a program that has stopped accepting, and reset them at its exit.
+  void reset(const ForwardTarget& target, bool must_accept = false);
   // Notes the address at which `client` has arrived, because a local program may listen only there, and because it can be
   // the source of the connections to that program.
   void note_client(int client);
@@ -30,7 +32,7 @@ class RelayTarget {
   void note_closed(uint16_t port, Deadline now) { closed_ports_.emplace_back(port, now); }
   // Called when a connection to the open address, which began at `began_at`, has failed.
   void note_failure(Deadline began_at);
-  // Continues to probe. Returns the probe once it is connected, so that a held client can use it.
+  // Continues to probe. Returns the probe once it is connected, if a held client can use it.
   std::optional<OutgoingSocket> probe(bool has_clients, Deadline now);
   [[nodiscard]] bool is_probe(int socket) const { return probe_ && probe_->descriptor() == socket; }
   [[nodiscard]] bool is_probing() const { return closed_since_.has_value(); }
@@ -40,6 +42,7 @@ class RelayTarget {
 
  private:
   std::optional<base::SocketAddress> remote_source(const base::SocketAddress& address);
+  int probe_result(Deadline now);
   void prefer_first_address(Deadline now);
   void begin_round(Deadline now);
   void note_error(std::string address, int error);
@@ -48,6 +51,7 @@ class RelayTarget {
   const base::SocketAddresses& listeners_;
 
   ForwardTarget target_;
+  bool must_accept_ = false;
   std::vector<HostLookup> lookups_;
   HostLookup source_lookup_;
   std::optional<base::SocketAddress> visited_address_;  // where the last client from the network has arrived
@@ -62,6 +66,7 @@ class RelayTarget {
   base::SocketAddress first_address_;
   base::SocketAddresses untried_;  // begins with the address of the probe
   std::optional<OutgoingSocket> probe_;
+  bool awaits_accept_ = false;  // true if the probe is connected, and has sent its end
 };
 
 }  // namespace dqlite::launcher

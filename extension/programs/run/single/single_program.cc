@@ -13,6 +13,7 @@
 #include "codec/base/random.h"
 #include "extension/archive/settings/utc_time.h"
 #include "extension/programs/run/messages.h"
+#include "extension/programs/run/single/relay_port.h"
 #include "extension/programs/run/supervisor/process_setup.h"
 #include "extension/programs/run/supervisor/service_program.h"
 
@@ -23,6 +24,8 @@ using FilesPhase = files::FilesKeeper::Phase;
 
 // The interval at which the supervisor checks what no descriptor reports.
 constexpr std::chrono::milliseconds kShortWait{100};
+// If this were longer, each switchover would take longer.
+constexpr std::chrono::milliseconds kSettleCheckInterval{5};
 static_assert(codec::kIdleClaimInterval < std::chrono::seconds(1), "next_wait() sets only nanoseconds");
 
 // Without --stop-timeout, forwarded connections get this long from the start of an exit. The rest of the ten seconds of `docker stop` is
@@ -74,11 +77,16 @@ SingleProgram::SingleProgram(SingleOptions options, const std::optional<files::F
 void SingleProgram::handle_signal(const signalfd_siginfo& signal) {
   const int number = static_cast<int>(signal.ssi_signo);
   if (child_) {
-    if (ends_the_wait(signal)) {
-      begin_exit();
-      if (number == SIGTERM || number == SIGINT) claimant_->program_stopping(boot_time());
-    }
-    return child_->handle_signal(signal);
+    if (delayed_signal_ && number != SIGCHLD) pass_stop_on();  // so that the signals keep their order
+    if (!ends_the_wait(signal)) return child_->handle_signal(signal);
+
+    begin_exit();
+    if (number != SIGTERM && number != SIGINT) return child_->handle_signal(signal);
+
+    claimant_->program_stopping(boot_time());
+    forwarder_.begin_program_stop();
+    delayed_signal_ = signal;
+    return maybe_pass_stop_on();
   }
 
   if (number == SIGTSTP) {
@@ -100,6 +108,7 @@ void SingleProgram::handle_child(pid_t child, int status) {
 
   // After a pause of this process, the program may have exited because it was fenced.
   handle_decision(claimant_->advance(boot_time()));
+  if (child == child_->pid()) pass_stop_on();  // because its other processes then get the same signal
   child_->handle_child(child, status);
   if (child != child_->pid() || WIFSTOPPED(status)) return;
 
@@ -161,6 +170,8 @@ void SingleProgram::handle_files_reports() {
 }
 
 void SingleProgram::handle_program_end() {
+  pass_stop_on();
+  stop_passed_at_.reset();
   child_.reset();
   watch_.reset();
   node_.set_program(0);
@@ -199,6 +210,27 @@ void SingleProgram::begin_exit() {
   handle(Event::kStop);
 }
 
+// A lock that expires and a program that hangs leave no time to wait. Most of --stop-timeout is left to the program.
+void SingleProgram::maybe_pass_stop_on() {
+  if (!has_delayed_stop()) return;
+
+  const Claimant::State state = claimant_->state();
+  const bool has_time = state == Claimant::State::kRunning || state == Claimant::State::kSwitching;
+  const Clock::duration limit = options_.stop_timeout ? *options_.stop_timeout / 4 : kSettleTime;
+  if (!has_time || claimant_->service().must_replace() || forwarder_.has_settled(limit)) pass_stop_on();
+}
+
+void SingleProgram::pass_stop_on() {
+  if (has_delayed_stop() && !stop_passed_at_) stop_passed_at_ = Clock::now();
+
+  if (const auto signal = std::exchange(delayed_signal_, std::nullopt)) child_->handle_signal(*signal);
+  if (!std::exchange(is_termination_delayed_, false)) return;
+
+  child_->terminate();
+  // A program may have failed its check because it is stopped, and could then not handle the signal.
+  if (options_.health_check) child_->resume();
+}
+
 // --- each turn of the loop ---
 
 bool SingleProgram::has_ended(pid_t node) {
@@ -206,6 +238,7 @@ bool SingleProgram::has_ended(pid_t node) {
   if (watch_ && claimant_->state() == Claimant::State::kRunning) watch_->advance(*claimant_, boot_time());
   if (const std::optional<codec::LockAnswer> answer = node_.take_answer()) handle_answer(*answer);
   if (node_.has_failed()) end_as_failed();
+  maybe_pass_stop_on();
   if (child_ && child_->has_ended_except({node, forwarder_.relay(), files_ ? files_->pid() : 0}))
     handle_program_end();
   if (files_) handle_files_reports();
@@ -248,7 +281,8 @@ void SingleProgram::send_request() {
   request->forward_problem = forwarder_.problem();
   request->returned = forwarder_.returned();
   request->details.obstacle =
-      forwarder_.listens() ? successor_check_.obstacle() : "its forwarder " + forwarder_.problem();
+      forwarder_.listens() ? successor_check_.obstacle() : "its forwarder " + forwarder_.listen_problem();
+  request->details.waits = long_waits();
 
   using Readiness = codec::FilesReadiness;
   Readiness files = files_ ? files_->readiness() : Readiness::kUnused;
@@ -259,6 +293,20 @@ void SingleProgram::send_request() {
 
   node_.send_claim(*request, claimant_->request_timeout(), files);
   handle(Event::kRequestSent);
+}
+
+// Returns the text for `status`, which is empty if nothing has waited for long.
+std::string SingleProgram::long_waits() const {
+  const Clock::duration stopping = stop_passed_at_ ? Clock::now() - *stop_passed_at_ : Clock::duration();
+  if (stopping < kLongWait) return forwarder_.waits();
+
+  std::string text =
+      std::string(claimant_->state() == Claimant::State::kSwitching ? "the switchover" : "the stop") +
+      " waits, because the program has not exited for " + std::to_string(stopping / std::chrono::seconds(1)) +
+      " s; " + (options_.stop_timeout ? "it is killed after --stop-timeout, or by" : "to kill it, run") +
+      " 'dqlite-ctl switchover --force'";
+  if (!forwarder_.waits().empty()) text += "; " + forwarder_.waits();
+  return text;
 }
 
 // --- actions ---
@@ -277,10 +325,9 @@ void SingleProgram::handle(Event event) {
     case kStartProgram:
       return start_program();
     case kTerminateProgram:
-      child_->terminate();
-      // A program may have failed its check because it is stopped, and could then not handle the signal.
-      if (options_.health_check) child_->resume();
-      return;
+      forwarder_.begin_program_stop();
+      is_termination_delayed_ = true;
+      return maybe_pass_stop_on();
     case kKillProgram:
       child_->kill();
       if (files_) files_->note_killed_program();
@@ -377,6 +424,8 @@ Program::Wait SingleProgram::next_wait() const {
     const Deadline check_at = std::clamp(watch_->next_deadline(now), now, now + wait);
     wait = std::chrono::ceil<std::chrono::milliseconds>(check_at - now);
   }
+
+  if (has_delayed_stop()) wait = std::min(wait, kSettleCheckInterval);
 
   // poll() does not count the time of a suspend, but the timer does.
   const itimerspec expiry{{}, {0, std::chrono::nanoseconds(wait).count()}};

@@ -47,6 +47,11 @@ class SingleProgram : public Program {
   void fail(const std::string& message);
   void begin_exit();
 
+  // The program is asked to stop only when the forwarder has settled, because it could otherwise reset a request.
+  [[nodiscard]] bool has_delayed_stop() const { return delayed_signal_ || is_termination_delayed_; }
+  void maybe_pass_stop_on();
+  void pass_stop_on();
+
   void close_ports();
   bool finish_exit();
   void send_request();
@@ -57,6 +62,7 @@ class SingleProgram : public Program {
   void start_program();
   void end_run();
 
+  [[nodiscard]] std::string long_waits() const;
   [[nodiscard]] bool is_syncing_files() const;
   [[nodiscard]] Clock::duration drain_time() const;
   [[nodiscard]] bool is_waiting() const { return claimant_->state() == Claimant::State::kWaiting; }
@@ -76,6 +82,10 @@ class SingleProgram : public Program {
   std::optional<ChildProgram> child_;  // set in kRunning and kLastRun
   std::optional<ServiceWatch> watch_;  // set while `child_` is
   std::string own_address_;            // of the node
+
+  std::optional<signalfd_siginfo> delayed_signal_;
+  bool is_termination_delayed_ = false;
+  std::optional<Deadline> stop_passed_at_;  // by Clock; set from then until the program has ended
 
   std::optional<Deadline> drain_until_;  // by Clock; set when a signal or a failure has begun the exit
   bool has_failed_ = false;              // true if the exit status is 1, whatever the program has returned
