@@ -12,12 +12,15 @@
 #include "codec/base/text/quoting.h"
 #include "codec/options/settings.h"
 #include "extension/programs/common/installed_files.h"
+#include "extension/programs/common/node_place.h"
+#include "extension/programs/common/rollback_journal.h"
 #include "extension/programs/ctl/setup/drop_in.h"
 #include "extension/programs/ctl/setup/health_trial.h"
 #include "extension/programs/ctl/setup/inotify_limits.h"
 #include "extension/programs/ctl/setup/listed_machines.h"
 #include "extension/programs/ctl/setup/local_processes.h"
 #include "extension/programs/ctl/setup/service_check.h"
+#include "extension/programs/ctl/setup/setup_choices.h"
 #include "extension/programs/ctl/setup/systemd.h"
 #include "extension/programs/ctl/setup/takeover.h"
 #include "extension/programs/ctl/setup/trial.h"
@@ -26,9 +29,6 @@
 extern "C" {
 #include "extension/programs/common/binaries/program_file.h"
 #include "extension/programs/common/binaries/reachability.h"
-#include "extension/programs/common/node_place.h"
-#include "extension/programs/common/rollback_journal.h"
-#include "extension/programs/ctl/setup/setup_choices.h"
 }
 
 namespace dqlite::ctl {
