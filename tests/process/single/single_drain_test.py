@@ -1,6 +1,7 @@
 """dqlite-run --single --forward: planned moves cut off no finished response, and waits for files block no other connection."""
 
 import concurrent.futures
+import contextlib
 import itertools
 import os
 import pathlib
@@ -195,8 +196,12 @@ class FilesWaitTest(SiteTest):
             draft.truncate(3 << 30)
         os.rename(draft.name, video)
 
+        def is_being_read():
+            with contextlib.suppress(FileNotFoundError):
+                return any(each.samefile(video) for each in pathlib.Path(f"/proc/{files}/fd").iterdir())
+
         # The pause makes the wait long on any machine.
-        until(lambda: any(each.resolve() == video.resolve() for each in pathlib.Path(f"/proc/{files}/fd").iterdir()), "the file to be read")
+        until(is_being_read, "the file to be read")
         stop_process(files)
         response = self.send("n1", "GET / HTTP/1.0")
         self.expect_status("n1", "1 response has waited")

@@ -4,7 +4,10 @@ import collections
 import concurrent.futures
 import http.client
 import itertools
+import os
 import random
+import signal
+import socket
 import subprocess
 import threading
 
@@ -13,7 +16,7 @@ from processes import IS_LONG
 from single import CTL
 from site_machines import SiteTest
 from sockets import CLOSE_WAIT, ESTABLISHED, LOCAL, sockets_at
-from supervising import until
+from supervising import stop_process, until
 
 
 def read_response(connection):
@@ -73,6 +76,23 @@ class StoppingProgramTest(SiteTest):
         self.send(other, "GET /events HTTP/1.1").recv(1)
         self.begin_switchover(active, successor)
         self.assertEqual(successor, self.run_number(2).launcher)
+
+
+class LateRouteTest(SiteTest):
+    def test_a_response_of_the_successor_may_pause_although_it_passes_through_the_former_holder(self):
+        active, successor, late = self.launch_sites()
+        self.get(late)
+        stop_process(self.launchers[late].pid)  # its relay keeps the route to the former holder
+        self.assertEqual(0, self.ctl(active, "switchover", self.addresses[successor]).returncode)
+        request = self.send(late, "GET /parts HTTP/1.0")
+        request.recv(1, socket.MSG_PEEK)
+        os.kill(self.launchers[late].pid, signal.SIGCONT)
+
+        self.set_mode("slow")
+        for _ in range(2):  # longer than the timeout for idle connections to a former holder
+            self.get(successor)
+        self.set_mode("well")
+        self.assertEqual("ab", read_response(request))
 
 
 class SteadyRequestsTest(SiteTest):
