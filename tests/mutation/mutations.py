@@ -816,6 +816,11 @@ mutation("a program starts before its node has applied the grant", CLAIMANT,
 mutation("any release frees a lock", ARBITER, "  if (!is_from_holder(request, lock.holder)) return;\n", "", sim_group="SimLocks")
 mutation("an idle answer delays the report of a stop", CLAIMANT, " || now < stopping_until_ || ", " || ", sim_group="Claimant")
 mutation("an automatic move has no limit", CLAIMANT, "is_automatic || service_", "service_", sim_group="Claimant")
+mutation("a program that stops gets new connections", "extension/programs/run/single/relay_port.cc",
+         "route.is_program_stopping && !route.target.may_be_relay", "false",
+         process_test="test_a_restart_keeps_requests_away_from_the_program_too")
+mutation("a pong holds an exit like a request", "extension/programs/run/single/relay_traffic.cc",
+         "message_bytes_ >= kSmallestRequestBytes", "kSmallestRequestBytes != 0")
 LIFECYCLE = "extension/programs/run/single/lifecycle.cc"
 mutation("a stop releases the lock while the program runs", LIFECYCLE,
          "{kRunning, kStop, kLastRun}", "{kRunning, kStop, kLastRelease, Action::kEndRun}")
