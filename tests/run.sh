@@ -62,6 +62,8 @@ check_scripts() {
     mypy --cache-dir build/mypy --strict packaging/python/build_wheel.py packaging/python/sqlite_quorum &&
     mypy --cache-dir build/mypy --strict --allow-untyped-calls --implicit-reexport --ignore-missing-imports --follow-imports=silent tests/bench/{program*,tpc}.py &&
     MYPYPATH=tests/lib mypy --cache-dir build/mypy --strict --allow-untyped-calls --implicit-reexport --follow-imports=silent tests/process/support/isolation &&
+    MYPYPATH=tests/lib:tests/process/support mypy --cache-dir build/mypy --strict --allow-untyped-calls --implicit-reexport --follow-imports=silent \
+      tests/process/support/reality &&
     files_with '^#!(/usr)?/bin/(env )?(ba)?sh' | xargs shellcheck -S warning -x
 }
 
@@ -242,6 +244,8 @@ step docker release tests "the Dockerfiles and the Compose file on a real Docker
 step setup release tests "dqlite-ctl setup on three machines with a real systemd" tests/integration/setup/run
 step vm-systemd release tests "the units and the manual's deployment under a real systemd" tests/vm/run systemd
 step vm-power release tests "power cuts on ext4, xfs and btrfs" tests/vm/run power
+step reality release repeats "status against reality, under the faults of 48 seeds" \
+  with_product env DQLITE_REALITY_SEEDS=48 tests/pytest -s tests/process/single/single_reality_test.py
 step address release repeats "unit tests with the address and undefined behavior sanitizers" address
 if [ "$level" = long ]; then
   for folder in archive cluster ctl files membership operating processes run security single storage; do

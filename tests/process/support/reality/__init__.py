@@ -1,0 +1,1 @@
+"""Compares `dqlite-ctl status` with what a client experiences. README.md explains the parts."""
