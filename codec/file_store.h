@@ -116,6 +116,18 @@ struct FilesWatches {
   bool operator==(const FilesWatches&) const = default;
 };
 
+// The content of base::kFilesAsideSummary. It is no part of a status, because the files of all locks are moved to one directory, and
+// outlast their launchers.
+struct FilesAside {
+  uint64_t stamp = 0;  // of that directory; the summary counts only while it stays the same
+  uint64_t count = 0;
+  uint64_t bytes = 0;
+  int64_t newest_unix_s = 0;  // when the last of the files was moved there
+
+  static void fields(auto& m, auto& each) { each(m.stamp, m.count, m.bytes, m.newest_unix_s); }
+  bool operator==(const FilesAside&) const = default;
+};
+
 // A path for which the promise of --files does not hold.
 struct UnprotectedPath {
   // The numbers are stored in LOCK.risks.

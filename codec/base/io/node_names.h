@@ -19,6 +19,7 @@ inline constexpr std::array<const char*, 2> kSubdirectoryMarkers = {"/dqlite-nod
                                                                     "/dqlite-node/subdirectories.copy"};
 inline constexpr const char* kFilesStateDirectory = "/dqlite-node/files";
 inline constexpr const char* kFilesAsideDirectory = "/dqlite-node/files-aside";
+inline constexpr const char* kFilesAsideSummary = "/dqlite-node/files/aside";
 // Its subdirectories are named after the time of the deletion, and have the files under their former paths.
 inline constexpr const char* kFilesDeletedDirectory = "/dqlite-node/files-deleted";
 // If a unit has changed since its setup, this file has a warning, which the node shows as its own.

@@ -1,6 +1,7 @@
 #include "extension/node/advice/files_status.h"
 
 #include <fcntl.h>
+#include <sys/stat.h>
 
 #include <algorithm>
 #include <set>
@@ -11,6 +12,7 @@
 #include "codec/base/io/small_file.h"
 #include "codec/base/text/amount_text.h"
 #include "codec/base/text/utf8.h"
+#include "codec/checksum.h"
 #include "codec/fields.h"
 #include "codec/unprotected_path_text.h"
 #include "extension/archive/settings/utc_time.h"
@@ -89,6 +91,20 @@ void warn_of_watch_limit(const std::string& directory, const std::string& lock,
        "; raise the sysctl fs.inotify.max_user_watches on every machine, because COMMITs and responses fail at that limit"});
 }
 
+Advice aside_warning(const std::string& directory) {
+  const std::optional<codec::FilesAside> summary = read_files_aside(directory);
+  const std::string amount = summary ? " (" + aside_text(*summary) + ")" : "";
+  return {
+      .text =
+          "files that the cluster has not stored were moved to " + directory + base::kFilesAsideDirectory +
+          amount +
+          ": they are edits made while this machine was not running the program, or changes lost in a crash; "
+          "edit files on the active machine; keep what you need, and delete the rest with 'files clear-aside'; "
+          "to list them, run",
+      .command = "files aside",
+      .is_local = true};
+}
+
 }  // namespace
 
 bool has_files_launcher(const std::string& directory, const std::string& lock) {
@@ -135,8 +151,40 @@ codec::FilesRisks read_files_risks(const std::string& directory, const std::stri
   return risks;
 }
 
+uint64_t files_aside_stamp(const std::string& directory) {
+  struct stat found {};
+  if (::lstat((directory + base::kFilesAsideDirectory).c_str(), &found) != 0) return 0;
+
+  const Bytes facts =
+      write_fields(uint64_t{found.st_ino}, int64_t{found.st_mtim.tv_sec}, int64_t{found.st_mtim.tv_nsec});
+  return codec::checksum(facts) | 1;
+}
+
+std::optional<codec::FilesAside> read_files_aside(const std::string& directory) {
+  const std::string note = base::read_note(directory + base::kFilesAsideSummary);
+  codec::FilesAside summary;
+  if (!read_fields(Bytes(note.begin(), note.end()), summary) || summary.stamp != files_aside_stamp(directory))
+    return std::nullopt;
+  return summary;
+}
+
 bool has_files_aside(const std::string& directory) {
-  return base::inode_at(directory + base::kFilesAsideDirectory) != 0;
+  if (files_aside_stamp(directory) == 0) return false;
+
+  const std::optional<codec::FilesAside> summary = read_files_aside(directory);
+  return !summary || summary->count != 0;
+}
+
+std::string aside_time_text(int64_t unix_s) {
+  const std::string text = archive::time_text(archive::UtcTime(std::chrono::seconds(unix_s)));
+  return text.substr(0, text.rfind('.'));
+}
+
+std::string aside_text(const codec::FilesAside& summary) {
+  const bool is_one = summary.count == 1;
+  return std::to_string(summary.count) + (is_one ? " file, " : " files, ") +
+         base::amount_text(summary.bytes) + (is_one ? ", moved at " : ", the newest moved at ") +
+         aside_time_text(summary.newest_unix_s) + " UTC";
 }
 
 uint64_t files_lag_ms(const codec::FilesStatus& status) {
@@ -179,13 +227,7 @@ std::vector<Advice> files_warnings(const std::string& directory) {
     }
   }
 
-  if (has_files_aside(directory)) {
-    warnings.push_back(
-        {"files that the cluster has not stored were moved to " + directory + base::kFilesAsideDirectory +
-         ": they are edits made while this machine was not running the program, or changes lost in a crash; "
-         "keep what you need, and then delete that directory; edit files on the active machine, or after a clean "
-         "stop on the machine that ran the program last"});
-  }
+  if (has_files_aside(directory)) warnings.push_back(aside_warning(directory));
   return warnings;
 }
 

@@ -167,7 +167,7 @@ constexpr Subcommand kSubcommands[] = {
      .run = list_databases},
     {.name = "files",
      .arguments =
-         "[list [PATH] | extract DIRECTORY [PATH] | choose | deleted | unprotected | accept-loss PATH...]",
+         "[list [PATH] | extract DIRECTORY [PATH] | choose | deleted | unprotected | accept-loss PATH... |\n    aside [PATH...] | clear-aside [PATH...]]",
      .most_arguments = std::numeric_limits<size_t>::max(),
      .options = {"single", "backup", "archive", "at", "force", "allow_stale"},
      .summary = "list or extract the files of dqlite-run --files",
@@ -178,6 +178,8 @@ constexpr Subcommand kSubcommands[] = {
          "                            options; asks for confirmation; needs --force if another machine has changes that\n"
          "                            could not be stored\n"
          "  deleted                   show the deleted files that this machine keeps for a day\n"
+         "  aside                     show the files that this machine has moved aside, or those that are kept below PATH\n"
+         "  clear-aside               delete those files, of which there may be no other copies; asks for confirmation\n"
          "  unprotected               show this machine's paths that are not protected, with cause and remedy\n"
          "  accept-loss               let other machines start the program without the changes of PATH that cannot be\n"
          "                            stored; asks for confirmation\n\n"

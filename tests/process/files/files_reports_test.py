@@ -148,6 +148,27 @@ class ReportTest(FilesTest):
         self.assertRegex(listing.stderr, "1 deleted file in .*files-deleted: uploads/photo")
         self.assertNotIn("deleted", self.ctl(waiter, "status").stdout)
 
+    def test_files_that_were_moved_aside_are_counted_listed_and_cleared_by_an_order(self):
+        write(self.directory / "n1/report", "the original")
+        self.stock("n1/app.db", "CREATE TABLE t(x)")
+        write(self.directory / "n2/report", "nightly")
+        write(self.directory / "n2/mail/draft", "unsent")
+        self.start_machines(NODES)
+        self.expect_status("n1", "n2/dqlite-node/files-aside (2 files, 13 bytes, the newest moved at 2")
+        draft, report = self.listed("n2", "aside")
+        self.assertEqual(("mail/draft", 6, "unsent"), (draft["path"], draft["bytes"], self.content(draft["kept_at"])))
+
+        self.assertIn("confirmation required", self.ctl("n2", "files", "clear-aside").stderr)
+        for path in ("", "n2", "n2/report", "/", report["kept_at"] + "s"):
+            self.assertEqual(1, self.ctl("n2", "files", "clear-aside", draft["kept_at"], path, "--yes").returncode, path)
+        self.assertEqual(["nightly", "unsent"], self.contents_aside("n2"))
+
+        self.assertIn("deleted 1 file, 7 bytes", self.ctl("n2", "files", "clear-aside", report["kept_at"], "--yes").stdout)
+        self.expect_status("n1", "files-aside (1 file, 6 bytes, moved at " + draft["moved"])
+        self.assertEqual({"files": 1, "bytes": 6}, json.loads(self.ctl("n2", "files", "clear-aside", "--yes", "--json").stdout))
+        self.assertFalse((self.directory / "n2/dqlite-node/files-aside").exists())
+        until(lambda: "files-aside" not in self.ctl("n1", "status").stdout, "the warning to end")
+
     def test_the_list_of_deleted_files_follows_no_link(self):
         write(self.directory / "outside/directory/file", "not deleted")
         for link in ("n1/dqlite-node/files-deleted/20270103T15Z/link", "n1/dqlite-node/files-deleted/20270103T16Z", "n2/dqlite-node/files-deleted"):
@@ -157,6 +178,6 @@ class ReportTest(FilesTest):
         self.assertEqual([], self.listed("n2", "deleted"))
 
     def test_the_local_lists_need_a_local_node(self):
-        for action in ("deleted", "unprotected"):
+        for action in ("deleted", "unprotected", "aside", "clear-aside"):
             self.assertEqual(2, self.execute(CTL, "files", action, "--node", self.addresses["n1"]).returncode)
             self.assertEqual(1, self.ctl("n1", "files", action).returncode)

@@ -11,6 +11,7 @@
 #include "codec/file_store.h"
 #include "codec/options/path_values.h"
 #include "extension/archive/settings/utc_time.h"
+#include "extension/programs/ctl/commands/aside_commands.h"
 #include "extension/programs/ctl/commands/files_orders.h"
 #include "extension/programs/ctl/commands/local_files.h"
 #include "extension/programs/ctl/subcommand.h"
@@ -169,10 +170,11 @@ bool is_about_this_machine(const Invocation& invocation) {
 }
 
 Status check_files_arguments(const std::string& action, size_t count) {
-  const std::vector<std::string> actions = {"list",    "extract",     "choose",
-                                            "deleted", "unprotected", "accept-loss"};
+  const std::vector<std::string> actions = {"list",        "extract",     "choose", "deleted",
+                                            "unprotected", "accept-loss", "aside",  "clear-aside"};
   if (std::ranges::count(actions, action) == 0)
     return {Code::kInvalid, "unknown action '" + action + "'; " + suggestion(action, actions)};
+  if (action == "aside" || action == "clear-aside") return Status::ok();
   if (action == "extract" && count < 2)
     return {Code::kInvalid, "DIRECTORY is missing, as in: dqlite-ctl files extract /tmp/files"};
   if (action == "accept-loss" && count < 2)
@@ -250,11 +252,14 @@ Status run_files(const Invocation& invocation) {
     return {Code::kInvalid, "'files accept-loss' takes only --database; run it on a machine of the cluster"};
   if (action == "choose") return choose_files(invocation, lock);
   if (action == "accept-loss") return accept_losses(invocation, lock);
-  if (!is_local && (action == "deleted" || action == "unprotected"))
-    return {Code::kInvalid, "'files " + action +
-                                "' takes only --database; run it on the machine whose files you want to see"};
+  if (!is_local &&
+      (action == "deleted" || action == "unprotected" || action == "aside" || action == "clear-aside"))
+    return {Code::kInvalid,
+            "'files " + action + "' takes only --database; run it on the machine whose files you mean"};
   if (action == "deleted") return list_deleted_files(invocation);
   if (action == "unprotected") return list_unprotected_paths(invocation, lock);
+  if (action == "aside") return list_aside_files(invocation);
+  if (action == "clear-aside") return clear_aside_files(invocation);
 
   SpoolFile spool;
   const Staleness staleness = action == "extract" ? staleness_of(invocation) : Staleness::kAllowed;

@@ -1,6 +1,5 @@
 #include "extension/programs/ctl/commands/local_files.h"
 
-#include <fcntl.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -30,42 +29,19 @@ std::string deleted_directory(const Invocation& invocation) {
   return invocation.target.location().directory.string() + base::kFilesDeletedDirectory;
 }
 
-Result<launcher::files::Directory> open_node_directory(const Location& location) {
-  const std::string path = location.directory / base::kNodeDirectoryName;
-  if (::access(path.c_str(), F_OK) != 0 && errno == ENOENT) return no_node_in(location);
-  return launcher::files::Directory::open(path);
-}
-
 // Returns the oldest files first. Follows no link, and skips what the launcher removes meanwhile.
 Result<std::vector<KeptFile>> find_kept_files(const Location& location) {
   DQLITE_TRY_VALUE(const launcher::files::Directory node, open_node_directory(location));
   const std::string top = std::filesystem::path(base::kFilesDeletedDirectory).filename() / "";
 
   std::vector<KeptFile> kept;
-  std::vector<std::string> pending{top};
-  while (!pending.empty()) {
-    DQLITE_TRY(check_not_stopped());
-    const std::string prefix = std::move(pending.back());
-    pending.pop_back();
-
-    const Result<launcher::Descriptor> directory = node.open_directory(prefix);
-    if (directory.status().code() == Code::kNotFound) continue;
-    DQLITE_TRY(directory);
-    DQLITE_TRY_VALUE(const auto names,
-                     launcher::files::list_directory(*directory, node.path() + "/" + prefix));
-
-    for (const launcher::files::ListedName& each : names) {
-      struct stat found {};
-      if (::fstatat(directory->get(), each.name.c_str(), &found, AT_SYMLINK_NOFOLLOW) != 0) continue;
-
-      const std::string path = prefix.substr(top.size()) + each.name;
-      if (S_ISDIR(found.st_mode)) {
-        pending.push_back(top + path + "/");
-      } else if (const size_t slash = path.find('/'); slash != std::string::npos) {
-        kept.push_back({path.substr(0, slash), path.substr(slash + 1), found.st_size});
-      }
-    }
-  }
+  DQLITE_TRY(
+      launcher::files::list_tree(node, top, [&kept](const std::string& path, const struct stat& found) {
+        const size_t slash = path.find('/');
+        if (!S_ISDIR(found.st_mode) && slash != std::string::npos)
+          kept.push_back({path.substr(0, slash), path.substr(slash + 1), found.st_size});
+        return check_not_stopped();
+      }));
   std::ranges::sort(kept, {}, [](const KeptFile& file) { return std::tie(file.hour, file.path); });
   return kept;
 }
@@ -79,6 +55,12 @@ void print_note_with_command(const Invocation& invocation, const std::string& te
 }
 
 }  // namespace
+
+Result<launcher::files::Directory> open_node_directory(const Location& location) {
+  const std::string path = location.directory / base::kNodeDirectoryName;
+  if (::access(path.c_str(), F_OK) != 0 && errno == ENOENT) return no_node_in(location);
+  return launcher::files::Directory::open(path);
+}
 
 Status list_deleted_files(const Invocation& invocation) {
   DQLITE_TRY_VALUE(const std::vector<KeptFile> kept, find_kept_files(invocation.target.location()));

@@ -236,6 +236,29 @@ Result<std::vector<ListedName>> list_directory(const Descriptor& directory, cons
   }
 }
 
+Status list_tree(const Directory& top, const std::string& prefix,
+                 const std::function<Status(const std::string&, const FileInfo&)>& take) {
+  for (std::vector<std::string> pending{""}; !pending.empty();) {
+    const std::string current = std::move(pending.back());
+    pending.pop_back();
+
+    const Result<Descriptor> directory = top.open_directory(prefix + current);
+    if (directory.status().code() == Code::kNotFound) continue;
+    DQLITE_TRY(directory);
+
+    DQLITE_TRY_VALUE(const std::vector<ListedName> names,
+                     list_directory(*directory, top.path() + "/" + prefix + current));
+    for (const ListedName& each : names) {
+      FileInfo info{};
+      if (::fstatat(directory->get(), each.name.c_str(), &info, AT_SYMLINK_NOFOLLOW) != 0) continue;
+
+      DQLITE_TRY(take(current + each.name, info));
+      if (S_ISDIR(info.st_mode)) pending.push_back(current + each.name + "/");
+    }
+  }
+  return Status::ok();
+}
+
 Result<uint64_t> read_chunks(const Descriptor& file, const std::string& path, uint64_t offset, uint64_t size,
                              const std::function<Status(ByteView)>& take) {
   Bytes chunk(std::min<uint64_t>(size, kChunkBytes));

@@ -99,6 +99,9 @@ struct ListedName {
   bool is_directory = false;
 };
 Result<std::vector<ListedName>> list_directory(const Descriptor& directory, const std::string& path);
+// Passes all that is below `prefix` to `take`, with its path relative to `prefix`. Skips what is missing, or is removed meanwhile.
+Status list_tree(const Directory& top, const std::string& prefix,
+                 const std::function<Status(const std::string&, const FileInfo&)>& take);
 
 // Passes each chunk of the first `size` bytes to `take`, and returns how many bytes there were.
 Result<uint64_t> read_chunks(const Descriptor& file, const std::string& path, uint64_t offset, uint64_t size,

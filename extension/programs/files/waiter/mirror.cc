@@ -6,6 +6,7 @@
 #include <ctime>
 
 #include "codec/base/log/check_evidence.h"
+#include "extension/programs/files/local/aside_files.h"
 #include "extension/programs/files/local/placement.h"
 #include "extension/programs/files/waiter/patch.h"
 #include "extension/programs/files/waiter/placeholder.h"
@@ -84,11 +85,16 @@ bool is_long_work(const Plan& plan) {
 Result<Plan> Mirror::update(Comparison comparison, const std::function<void(const Plan&)>& announce) {
   release_placeholders();
   DQLITE_TRY(tree_.check_in_place());
-  DQLITE_TRY(store_.database().read([&] {
+  const Status outcome = store_.database().read([&] {
     DQLITE_TRY_VALUE(plan_, Planner(tree_, store_, applied_, settings_.plan).make(comparison));
     announce(plan_);
     return carry_out();
-  }));
+  });
+
+  // After a failure, a file is only kept twice.
+  if (!report_.moved_aside.empty())
+    (void)delete_older_copies(settings_.aside_directory, report_.aside_directory);
+  DQLITE_TRY(outcome);
 
   plan_.items.clear();
   plan_.deleted_files.clear();

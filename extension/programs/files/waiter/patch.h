@@ -12,9 +12,6 @@
 
 namespace dqlite::launcher::files {
 
-// Follows the name of a database in the directory of the files that were moved aside.
-inline constexpr const char* kDifferingPagesEnding = ".pages";
-
 // True if no other process has the file open.
 bool is_sole_user(const Descriptor& file);
 

@@ -17,6 +17,7 @@
 #include "extension/programs/files/holder/barrier_server.h"
 #include "extension/programs/files/holder/program_files.h"
 #include "extension/programs/files/holder/recorder.h"
+#include "extension/programs/files/local/aside_files.h"
 #include "extension/programs/files/local/shared_storage.h"
 #include "extension/programs/files/tree/mounts.h"
 #include "extension/programs/run/files/status_file.h"
@@ -81,6 +82,7 @@ class Holder {
         recorder_(session.tree(), session.store(), writer, watch, session.applied()),
         unreached_(task, session),
         status_(task),
+        aside_summary_(task.directory),
         deleted_(task.deleted_files()) {
     recorder_.set_append_test([](const FileInfo& file) { return is_only_appended(file, ::getppid()); });
     recorder_.use_pages({.program_database = session.program_database_key(),
@@ -276,6 +278,7 @@ class Holder {
     review_marks();
     (void)answer_probes(session_.tree(), session_.store());  // the next check retries
     warn_of_rollback_journals();
+    aside_summary_.refresh();
     if (std::exchange(overflows_, watch_.overflows()) != watch_.overflows())
       print_warning(
           "the queue of inotify has overflowed, so all files are read again; raise the sysctl fs.inotify.max_queued_events");
@@ -347,6 +350,7 @@ class Holder {
   Recorder recorder_;
   UnreachedDatabase unreached_;
   StatusFile status_;
+  AsideSummary aside_summary_;
   const DeletedFiles deleted_;
   const Descriptor mounts_{::open("/proc/self/mounts", O_RDONLY | O_CLOEXEC)};
 

@@ -6,6 +6,7 @@
 
 #include "codec/base/system/large_blocks.h"
 #include "codec/fields.h"
+#include "extension/programs/files/local/aside_files.h"
 #include "extension/programs/files/local/first_content.h"
 #include "extension/programs/files/local/shared_storage.h"
 #include "extension/programs/files/waiter/placeholder.h"
@@ -40,6 +41,7 @@ class Waiter {
       if (!outcome.is_ok()) fail(outcome);
       release_placeholders();
       task_.deleted_files().expire(::time(nullptr), Clock::now() + kWaiterExpirySlice);
+      aside_summary_.refresh();
       pause_ms = outcome.is_ok() ? kStorePollMs : kWaiterRetryMs;
     }
   }
@@ -283,6 +285,7 @@ class Waiter {
   const FilesTask& task_;
   const int supervisor_;
   StatusFile status_;
+  AsideSummary aside_summary_{task_.directory};
   std::optional<FilesReport> reported_;
 
   std::unique_ptr<Session> session_;
