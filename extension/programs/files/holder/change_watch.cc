@@ -101,6 +101,7 @@ void ChangeWatch::handle_overflow(Changes& changes) {
 }
 
 void ChangeWatch::handle_event(const std::string& key, uint32_t mask, bool is_diverted, Changes& changes) {
+  if ((mask & IN_ISDIR) != 0 && tree_.is_stored_empty(key)) changes.keys.insert(key);
   if ((mask & IN_ISDIR) != 0 ? !tree_.is_tracked(key) : !tree_.is_tracked_file(key)) return;
 
   if (!is_diverted) changes.keys.insert(key);

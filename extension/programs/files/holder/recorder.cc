@@ -64,7 +64,7 @@ void Recorder::drain() {
 
 Status Recorder::watch(const std::string& prefix, const std::function<void(const std::string&)>& take) {
   const auto hold = [this](const std::string& key) { hold_back(key, Cause::kUnreadable, Scope::kTree); };
-  return watch_.watch(prefix, {.key = take, .unreadable = hold});
+  return watch_.watch(prefix, {.key = take, .unreadable = hold, .excluded = take});
 }
 
 Status Recorder::load_last_run() {
@@ -82,9 +82,14 @@ Status Recorder::begin(const std::set<std::string>& kept) {
   changes_.keys = kept;
 
   const auto check = [this](const std::string& key) {
-    if (!is_as_compared(key)) changes_.keys.insert(key);
+    if (tree_.is_stored_empty(key) || !is_as_compared(key)) changes_.keys.insert(key);
   };
   for (const Root& root : tree_.selection().roots()) DQLITE_TRY(watch(root.prefix, check));
+
+  // The comparison skips excluded directories, so one may be gone with its parent.
+  DQLITE_TRY(store_.list_directories([this](const std::string& key, const std::optional<Entry>&) {
+    if (tree_.is_stored_empty(key)) changes_.keys.insert(key);
+  }));
   return resume_databases();
 }
 
@@ -207,6 +212,9 @@ Status Recorder::flush(Deadline deadline) {
 
 // True if a change of the key does not affect the batch.
 bool Recorder::is_left_out(const std::string& key) const {
+  // A directory may be excluded because it comes and goes faster than it can be read.
+  if (tree_.is_stored_empty(key)) return true;
+
   // A closed upload is complete, so a response must wait for it although it is still held back.
   const bool was_closed = states_.at(key).state == FileState::kUploading && !watch_.is_being_written(key);
   return held_.covers(key) && !was_closed;
@@ -307,6 +315,8 @@ Status Recorder::check_volume(const std::set<std::string>& keys) const {
 
 // A key that has vanished meanwhile counts as deleted. Its event makes the next round read it again.
 Status Recorder::read_key(const std::string& key) {
+  if (tree_.is_stored_empty(key)) return read_excluded_directory(key);
+
   links_.forget_symbolic_link(key);
   const Result<std::optional<Tree::Found>> examined =
       tree_.is_tracked(key) ? tree_.examine(key) : std::optional<Tree::Found>();
@@ -340,6 +350,22 @@ Status Recorder::read_key(const std::string& key) {
   if (tree_.secrets().contains(key)) return Status::ok();
 
   states_.note_read(key, is_directory ? std::optional(attributes_of(found->info)) : std::nullopt);
+  return Status::ok();
+}
+
+// Network storage is not stored, because the program would write to the local disk of a machine that has not mounted it.
+Status Recorder::read_excluded_directory(const std::string& key) {
+  const Result<std::optional<Tree::Found>> examined =
+      remote_mounts_.contains(key) ? std::optional<Tree::Found>() : tree_.examine(key);
+  if (is_unreadable(examined.status())) return Status::ok();
+  DQLITE_TRY(examined);
+
+  // A machine may link the name to another disk, and the next machine still needs the directory.
+  const mode_t mode = *examined ? (*examined)->info.st_mode : 0;
+  DQLITE_TRY_VALUE(const std::optional<Entry> stored, store_.find(key));
+  if (S_ISLNK(mode) && stored && stored->is_directory()) return Status::ok();
+
+  states_.note_read(key, S_ISDIR(mode) ? std::optional(attributes_of((*examined)->info)) : std::nullopt);
   return Status::ok();
 }
 

@@ -22,6 +22,7 @@
 #include "extension/programs/files/holder/store_writer.h"
 #include "extension/programs/files/holder/uploads.h"
 #include "extension/programs/files/local/applied_state.h"
+#include "extension/programs/files/tree/mounts.h"
 
 namespace dqlite::launcher::files {
 
@@ -92,6 +93,7 @@ class Recorder {
   Status read_changes(Changes& taken);
   Status scan_trees(Changes& taken);
   Status check_volume(const std::set<std::string>& keys) const;
+  Status read_excluded_directory(const std::string& key);
   Status read_key(const std::string& key);
   Status read_link(const std::string& key, const Tree::Found& found);
   Status read_file(const std::string& key, const Place& place);
@@ -118,6 +120,7 @@ class Recorder {
   FollowedDatabases databases_{tree_, store_, writer_, watch_, [this] { drain(); }};
   OpenFiles open_files_;
   Uploads uploads_{tree_, writer_, states_};
+  const std::set<std::string> remote_mounts_ = remote_mount_keys(tree_);
   std::set<std::string> mapped_;
   std::set<std::string> small_mapped_;  // those that each flush reads
   Marks other_marks_;

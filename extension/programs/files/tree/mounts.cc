@@ -26,6 +26,10 @@ std::string type_of_mount_at(const std::map<std::string, std::string>& table, co
   return innermost;
 }
 
+bool is_remote_type(const std::string& type) {
+  return Mount{"", type}.is_network() || type == "autofs";
+}
+
 }  // namespace
 
 // Other types of FUSE, 9p and virtiofs are often the local disks of containers and virtual machines.
@@ -58,8 +62,16 @@ std::vector<Mount> mounts_of(const Tree& tree) {
 }
 
 bool may_be_remote(const std::string& path) {
-  const Mount mount{"", type_of_mount_at(types_of_mounts(), path + "/")};
-  return mount.is_network() || mount.type == "autofs";
+  return is_remote_type(type_of_mount_at(types_of_mounts(), path + "/"));
+}
+
+std::set<std::string> remote_mount_keys(const Tree& tree) {
+  std::set<std::string> keys;
+  for (const auto& [path, type] : types_of_mounts()) {
+    const std::optional<std::string> key = tree.key_of(path.substr(0, path.size() - 1));
+    if (key && is_remote_type(type)) keys.insert(*key);
+  }
+  return keys;
 }
 
 std::vector<std::string> mount_notes(const Tree& tree) {

@@ -1,6 +1,7 @@
 // Finds the file systems of the selected directories, as far as /proc shows them. One thread.
 #pragma once
 
+#include <set>
 #include <string>
 #include <vector>
 
@@ -22,6 +23,8 @@ struct Mount {
 std::vector<Mount> mounts_of(const Tree& tree);
 // True if an absolute path is on a network file system, or would be mounted on demand. Only the mount table is read.
 bool may_be_remote(const std::string& path);
+// Returns the keys of such mount points, also of excluded ones. Examining one may block.
+std::set<std::string> remote_mount_keys(const Tree& tree);
 // Returns a line for each tracked mount point, because only running launchers can recognize storage that they share.
 std::vector<std::string> mount_notes(const Tree& tree);
 

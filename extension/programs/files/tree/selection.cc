@@ -145,6 +145,16 @@ bool Selection::contains(const std::string& key) const {
   return true;
 }
 
+bool Selection::is_outermost_exclusion(const std::string& key) const {
+  const Root* root = exclusions_.empty() ? nullptr : root_of(key);
+  if (root == nullptr || !is_plain_path(std::string_view(key).substr(root->prefix.size()))) return false;
+  if (is_reserved_name(key.substr(parent_prefix(key).size()))) return false;
+  if (!is_excluded(*root, key.substr(root->prefix.size() - 1))) return false;
+
+  const std::string parent = parent_of(key);
+  return parent.empty() || contains(parent);
+}
+
 bool Selection::is_beside_excluded_database(const std::string& key) const {
   if (exclusions_.empty()) return false;
 

@@ -38,6 +38,8 @@ class Selection {
   [[nodiscard]] std::string parent_of(const std::string& key) const;
   // False for a key that is malformed, outside the directories, excluded, or part of a node's own directory.
   [[nodiscard]] bool contains(const std::string& key) const;
+  // True if a pattern excludes the key itself, and none of its parents. False for a node's own directory.
+  [[nodiscard]] bool is_outermost_exclusion(const std::string& key) const;
   // True if the key has the name of a side file of an excluded database. Unless it is a directory, it is excluded too.
   [[nodiscard]] bool is_beside_excluded_database(const std::string& key) const;
   // Returns the key of a path that begins with a Root::path. For a selected directory, that is its prefix without the slash.

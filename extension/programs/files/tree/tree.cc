@@ -20,6 +20,10 @@ std::vector<std::string> database_candidates(std::string name) {
   return names;
 }
 
+bool is_in_lost_and_found(const Selection& selection, const std::string& key) {
+  return (key + "/").starts_with(selection.root_of(key)->prefix + "lost+found/");
+}
+
 }  // namespace
 
 Result<Tree> Tree::open(Selection selection, const std::string& node_directory,
@@ -92,10 +96,14 @@ std::string Tree::name_on_node(const std::string& key) const {
 
 bool Tree::is_tracked(const std::string& key) const {
   if (!selection_.contains(key) || secrets_.contains(key)) return false;
-  if ((key + "/").starts_with(selection_.root_of(key)->prefix + "lost+found/")) return false;
+  if (is_in_lost_and_found(selection_, key)) return false;
 
   const auto is_database = [this](const std::string& name) { return databases_.contains(name); };
   return std::ranges::none_of(database_candidates(name_on_node(key)), is_database);
+}
+
+bool Tree::is_stored_empty(const std::string& key) const {
+  return selection_.is_outermost_exclusion(key) && !is_in_lost_and_found(selection_, key);
 }
 
 std::optional<std::string> Tree::plain_database_of(const std::string& key) const {
@@ -161,6 +169,7 @@ Status Tree::walk(const std::string& prefix, const Visitor& visitor) const {
     for (const ListedName& each : *names) {
       const std::string key = current + each.name;
       if (visitor.temporary && each.name.starts_with(kTemporaryPrefix)) visitor.temporary(key);
+      if (visitor.excluded && each.is_directory && is_stored_empty(key)) visitor.excluded(key);
       if (each.is_directory ? !is_tracked(key) : !is_tracked_file(key)) continue;
 
       if (visitor.key) visitor.key(key);

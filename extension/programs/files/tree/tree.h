@@ -24,6 +24,8 @@ class Tree {
     std::function<void(const std::string&)> key{};
     std::function<void(const std::string&)> temporary{};   // gets the key of each file with kTemporaryPrefix
     std::function<void(const std::string&)> unreadable{};  // gets the key of each skipped subdirectory
+    std::function<void(const std::string&)>
+        excluded{};  // gets the key of each directory with `is_stored_empty`
   };
   struct Found {
     Place place;
@@ -58,6 +60,8 @@ class Tree {
   [[nodiscard]] bool is_tracked_file(const std::string& key) const {
     return is_tracked(key) && !selection_.is_beside_excluded_database(key);
   }
+  // True if a directory with this key is excluded, so that it is stored without its content. Such a key is not tracked.
+  [[nodiscard]] bool is_stored_empty(const std::string& key) const;
   // If the key is below the node's directory, and is a SQLite file or a side file of one, returns the key of that SQLite file.
   [[nodiscard]] std::optional<std::string> plain_database_of(const std::string& key) const;
 

@@ -8,6 +8,7 @@
 #include "codec/base/log/check_evidence.h"
 #include "extension/programs/files/local/aside_files.h"
 #include "extension/programs/files/local/placement.h"
+#include "extension/programs/files/waiter/excluded_directories.h"
 #include "extension/programs/files/waiter/patch.h"
 #include "extension/programs/files/waiter/placeholder.h"
 
@@ -88,7 +89,8 @@ Result<Plan> Mirror::update(Comparison comparison, const std::function<void(cons
   const Status outcome = store_.database().read([&] {
     DQLITE_TRY_VALUE(plan_, Planner(tree_, store_, applied_, settings_.plan).make(comparison));
     announce(plan_);
-    return carry_out();
+    DQLITE_TRY(carry_out());
+    return comparison == Comparison::kTakeover ? create_excluded_directories(tree_, store_) : Status::ok();
   });
 
   // After a failure, a file is only kept twice.

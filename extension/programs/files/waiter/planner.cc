@@ -155,6 +155,8 @@ Status Planner::compare() {
 
 // If `has_all_parents`, the entries come in the order of their keys, and none is left out.
 void Planner::take_entry(const std::string& key, std::optional<Entry> entry, bool has_all_parents) {
+  if (entry && entry->is_directory() && tree_.is_stored_empty(key)) return;  // see excluded_directories.h
+
   bool is_valid = tree_.selection().contains(key) && (!entry || entry->is_valid());
   if (const std::string above = tree_.selection().parent_of(key);
       is_valid && has_all_parents && !above.empty()) {

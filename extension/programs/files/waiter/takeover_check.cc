@@ -24,9 +24,9 @@ bool is_exhausted(uint64_t available, uint64_t total, uint64_t threshold) {
   return total != 0 && available < std::min(threshold, total / 100 + 1);
 }
 
-Status check_disk(const Descriptor& directory, const std::string& path) {
+Status check_disk(const std::string& path) {
   struct statvfs disk {};
-  if (::fstatvfs(directory.get(), &disk) != 0 || (disk.f_flag & ST_RDONLY) != 0) return Status::ok();
+  if (::statvfs(path.c_str(), &disk) != 0 || (disk.f_flag & ST_RDONLY) != 0) return Status::ok();
 
   if (is_exhausted(disk.f_bavail * disk.f_frsize, disk.f_blocks * disk.f_frsize, kFullBelowBytes))
     return {Code::kFull, "cannot write to " + path + ": its disk is full; free some space"};
@@ -52,6 +52,12 @@ Result<TakeoverObstacle> TakeoverCheck::run(const Position& position) {
     if (const Status usable = check_access(directory); !usable.is_ok())
       return TakeoverObstacle{usable.message()};
   }
+
+  const std::set<std::string> remote = remote_mount_keys(tree_);
+  for (const std::string& key : excluded_) {
+    if (remote.contains(key)) continue;
+    if (const Status usable = check_excluded(key); !usable.is_ok()) return TakeoverObstacle{usable.message()};
+  }
   return TakeoverObstacle{check_space().message()};
 }
 
@@ -59,9 +65,11 @@ Status TakeoverCheck::list_directories() {
   DQLITE_TRY_VALUE(const std::set<std::string> read_only, read_only_mounts_of_holder(store_));
 
   directories_.clear();
+  excluded_.clear();
   for (const Root& root : tree_.selection().roots()) directories_.push_back({root.prefix, true});
 
   return store_.list_directories([&](const std::string& key, const std::optional<Entry>& entry) {
+    if (entry && tree_.is_stored_empty(key) && grants_write(*entry)) excluded_.push_back(key);
     if (!entry || !tree_.is_tracked(key)) return;
 
     const std::string prefix = key + "/";
@@ -89,11 +97,24 @@ Status TakeoverCheck::check_access(const Needed& directory) const {
   return failed_to(directory.is_written ? "write to" : "read", without_final_slash(path));
 }
 
+// A read-only mount may be the reason for the exclusion.
+Status TakeoverCheck::check_excluded(const std::string& key) const {
+  const std::string path = tree_.path_of(key);
+  if (::access((path + "/").c_str(), W_OK | X_OK) == 0) return check_disk(path);
+  if (errno == EACCES || errno == EPERM) return failed_to("write to", path);
+  if (errno != ENOENT) return Status::ok();
+
+  // The takeover creates it, also in a directory of this user that is read-only.
+  const std::string parent = parent_prefix(path);
+  FileInfo info{};
+  if (::stat(parent.c_str(), &info) != 0 || info.st_uid == ::geteuid()) return Status::ok();
+  return ::access(parent.c_str(), W_OK) == 0 ? Status::ok() : failed_to("create", path);
+}
+
 Status TakeoverCheck::check_space() const {
   for (const Mount& mount : mounts_of(tree_)) {
-    const std::string prefix = mount.is_selected_directory() ? mount.key : mount.key + "/";
-    const Result<Descriptor> directory = tree_.open_directory(prefix);
-    if (directory.is_ok()) DQLITE_TRY(check_disk(*directory, without_final_slash(tree_.path_of(prefix))));
+    const std::string path = tree_.path_of(mount.key);
+    DQLITE_TRY(check_disk(mount.is_selected_directory() ? without_final_slash(path) : path));
   }
   return Status::ok();
 }

@@ -37,6 +37,7 @@ class TakeoverCheck {
   Status list_directories();
   [[nodiscard]] Status check_watches() const;
   [[nodiscard]] Status check_access(const Needed& directory) const;
+  [[nodiscard]] Status check_excluded(const std::string& key) const;
   [[nodiscard]] Status check_space() const;
 
   const Tree& tree_;
@@ -44,6 +45,7 @@ class TakeoverCheck {
 
   std::optional<Position> listed_;  // the position of `directories_`
   std::vector<Needed> directories_;
+  std::vector<std::string> excluded_;  // the keys of the excluded directories in which the program may write
 };
 
 }  // namespace dqlite::launcher::files

@@ -319,7 +319,7 @@ TEST(FilesRules, databases_and_excluded_paths_are_neither_stored_nor_touched) {
 
   Process other(own);
   other.hold();
-  LONGS_EQUAL(1, other.writer->head().count);
+  LONGS_EQUAL(2, other.writer->head().count);  // data, and data/cache without its content
   follow();
   CHECK(before == second.snapshot());
 
