@@ -16,6 +16,8 @@ class StoredLockHistory {
   void handle_request(codec::LockRequest& request, uint64_t self);
   std::optional<codec::LockRequest> handle_view(const codec::LockRequest& request,
                                                 const codec::LockView& lock);
+  // True if no launcher on this machine has seen a run.
+  bool is_empty() { return text().empty(); }
   // Stores the history if it has changed. After a failure, the next call retries.
   void save(ParameterWriter& writer);
 

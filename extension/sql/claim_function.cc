@@ -87,6 +87,7 @@ int register_claim_function(sqlite3* handle) {
   if (code == SQLITE_OK) code = define("dqlite_run_files_details", 2, files_function<kFilesDetailsCommand>);
   if (code == SQLITE_OK) code = define("dqlite_run_files_waiters", 2, files_function<kFilesWaitersCommand>);
   if (code == SQLITE_OK) code = define("dqlite_run_files_pages", 2, files_function<kFilesPagesCommand>);
+  if (code == SQLITE_OK) code = define("dqlite_run_files_plain", 2, files_function<kFilesPlainCommand>);
   return code;
 }
 

@@ -7,6 +7,7 @@
 //   dqlite_run_files_details(directory, lock)                          returns encoded codec::FilesDetails
 //   dqlite_run_files_waiters(directory, lock)                          returns the launchers that wait on other members, for version 0.30.0
 //   dqlite_run_files_pages(directory, lock)                            returns a codec::PagesAnswer, after raising the feature level
+//   dqlite_run_files_plain(directory, lock)                            returns the members without a launcher and a database of their own
 #pragma once
 
 struct sqlite3;

@@ -8,6 +8,7 @@
 #include "codec/node/paged_databases.h"
 #include "codec/options/path_values.h"
 #include "extension/node/file_stores.h"
+#include "extension/server/admin/health_rows.h"
 
 namespace dqlite::extension {
 namespace {
@@ -106,6 +107,17 @@ Result<SqlRows> list_other_waiters(LocalNode& node, const CommandCall& call) {
   return encoded_value(lock.waiters);
 }
 
+Result<SqlRows> list_plain_members(LocalNode& node, const CommandCall& call) {
+  DQLITE_TRY_VALUE(const std::set<uint64_t> plain, find_plain_members(node, call.is_cancelled));
+  DQLITE_TRY_VALUE(const raft::NodeStatus status, status_for_files(node));
+
+  std::vector<uint64_t> members;
+  for (const raft::MemberStatus& each : status.members) {
+    if (counts_for_files(each) && plain.contains(each.member.id)) members.push_back(each.member.id);
+  }
+  return encoded_value(members);
+}
+
 Result<SqlRows> allow_pages(LocalNode& node, const CommandCall&) {
   const Deadline deadline = Clock::now() + kPagesTimeout;
   return encoded_value(
@@ -140,6 +152,7 @@ raft::NodeId origin_of_data(LocalNode& node) {
 const AdminCommand kFilesFactsCommand = {"files_facts", describe_for_files};
 const AdminCommand kFilesDetailsCommand = {"files_details", detail_for_files};
 const AdminCommand kFilesWaitersCommand = {"files_waiters", list_other_waiters};
+const AdminCommand kFilesPlainCommand = {"files_plain", list_plain_members};
 const AdminCommand kFilesPagesCommand = {"files_pages", allow_pages};
 
 }  // namespace dqlite::extension

@@ -15,6 +15,8 @@ extern const AdminCommand kFilesDetailsCommand;
 // and returns an encoded codec::PagesAnswer.
 extern const AdminCommand kFilesWaitersCommand;
 extern const AdminCommand kFilesPagesCommand;
+// Asks all members, and returns the encoded IDs of those in FilesFacts::member_count that have no launcher, and have brought no database.
+extern const AdminCommand kFilesPlainCommand;
 
 // Fails if the cluster stores files for the lock, and its launcher has no --files.
 Status check_uses_files(LocalNode& node, const std::string& lock, codec::FilesReadiness files);

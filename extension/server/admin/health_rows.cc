@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "codec/base/io/node_files.h"
 #include "extension/node/advice/files_status.h"
 #include "extension/node/health/advisor.h"
 #include "extension/node/health/failover.h"
@@ -11,6 +12,7 @@
 #include "extension/server/admin/lock_commands.h"
 #include "extension/server/admin/table_rows.h"
 #include "raft/core/configuration.h"
+#include "vfs/sqlite/unreplicated_files.h"
 
 namespace dqlite::extension {
 namespace {
@@ -38,6 +40,7 @@ enum HealthColumn : uint8_t {
   kFeatureLevel,
   kFeatureLevelReason,
   kReads,
+  kIsPlain,  // shown by no table
   kHealthColumnCount,
 };
 
@@ -128,6 +131,15 @@ SqlRow row_from_status(const raft::NodeStatus& status, const raft::MemberStatus&
   return row;
 }
 
+// True if this machine has brought no database, and shows no sign of a launcher. The node of a database that is stored page by page cannot
+// see that database, but `setup` gives it the name of a store.
+bool is_plain_node(LocalNode& node) {
+  StoredFacts& stored = node.stored_facts();
+  if (stored.has_brought_data().value_or(true) || !stored.lock_history().is_empty()) return false;
+  if (base::inode_at(node.directory() + base::kFilesStateDirectory) != 0) return false;
+  return std::ranges::none_of(vfs::selection_of(node.directory()).names, codec::is_file_store);
+}
+
 // A node that is new or joining is no member, and gets a row without an id.
 SqlRows own_view(LocalNode& node, const HealthFacts& facts) {
   const Health health = assess_health(facts);
@@ -149,6 +161,7 @@ SqlRows own_view(LocalNode& node, const HealthFacts& facts) {
   own[kFeatureLevel] = int64_t{facts.status.feature_level};
   own[kFeatureLevelReason] = text_or_null(raft::feature_level_reason(facts.status.feature_level));
   own[kReads] = reads_text(facts.status);
+  own[kIsPlain] = flag(is_plain_node(node));
   if (!health.is_ready && !is_spare(facts.status)) add_problem(own, health.summary);
   for (const Advice& each : health.advice) {
     if (each.is_warning && !each.is_about_other_member) add_problem(own, advice_text(each, health.context));
@@ -240,7 +253,7 @@ SqlRows ask_member(LocalNode& node, SqlRow& member, const Cancel& is_cancelled) 
     return {};
   }
   for (const HealthColumn column : {kMemberState, kVersion, kIsReady, kDatabases, kAdvice, kFiles, kFailover,
-                                    kFeatureLevel, kFeatureLevelReason, kReads})
+                                    kFeatureLevel, kFeatureLevelReason, kReads, kIsPlain})
     member[column] = (*own)[column];
   if ((*own)[kCopyProgress] != SqlValue() || (*own)[kIsReady] == flag(true)) {
     for (const HealthColumn column : {kCopyProgress, kCopyObstacle}) member[column] = (*own)[column];
@@ -287,6 +300,16 @@ SqlValue from_protocol(const codec::Value& value) {
 }  // namespace
 
 const AdminCommand kHealthCommand = {"dqlite_health", collect_health};
+
+Result<std::set<uint64_t>> find_plain_members(LocalNode& node, const Cancel& is_cancelled) {
+  DQLITE_TRY_VALUE(const SqlRows rows, health_rows(node, HealthScope::kAllMembers, is_cancelled));
+  std::set<uint64_t> members;
+  for (const SqlRow& row : rows) {
+    const auto* id = std::get_if<int64_t>(&row[kMemberId]);
+    if (id != nullptr && row[kIsPlain] == flag(true)) members.insert(static_cast<uint64_t>(*id));
+  }
+  return members;
+}
 
 Result<Bytes> answer_health_request(LocalNode& node, HealthScope scope, const Cancel& is_cancelled) {
   static_assert(std::size(kLockColumns) <= kHealthColumnCount);

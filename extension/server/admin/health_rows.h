@@ -4,6 +4,8 @@
 // it knows itself. No step needs a leader or a majority. Any thread that may block.
 #pragma once
 
+#include <set>
+
 #include "codec/base/threads/worker.h"
 #include "codec/client_response.h"
 #include "extension/client/remote_node.h"
@@ -20,6 +22,9 @@ enum class HealthScope : uint8_t {
 
 // Returns the rows with kAllMembers.
 extern const AdminCommand kHealthCommand;
+
+// Returns the members that say that they have brought no database, and have never had a launcher. A member of version 0.30.0 does not say.
+Result<std::set<uint64_t>> find_plain_members(LocalNode& node, const Cancel& is_cancelled);
 
 // Returns the whole message that answers the request HEALTH.
 Result<Bytes> answer_health_request(LocalNode& node, HealthScope scope, const Cancel& is_cancelled);

@@ -50,7 +50,8 @@ const AdminCommand* find_command(const std::string& name) {
                                       &kLocksCommand,         &kSwitchoverCommand,
                                       &kArchiveProbeCommand,  &kFilesFactsCommand,
                                       &kFilesDetailsCommand,  &kFilesWaitersCommand,
-                                      &kFilesPagesCommand,    &kForgetCommand}) {
+                                      &kFilesPagesCommand,    &kForgetCommand,
+                                      &kFilesPlainCommand}) {
     if (name == command->name) return command;
   }
   return nullptr;

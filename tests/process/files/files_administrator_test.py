@@ -88,6 +88,13 @@ class FirstFilesTest(FilesTest):
         self.assertEqual("n3", self.run_number(1).launcher)
         self.expect_content("n1/uploads/photo", "existing")
 
+    def test_a_node_without_a_launcher_and_a_database_does_not_block_the_first_start(self):
+        self.stock("n1/app.db", "CREATE TABLE t(x)")
+        for name in ("n1", "n2"):
+            self.launch_with_files(name)
+        self.sidecar("n3", database="app.db")
+        self.assertEqual("n1", self.run_number(1).launcher)
+
     def test_an_empty_last_holder_does_not_provide_the_files(self):
         last = self.launch_all()
         others = sorted(set(NODES) - {last})

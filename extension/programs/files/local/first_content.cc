@@ -74,6 +74,23 @@ Status FirstContent::answer(const codec::FilesFacts& facts) {
   return Status::ok();
 }
 
+void FirstContent::count_plain_members(Answers& answers) {
+  if (Clock::now() >= list_plain_at_) {
+    std::map<uint64_t, Deadline> former = std::exchange(plain_since_, {});
+    for (const uint64_t member : list_plain_())
+      plain_since_[member] = former.try_emplace(member, Clock::now()).first->second;
+    list_plain_at_ = Clock::now() + kScanInterval;
+  }
+
+  for (const auto& [member, since] : plain_since_) {
+    // A launcher has started there since the member was asked.
+    if (answers.last_runs.contains(member) || answers.offers.contains(member)) continue;
+
+    answers.plain_count++;
+    if (Clock::now() >= since + kLauncherTime) answers.timed_out_plain_count++;
+  }
+}
+
 Result<Source> FirstContent::advance(const codec::FilesFacts& facts, bool has_brought_data) {
   // The founder of a new cluster is its only member until the other machines have joined.
   const uint64_t machine_count = std::max(facts.member_count, facts.listed_count);
@@ -95,6 +112,9 @@ Result<Source> FirstContent::advance(const codec::FilesFacts& facts, bool has_br
     DQLITE_TRY_VALUE(answers.last_runs, store_.last_runs());
     return Status::ok();
   }));
+
+  // Only now are the members asked, because one that hangs takes seconds.
+  if (choose_source(answers, facts.member) == Source::kSilence) count_plain_members(answers);
 
   const Source source = choose_source(answers, facts.member);
   needs_digest_ |= source == Source::kAwaitsDigests;

@@ -13,7 +13,11 @@ namespace dqlite::launcher::files {
 
 class FirstContent {
  public:
-  FirstContent(Tree& tree, Store& store) : tree_(tree), store_(store) {}
+  // Returns the members that have no launcher, and have brought no database.
+  using ListPlainMembers = std::function<std::vector<uint64_t>()>;
+
+  FirstContent(Tree& tree, Store& store, ListPlainMembers list_plain)
+      : tree_(tree), store_(store), list_plain_(std::move(list_plain)) {}
 
   // Called repeatedly, until the store has content.
   Result<Source> advance(const codec::FilesFacts& facts, bool has_brought_data);
@@ -23,14 +27,18 @@ class FirstContent {
  private:
   // How long a choice that does not need all machines waits for their answers.
   static constexpr std::chrono::seconds kAnswerTime{5};
+  // How long the launcher of a plain member is awaited. A machine's node starts before its launcher.
+  static constexpr std::chrono::seconds kLauncherTime{15};
 
   Status for_each_file(const std::function<void(const std::string&, const Tree::Found&)>& take);
   Status scan();
   Status compute_digest();
   Status answer(const codec::FilesFacts& facts);
+  void count_plain_members(Answers& answers);
 
   Tree& tree_;
   Store& store_;
+  const ListPlainMembers list_plain_;
 
   Offer offer_;
   std::optional<Offer> sent_offer_;
@@ -39,6 +47,8 @@ class FirstContent {
   bool needs_digest_ = false;
   Deadline scan_at_{};
   Deadline asked_at_ = Clock::now();
+  std::map<uint64_t, Deadline> plain_since_;  // by member
+  Deadline list_plain_at_{};
 };
 
 }  // namespace dqlite::launcher::files

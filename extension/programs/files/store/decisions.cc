@@ -41,7 +41,7 @@ Source compare_offers(const Answers& answers, uint64_t home, uint64_t own_member
   const uint64_t round = newest_round(answers.offers);
   const Offers valid = offers_with(
       answers.offers, [round](const Offer& each) { return each.filled_roots != 0 || each.round == round; });
-  const bool is_complete = valid.size() >= answers.machine_count;
+  const bool is_complete = valid.size() + answers.timed_out_plain_count >= answers.machine_count;
   if (!is_complete && !answers.has_timed_out) return Source::kAwaitsAnswers;
 
   const Offers filled = offers_with(valid, [](const Offer& each) { return each.filled_roots != 0; });
@@ -49,7 +49,8 @@ Source compare_offers(const Answers& answers, uint64_t home, uint64_t own_member
       offers_with(answers.offers, [](const Offer& each) { return each.has_brought_data; });
   const bool may_data_decide = !with_data.empty() && fills_all_roots(with_data.begin()->second, filled);
   if (may_data_decide && with_data.size() == 1) return choose_among(with_data, home, own_member);
-  if (!is_complete) return Source::kSilence;
+  if (valid.size() + answers.plain_count < answers.machine_count) return Source::kSilence;
+  if (!is_complete) return Source::kAwaitsAnswers;
   if (filled.size() <= 1) return choose_among(filled.empty() ? valid : filled, home, own_member);
 
   if (std::ranges::any_of(filled, [](const auto& each) { return !each.second.digest; }))

@@ -70,6 +70,9 @@ struct Answers {
   uint64_t member_count = 0;
   uint64_t machine_count = 0;  // with the machines that are still to join
   bool has_timed_out = false;
+  // The members that say that they have no launcher and brought no database, and those of them whose launcher is no longer awaited.
+  uint64_t plain_count = 0;
+  uint64_t timed_out_plain_count = 0;
 };
 
 enum class Source : uint8_t {

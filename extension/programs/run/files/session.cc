@@ -175,6 +175,14 @@ Status Session::refresh_details() {
   return Status::ok();
 }
 
+// A node of version 0.30.0 lacks the function.
+std::vector<uint64_t> Session::plain_members() {
+  std::vector<uint64_t> members;
+  const Result<Bytes> answer = ask_node("SELECT dqlite_run_files_plain(?, ?)");
+  if (!answer.is_ok() || !read_fields(*answer, members)) return {};
+  return members;
+}
+
 Status Session::await_current() const {
   DQLITE_TRY_VALUE(SqlDatabase current,
                    SqlDatabase::open(store_path_of(task_), "vfs=dqlite&may_host=0&read=linearizable"));

@@ -77,6 +77,8 @@ class Session {
   [[nodiscard]] const codec::FilesDetails& details() const { return details_; }
   // Also tells the tree the node's secrets.
   Status refresh_details();
+  // Asks the other members. Returns those that have no launcher and have brought no database, or none after a failure.
+  std::vector<uint64_t> plain_members();
   // Returns when this node has all that the cluster has committed.
   [[nodiscard]] Status await_current() const;
   // Runs a Mirror, and prints what it keeps, undoes, moves aside or ignores.

@@ -230,7 +230,9 @@ class Waiter {
   }
 
   Status await_first_content() {
-    if (!first_content_) first_content_.emplace(session_->tree(), session_->store());
+    if (!first_content_)
+      first_content_.emplace(session_->tree(), session_->store(),
+                             [this] { return session_->plain_members(); });
     DQLITE_TRY(session_->refresh_details());
     DQLITE_TRY_VALUE(const codec::FilesFacts facts, session_->facts());
     DQLITE_TRY_VALUE(const Source source,

@@ -68,6 +68,22 @@ TEST(FilesFirstContent, an_empty_offer_of_an_earlier_round_is_silence) {
   CHECK(choose_source(answers_of({{1, later}, {2, later}, {3, offer_of(0)}}), 1) == Source::kSilence);
 }
 
+TEST(FilesFirstContent, a_member_without_a_launcher_and_a_database_blocks_nothing_after_a_timeout) {
+  Answers answers = answers_of({{1, offer_of(0)}, {2, offer_of(0)}});
+  CHECK(choose_source(answers, 1) == Source::kSilence);
+  answers.plain_count = 1;
+  CHECK(choose_source(answers, 1) == Source::kAwaitsAnswers);
+  answers.timed_out_plain_count = 1;
+  CHECK(sources_among(answers) == "12");
+
+  answers.offers[2] = offer_of(5);
+  CHECK(sources_among(answers) == "2");
+  answers.offers[1] = offer_of(6);
+  CHECK(choose_source(answers, 1) == Source::kConflict);
+  answers.machine_count = 4;
+  CHECK(choose_source(answers, 1) == Source::kSilence);
+}
+
 // Each machine is silent or has one of three contents, with or without the database. One of them may be the last holder.
 TEST(FilesFirstContent, an_empty_machine_wins_only_if_all_have_said_that_they_are_empty) {
   for (unsigned row = 0; row < 8 * 8 * 8 * 4; row++) {
