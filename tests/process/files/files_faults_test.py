@@ -106,6 +106,14 @@ class FaultTest(FilesTest):
         self.expect_status("n1", "are in 3 directories, and the limit of inotify is 4")
         self.wait_for_waiters("n1", 2)
 
+    def test_status_fails_while_the_program_cannot_write_its_files(self):
+        program = self.start_alone("mount -t tmpfs -o ro none n2", files="n2")
+        self.expect_status("n1", "n2: Read-only file system")
+        self.assertEqual(1, self.ctl("n1", "status").returncode)
+
+        program.run(shell, "mount --options-mode ignore -o remount,rw n2")
+        until(lambda: self.ctl("n1", "status").returncode == 0, "the status to succeed")
+
     def test_a_full_disk_under_the_store(self):
         program = self.start_alone("mount -t tmpfs -o size=40m none n1", files="n2")
         program.run(shell, "head -c 45000000 /dev/urandom >n2/large")

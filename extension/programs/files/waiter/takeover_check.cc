@@ -1,7 +1,6 @@
 #include "extension/programs/files/waiter/takeover_check.h"
 
 #include <sys/inotify.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -10,30 +9,11 @@
 #include "extension/programs/files/local/placement.h"
 #include "extension/programs/files/local/shared_storage.h"
 #include "extension/programs/files/local/watch_limit.h"
+#include "extension/programs/files/local/write_check.h"
 #include "extension/programs/files/tree/mounts.h"
 
 namespace dqlite::launcher::files {
 namespace {
-
-// File systems refuse writes a little before their last block and inode are used. On a tiny one, a hundredth of it counts instead.
-constexpr uint64_t kFullBelowBytes = 1 << 20;
-constexpr uint64_t kFullBelowInodes = 16;
-
-// A file system without a fixed total reports 0.
-bool is_exhausted(uint64_t available, uint64_t total, uint64_t threshold) {
-  return total != 0 && available < std::min(threshold, total / 100 + 1);
-}
-
-Status check_disk(const std::string& path) {
-  struct statvfs disk {};
-  if (::statvfs(path.c_str(), &disk) != 0 || (disk.f_flag & ST_RDONLY) != 0) return Status::ok();
-
-  if (is_exhausted(disk.f_bavail * disk.f_frsize, disk.f_blocks * disk.f_frsize, kFullBelowBytes))
-    return {Code::kFull, "cannot write to " + path + ": its disk is full; free some space"};
-  if (is_exhausted(disk.f_favail, disk.f_files, kFullBelowInodes))
-    return {Code::kFull, "cannot write to " + path + ": its disk has no free inodes; delete some files"};
-  return Status::ok();
-}
 
 std::string without_final_slash(const std::string& prefix) {
   return prefix.substr(0, prefix.size() - 1);
@@ -58,7 +38,7 @@ Result<TakeoverObstacle> TakeoverCheck::run(const Position& position) {
     if (remote.contains(key)) continue;
     if (const Status usable = check_excluded(key); !usable.is_ok()) return TakeoverObstacle{usable.message()};
   }
-  return TakeoverObstacle{check_space().message()};
+  return TakeoverObstacle{check_writable(tree_).message()};
 }
 
 Status TakeoverCheck::list_directories() {
@@ -109,14 +89,6 @@ Status TakeoverCheck::check_excluded(const std::string& key) const {
   FileInfo info{};
   if (::stat(parent.c_str(), &info) != 0 || info.st_uid == ::geteuid()) return Status::ok();
   return ::access(parent.c_str(), W_OK) == 0 ? Status::ok() : failed_to("create", path);
-}
-
-Status TakeoverCheck::check_space() const {
-  for (const Mount& mount : mounts_of(tree_)) {
-    const std::string path = tree_.path_of(mount.key);
-    DQLITE_TRY(check_disk(mount.is_selected_directory() ? without_final_slash(path) : path));
-  }
-  return Status::ok();
 }
 
 }  // namespace dqlite::launcher::files

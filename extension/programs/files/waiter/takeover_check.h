@@ -38,7 +38,6 @@ class TakeoverCheck {
   [[nodiscard]] Status check_watches() const;
   [[nodiscard]] Status check_access(const Needed& directory) const;
   [[nodiscard]] Status check_excluded(const std::string& key) const;
-  [[nodiscard]] Status check_space() const;
 
   const Tree& tree_;
   Store& store_;

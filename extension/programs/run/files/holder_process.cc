@@ -19,6 +19,7 @@
 #include "extension/programs/files/holder/recorder.h"
 #include "extension/programs/files/local/aside_files.h"
 #include "extension/programs/files/local/shared_storage.h"
+#include "extension/programs/files/local/write_check.h"
 #include "extension/programs/files/tree/mounts.h"
 #include "extension/programs/run/files/status_file.h"
 #include "extension/programs/run/files/unreached_database.h"
@@ -267,6 +268,7 @@ class Holder {
     deleted_.expire(::time(nullptr), now + kExpirySlice);
     if (now >= review_at_) {
       review_at_ = now + kReviewInterval;
+      write_problem_ = check_writable(session_.tree()).message();
       // A rotation changes the key, whose copies must not be stored. After a failure, the next review retries.
       if (!session_.details().key_paths.empty()) (void)session_.refresh_details();
       barrier_.set_state(base::BarrierState::kBusy);  // because the review may read events
@@ -286,7 +288,7 @@ class Holder {
     (void)session_.list_paged_databases();  // the next check retries
     status_.set_head(writer_.head());
     status_.set_behind(failing_since_ != Deadline::max());
-    status_.set_problem(problem_.empty() ? marks_problem_ : problem_, true);
+    status_.set_problem(worst_problem(), true);
     status_.set_marked_machine(!marks_problem_.empty());
     status_.set_unprotected(unprotected());
     status_.set_notice(notice());
@@ -296,6 +298,11 @@ class Holder {
     DQLITE_TRY(session_.tree().check_in_place());
     const Status unchanged = writer_.check_unchanged();
     return unchanged.code() == Code::kPoisoned ? unchanged : Status::ok();
+  }
+
+  [[nodiscard]] const std::string& worst_problem() const {
+    if (!problem_.empty()) return problem_;
+    return marks_problem_.empty() ? write_problem_ : marks_problem_;
   }
 
   // The store has the marks without those whose loss an order has accepted. After a failure, the next check retries.
@@ -363,6 +370,7 @@ class Holder {
   bool has_background_work_ = true;
   std::string problem_;
   std::string marks_problem_;
+  std::string write_problem_;             // the program's failed writes cause no event
   bool had_marks_ = false;                // after the last flush; the status shows a change at once
   std::vector<Mount> mounts_of_tree_;     // any change ends the run
   std::set<std::string> slow_databases_;  // the keys of those that have had their warning
