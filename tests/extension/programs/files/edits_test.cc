@@ -149,6 +149,8 @@ TEST(FilesEdits, an_interrupted_repair_is_no_edit) {
     }
     Process(first).hold();
     CHECK(first.stored_files() == original);
+    fs::remove_all(
+        first.aside);  // because each copy that a crash has left there adds steps to the next repair
   }
 }
 
