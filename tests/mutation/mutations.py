@@ -887,7 +887,11 @@ mutation("files: a COMMIT does not wait", "vfs/sqlite/commit_group.cc", "fence_.
 mutation("files: an answer does not wait", "extension/programs/run/single/relay_connection.cc", "if (barrier_->is_clear()) return;", "return;",
          process_test="test_an_answer_waits_for_earlier_files")
 mutation("files: only changes are compared before the start", FILES + "waiter/planner.cc", "comparison != Comparison::kChanges ||", "")
-mutation("files: what the comparison has left is not stored", FILES + "holder/recorder.cc", "if (!is_as_compared(key)) changes_.keys.insert(key);", "")
+mutation("files: what the comparison has left is not stored", FILES + "holder/recorder.cc", " || !is_as_compared(key)", "")
+mutation("files: an excluded directory that the program creates is not stored", FILES + "holder/change_watch.cc",
+         "if ((mask & IN_ISDIR) != 0 && tree_.is_stored_empty(key)) changes.keys.insert(key);", "")
+mutation("files: a copy aside that differs is deleted", FILES + "local/aside_files.cc", "got.bytes == chunk.size() && std::ranges::equal(chunk, other)",
+         "got.bytes == chunk.size()")
 mutation("files: an empty machine provides the first content", FILES + "store/decisions.cc", "filled.empty() ? valid : filled", "valid")
 mutation("files: a former holder provides the first content", FILES + "store/decisions.cc", "newest_run = std::max(newest_run, epoch);",
          "newest_run = answers.last_runs.at(own_member);",
@@ -908,7 +912,8 @@ mutation("files: edits count after a recovery", FILES + "local/clean_stop.cc", "
 mutation("files: a recreated directory is an edit", FILES + "local/clean_stop.cc", " && *mounts == mounts_", "")
 mutation("files: a restored disk is an edit", FILES + "store/decisions.cc", "return evidence.has_changed;", "return true;")
 mutation("files: an emptied directory is an edit", FILES + "store/decisions.cc", " && !evidence.is_root_empty", "")
-mutation("files: silence counts as an empty directory", FILES + "store/decisions.cc", "if (!is_complete) return Source::kSilence;", "")
+mutation("files: silence counts as an empty directory", FILES + "store/decisions.cc",
+         "if (valid.size() + answers.plain_count < answers.machine_count) return Source::kSilence;\n  if (!is_complete) return Source::kAwaitsAnswers;", "")
 mutation("files: an empty last holder provides the first content", FILES + "store/decisions.cc", "last->second.filled_roots == 0", "false")
 mutation("files: an unprotected path is not named", FILES + "holder/recorder.cc", "held_.add_to(list, now);", "")
 mutation("files: holding a file back publishes its deletion", FILES + "holder/file_states.cc", "  counts_[next.state]++;",
