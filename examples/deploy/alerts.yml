@@ -44,7 +44,7 @@ groups:
         expr: dqlite_archive_lag_seconds > 300 or dqlite_archive_problem == 1
         for: 5m
         annotations: {summary: "The archive of {{ $labels.instance }} is behind or has a problem; see archive_problem in /status"}
-      # Remove this rule for a cluster of fewer than three machines.
+      # Remove this rule for a cluster of fewer than three machines. A service that was stopped on purpose does not trigger it.
       - alert: DqliteNoFailover
         expr: max by (job) (dqlite_failover_ready) == 0
         for: 15m
@@ -52,14 +52,14 @@ groups:
       - alert: DqliteSingleFailing
         expr: max by (job, name) (dqlite_program_failing) == 1
         for: 1m
-        annotations: {summary: "The program of the lock {{ $labels.name }} runs, but does not serve; see dqlite-ctl status"}
+        annotations: {summary: "The service {{ $labels.name }} does not serve on any machine; dqlite-ctl status gives the cause"}
       # The next two rules watch dqlite-run --single. Their 15 minutes must be longer than a migration holds its lock.
       - alert: DqliteSingleNoFailover
         expr: max by (job, name) (dqlite_single_waiting) == 0 and max by (job, name) (dqlite_single_active) == 1
         for: 15m
         annotations: {summary: "No launcher waits for the lock {{ $labels.name }}, so its program has no failover; start it on the other machines"}
-      # A lock has no metrics once all its launchers are gone, so the second part remembers the programs that ran for about 15 minutes
-      # without a break during the last day. Silence this alert for a day when you retire a name.
+      # A stopped service and a job without launchers lack this metric, so the second part remembers the programs that ran for about
+      # 15 minutes without a break during the last day. Silence this alert for a day when you retire a name.
       - alert: DqliteSingleRunsNowhere
         expr: >-
           (max by (job, name) (dqlite_single_active)

@@ -175,6 +175,16 @@ std::string failover_obstacle(const HealthFacts& facts) {
   return "";
 }
 
+bool is_stop_only_obstacle(const raft::NodeStatus& status, const std::vector<ServiceVerdict>& verdicts) {
+  const auto is_stopped = [](const ServiceVerdict& each) { return each.state == ServiceState::kStopped; };
+  if (std::ranges::none_of(verdicts, is_stopped)) return false;
+  if (std::ranges::all_of(verdicts, is_stopped)) return database_obstacle(status, status.leader).empty();
+
+  return std::ranges::all_of(verdicts, [&](const ServiceVerdict& each) {
+    return is_stopped(each) || each.failover_obstacle.empty();
+  });
+}
+
 std::vector<uint64_t> unreached_members(const raft::NodeStatus& status) {
   std::vector<uint64_t> ids;
   for (const raft::MemberStatus& each : status.members) {

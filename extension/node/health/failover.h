@@ -19,6 +19,8 @@ const char* service_word(ServiceState state);
 std::vector<ServiceVerdict> judge_services(const HealthFacts& facts);
 // Returns the first obstacle of those verdicts or, without locks, that of the database. It is empty if the cluster would survive.
 std::string failover_obstacle(const HealthFacts& facts);
+// True if a service is stopped, and the cluster would survive if that service were retired.
+bool is_stop_only_obstacle(const raft::NodeStatus& status, const std::vector<ServiceVerdict>& verdicts);
 // Returns "yes", or "no: " and the obstacle.
 std::string failover_text(const std::string& obstacle);
 // Returns why another machine would lack some of this machine's files of the lock or, on a waiting machine, why its files would stop the

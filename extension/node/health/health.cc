@@ -208,6 +208,7 @@ Health assess_health(const HealthFacts& facts) {
   health.advice = advise(facts, all);
   health.failover_obstacle = failover_obstacle(facts);
   health.services = judge_services(facts);
+  health.is_stop_only_obstacle = is_stop_only_obstacle(status, health.services);
   health.context = context_on_machine(status.address, facts.directory);
   for (const Advice& each : health.advice) {
     if (each.is_warning) health.warnings.push_back(advice_text(each, health.context));

@@ -85,7 +85,8 @@ struct Health {
   // normal: while it starts, as a spare, and after dqlite_stop().
   std::vector<std::string> warnings;
   std::string failover_obstacle;  // see failover.h
-  std::vector<ServiceVerdict> services;
+  bool is_stop_only_obstacle = false;
+  std::vector<ServiceVerdict> services;  // in the order of NodeStatus::locks
 };
 
 Health assess_health(const HealthFacts& facts);

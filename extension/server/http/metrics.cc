@@ -6,6 +6,7 @@
 #include "codec/base/text/utf8.h"
 #include "extension/archive/archiver.h"
 #include "extension/node/advice/files_status.h"
+#include "extension/node/health/failover.h"
 #include "extension/node/health/node_condition.h"
 #include "extension/server/admin/table_rows.h"
 #include "extension/server/http/message.h"
@@ -94,6 +95,16 @@ std::string seconds_of_us(uint64_t us) {
   return exact_text(static_cast<double>(us) / 1e6);
 }
 
+// Users alert on a 0, and stopping a service on purpose must raise no alert. A 1 would promise a failover.
+void write_failover(Exposition& out, const Health& health) {
+  out.family(
+      "failover_ready", Type::kGauge,
+      "1 if the cluster would survive the loss of its active machine, and NaN if the only obstacle is a service that was stopped. "
+      "The cause is in the failover field of /status.");
+  if (health.is_stop_only_obstacle) return out.sample("NaN");
+  out.sample(health.failover_obstacle.empty() ? 1 : 0);
+}
+
 void write_node(Exposition& out, LocalNode& node, const raft::NodeStatus& status, const Health& health) {
   using raft::NodeState;
   out.family("build_info", Type::kGauge, "The version of the library.");
@@ -107,10 +118,7 @@ void write_node(Exposition& out, LocalNode& node, const raft::NodeStatus& status
   out.sample(is_live_spare ? 1 : 0, {{"state", "spare"}});
   out.gauge("ready", "1 if this node can serve up-to-date reads and accept writes, as reported by /ready.",
             health.is_ready ? 1 : 0);
-  out.gauge(
-      "failover_ready",
-      "1 if the cluster would survive the loss of its active machine. The cause of a 0 is in the failover field of /status.",
-      health.failover_obstacle.empty() ? 1 : 0);
+  write_failover(out, health);
   out.gauge("has_leader", "1 if this node knows the current leader.", status.leader != 0 ? 1 : 0);
   out.gauge("term", "The current Raft term.", status.term);
   out.counter("leader_changes", "Number of leaders that this node has seen since it started.",
@@ -150,22 +158,46 @@ void write_members(Exposition& out, const raft::NodeStatus& status) {
   }
 }
 
+// A stopped service has no samples here, because users alert on a lock whose program runs nowhere.
 void write_locks(Exposition& out, const raft::NodeStatus& status) {
-  out.family("single_active", Type::kGauge,
-             "1 if this machine runs the program of a lock of dqlite-run --single.");
-  for (const raft::LockStatus& lock : status.locks)
+  std::vector<raft::LockStatus> locks = status.locks;
+  std::erase_if(locks,
+                [](const raft::LockStatus& lock) { return service_state(lock) == ServiceState::kStopped; });
+
+  out.family(
+      "single_active", Type::kGauge,
+      "1 if this machine runs the program of a lock of dqlite-run --single. Not reported for a stopped service.");
+  for (const raft::LockStatus& lock : locks)
     out.sample(lock.is_active_here ? 1 : 0, {{"name", lock.view.name}});
 
-  out.family("single_waiting", Type::kGauge,
-             "Number of launchers on ready nodes that wait for a lock. Not reported without a leader.");
-  for (const raft::LockStatus& lock : status.locks) {
+  out.family(
+      "single_waiting", Type::kGauge,
+      "Number of launchers on ready nodes that wait for a lock. Not reported for a stopped service, or without a leader.");
+  for (const raft::LockStatus& lock : locks) {
     if (lock.is_from_leader) out.sample(lock.view.ready_waiters(), {{"name", lock.view.name}});
   }
+}
+
+void write_services(Exposition& out, const std::vector<ServiceVerdict>& services) {
+  out.family("service_state", Type::kGauge,
+             "1 for the current state of a service of dqlite-run --single, 0 for every other state.");
+  for (const ServiceVerdict& service : services) {
+    if (service.state == ServiceState::kUnchecked) continue;
+
+    for (const ServiceState each :
+         {ServiceState::kStarting, ServiceState::kServing, ServiceState::kFailing, ServiceState::kStopped})
+      out.sample(each == service.state ? 1 : 0, {{"name", service.name}, {"state", service_word(each)}});
+  }
+
+  out.family("service_failover_ready", Type::kGauge,
+             "1 if the program of a lock would survive the loss of its machine.");
+  for (const ServiceVerdict& service : services)
+    out.sample(service.failover_obstacle.empty() ? 1 : 0, {{"name", service.name}});
 
   out.family("program_failing", Type::kGauge,
-             "1 if the program of a lock fails its --health-check, or has no port of --forward open.");
-  for (const raft::LockStatus& lock : status.locks)
-    out.sample(lock.view.is_failing() ? 1 : 0, {{"name", lock.view.name}});
+             "1 if the service of a lock is failing. The cause is in the service_problem field of /status.");
+  for (const ServiceVerdict& service : services)
+    out.sample(service.state == ServiceState::kFailing ? 1 : 0, {{"name", service.name}});
 }
 
 void write_files(Exposition& out, const std::string& directory) {
@@ -264,6 +296,7 @@ Response metrics(LocalNode& node, const raft::NodeStatus& status, const Health& 
   write_node(out, node, status, health);
   write_members(out, status);
   write_locks(out, status);
+  write_services(out, health.services);
   write_files(out, node.directory());
   write_commits(out, node);
   write_storage(out, node, status);

@@ -23,11 +23,12 @@ constexpr const char* kPageHead = R"(<!doctype html>
 body { font: 16px/1.45 system-ui, sans-serif; max-width: 56rem; margin: 1.5rem auto; padding: 0 1rem; overflow-wrap: anywhere }
 h1 { font-size: 1.5rem; margin: 0 } h2 { font-size: 1.1rem; margin: 1.6rem 0 .4rem }
 small, th { opacity: .7; font-size: .85rem; font-weight: normal }
-.good, .bad { border-left: .3rem solid var(--good); background: #8881; padding: .5rem .8rem; margin: .6rem 0 }
-.bad { border-color: var(--bad) } strong { color: var(--bad) }
+.good, .bad, .neutral { border-left: .3rem solid var(--good); background: #8881; padding: .5rem .8rem; margin: .6rem 0 }
+.bad { border-color: var(--bad) } .neutral { border-color: var(--line) } strong { color: var(--bad) }
 table { border-collapse: collapse; width: 100% }
 th, td { text-align: left; vertical-align: top; padding: .35rem .6rem .35rem 0; border-bottom: 1px solid var(--line) }
 td + td, th { overflow-wrap: normal } td small { display: block }
+.locks td { overflow-wrap: anywhere; min-width: 3.6rem }
 .plots { display: flex; flex-wrap: wrap; gap: 1.5rem } figure { flex: 1 1 17rem; margin: 0 }
 figcaption, figure small { display: flex; justify-content: space-between; gap: .5rem }
 svg { display: block; width: 100%; height: 5rem; fill: #3b82c4; border-bottom: 1px solid var(--line) }
@@ -67,6 +68,12 @@ std::string advice_html(const Advice& advice, const CommandContext& context) {
          "</p>\n";
 }
 
+bool repeats_service_problem(const Advice& advice, const Health& health) {
+  return std::ranges::any_of(health.services, [&advice](const ServiceVerdict& service) {
+    return !service.problem.empty() && advice.command.empty() && advice.text.ends_with(service.problem);
+  });
+}
+
 std::string summary_html(const raft::NodeStatus& status, const Health& health) {
   const bool is_well = health.is_ready || (is_spare(status) && health.warnings.empty());
   const std::string headline =
@@ -77,8 +84,35 @@ std::string summary_html(const raft::NodeStatus& status, const Health& health) {
   std::string html =
       std::string("<p class=\"") + (is_well ? "good" : "bad") + "\">" + escaped(condition) + ".</p>\n";
   for (const Advice& advice : health.advice) {
-    if (advice.text != headline) html += advice_html(advice, health.context);
+    if (advice.text != headline && !repeats_service_problem(advice, health))
+      html += advice_html(advice, health.context);
   }
+  return html;
+}
+
+// Returns an empty text for a job.
+std::string service_html(const ServiceVerdict& service, const codec::LockView& lock,
+                         const CommandContext& context) {
+  if (service.state == ServiceState::kUnchecked) return "";
+
+  const char* style = "neutral";
+  if (service.state == ServiceState::kServing) style = "good";
+  if (service.state == ServiceState::kFailing) style = "bad";
+
+  std::string html = std::string("<p class=\"") + style + "\">The service <b>" + escaped(service.name) +
+                     "</b> is <b>" + service_word(service.state) + "</b>";
+  if (!lock.address.empty()) html += " on " + escaped(lock.address);
+  if (!service.problem.empty()) html += ": " + escaped(service.problem);
+  if (service.state != ServiceState::kStopped) return html + ".</p>\n";
+
+  return html + " on all machines. Start it, or retire it with: <code>" +
+         escaped(command_line("forget --single=" + service.name, context)) + "</code></p>\n";
+}
+
+std::string services_html(const raft::NodeStatus& status, const Health& health) {
+  std::string html;
+  for (size_t i = 0; i < status.locks.size(); i++)
+    html += service_html(health.services.at(i), status.locks[i].view, health.context);
   return html;
 }
 
@@ -132,13 +166,14 @@ std::string holder_html(const raft::LockStatus& lock) {
          "<td>" + archive::time_text(since) + "&nbsp;UTC";
 }
 
-std::string waiters_html(const raft::LockStatus& lock) {
+std::string waiters_html(const raft::LockStatus& lock, const ServiceVerdict& verdict) {
   if (!lock.is_from_leader) return "<small>unknown without a leader</small>";
 
-  const bool lacks_failover = lock.view.fence.is_set() && lock.view.ready_waiters() == 0;
-  std::string html = lacks_failover ? "<strong>no failover</strong>" : "";
-  for (const codec::LockView::Waiter& waiter : lock.view.waiters)
+  std::string html = verdict.failover_obstacle.empty() ? "" : "<strong>no failover</strong>";
+  for (const codec::LockView::Waiter& waiter : lock.view.waiters) {
     html += "<div>" + escaped(waiter.address) + (waiter.is_ready ? "" : " (not ready)") + "</div>";
+    if (!waiter.obstacle.empty()) html += "<small>" + escaped(waiter.obstacle) + "</small>";
+  }
   return html;
 }
 
@@ -147,13 +182,16 @@ std::string forward_problem_html(const codec::LockView& lock) {
   return "\n<tr><td><td colspan=3><strong>" + escaped(lock.forward_problem) + "</strong>";
 }
 
-std::string locks_html(const raft::NodeStatus& status) {
+std::string locks_html(const raft::NodeStatus& status, const Health& health) {
   if (status.locks.empty()) return "";
 
-  std::string html = "<h2>Single instances</h2><table><tr><th>Lock<th>Holder<th>Since<th>Waiting\n";
-  for (const raft::LockStatus& lock : status.locks)
-    html += "<tr><td>" + escaped(lock.view.name) + "<td>" + holder_html(lock) + "<td>" + waiters_html(lock) +
-            forward_problem_html(lock.view) + "\n";
+  std::string html =
+      "<h2>Single instances</h2><table class=locks><tr><th>Lock<th>Holder<th>Since<th>Waiting\n";
+  for (size_t i = 0; i < status.locks.size(); i++) {
+    const raft::LockStatus& lock = status.locks[i];
+    html += "<tr><td>" + escaped(lock.view.name) + "<td>" + holder_html(lock) + "<td>" +
+            waiters_html(lock, health.services.at(i)) + forward_problem_html(lock.view) + "\n";
+  }
   return html + "</table>\n";
 }
 
@@ -270,9 +308,9 @@ Response page(LocalNode& node, const raft::NodeStatus& status, const Health& hea
                ? " &middot; address detected automatically; set advertise= to override it"
                : "") +
           "</small>\n";
-  html += summary_html(status, health) + failover_html(health) + members_html(status) + locks_html(status) +
-          files_html(node.directory()) + commits_html(node) + archive_html(node) +
-          databases_html(node, health.context);
+  html += services_html(status, health) + summary_html(status, health) + failover_html(health) +
+          members_html(status) + locks_html(status, health) + files_html(node.directory()) +
+          commits_html(node) + archive_html(node) + databases_html(node, health.context);
   html +=
       "<footer><small>dqlite " DQLITE_VERSION " &middot; term " + std::to_string(status.term) +
       " &middot; commit index " + std::to_string(status.commit_index) + " &middot; Raft log " +

@@ -10,7 +10,7 @@
 
 namespace dqlite::extension::http {
 
-// Returns the status page: the leader, the progress of the members, warnings, and the commits of the last minutes. It
+// Returns the status page: the services, the leader, the progress of the members, warnings, and the commits of the last minutes. It
 // needs no script and no other file. Every text that is not a literal of this code is escaped.
 Response page(LocalNode& node, const raft::NodeStatus& status, const Health& health);
 // Returns the rows of dqlite_status, dqlite_cluster and dqlite_single as JSON.

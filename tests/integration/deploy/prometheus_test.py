@@ -11,6 +11,8 @@ import yaml
 from cluster import free_port
 from hostile import HostileTest
 from machines import EXAMPLES, MACHINES, STATUS, UNPACKED, MachinesTest
+from site_machines import SiteTest
+from supervising import until
 from web import fetch, samples
 
 
@@ -38,6 +40,32 @@ class PromtoolTest(HostileTest):
         wanted -= {"dqlite_single_active", "dqlite_single_waiting", "dqlite_program_failing"}  # have samples only with a lock; see single_status_test.py
         found = samples(self.wait_for(leader, "/metrics", 200, "dqlite_member_lag_bytes{"))
         self.assertEqual(set(), wanted - set(found) - {name.partition("{")[0] for name in found})
+
+
+class ServiceAlertsTest(SiteTest):
+    def expect_alerts(self, state, pattern, *names):
+        """The metrics of this state must raise exactly these of the alerts that match the pattern, if they last for half an hour."""
+        metrics = until(lambda: (found := self.metrics("n1")).get(f'dqlite_service_state{{name="default",state="{state}"}}') and found, state)
+        series = [{"series": name, "values": " ".join([str(value).replace("nan", "NaN")] * 31)} for name, value in metrics.items()]
+        expected = [{"labels": f'{{alertname="{name}"}}', "value": 1} for name in names]
+        query = {"expr": f'max by (alertname) (ALERTS{{alertname=~"{pattern}"}})', "eval_time": "30m", "exp_samples": expected}
+        cases = {"rule_files": [str(EXAMPLES / "alerts.yml")], "tests": [{"interval": "1m", "input_series": series, "promql_expr_test": [query]}]}
+        (self.directory / "cases.yml").write_text(yaml.safe_dump(cases))
+        done = self.execute(UNPACKED / "bin/promtool", "test", "rules", "cases.yml")
+        self.assertEqual(0, done.returncode, done.stdout + done.stderr)
+
+    def test_a_stopped_service_raises_no_alert_and_a_failing_one_does(self):
+        for name in self.addresses:
+            self.sidecar(name)
+        self.ctl("n1", "wait")
+        active, *waiters = self.launch_sites("--may-host", "0")
+        self.stop_machines(*waiters)
+        self.stop_machines(active)
+        self.expect_alerts("stopped", ".+")
+
+        self.set_mode("500")
+        self.launch_site("n1", "--may-host", "0", "--health-check", f"{self.program_port}/", "--health-timeout", "6s", "--health-start-period", "0")
+        self.expect_alerts("failing", ".*Failing", "DqliteSingleFailing")
 
 
 class PrometheusTest(MachinesTest):

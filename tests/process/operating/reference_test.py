@@ -141,7 +141,8 @@ class MetricsTest(ClusterTest):
         node.sql("CREATE TABLE t(x)")
         node.fails("SELECT dqlite_remove(77)")  # dqlite_errors_total has no sample before the first error
         (self.directory / "uploads").mkdir()
-        launcher = subprocess.Popen([RUN, "--single", "--files=uploads", "--forward=off", "--database=n1/app.db", "--", "sleep", "600"], cwd=self.directory)
+        launcher = subprocess.Popen([RUN, "--single", "--files=uploads", "--forward=off", f"--health-check={free_port()}", "--database=n1/app.db",
+                                     "--", "sleep", "600"], cwd=self.directory)
         self.addCleanup(launcher.wait)
         self.addCleanup(launcher.terminate)
         wait_until(lambda: fetch(address, "/active")[0] == 200, "a lock, without which its metrics have no samples", TIMEOUT_S)

@@ -65,6 +65,7 @@ class SingleStatusTest(SingleTest):
 
             until(lambda: json.loads(self.get(name, "/status")[1])["single"] == [row], "/status to have the row")
             self.assertEqual({'dqlite_single_active{name="default"}': is_active, 'dqlite_single_waiting{name="default"}': 2}, self.lock_metrics(name))
+            self.expect_http(name, "/", 200, "Failover: yes")
             section = self.get(name, "/")[1].split("Single instances")[1].split("</table>")[0]
             self.assertEqual([holder, *row["waiting_on"].split(",")], re.findall(r"127[\d.]+:\d+", section))
             self.assertIn(row["since"], section)
