@@ -48,7 +48,7 @@ _dqlite_ctl() {
     _dqlite_offer_off && return 0
     choices=$value
   elif [[ ${COMP_WORDS[COMP_CWORD]} == -* ]]; then
-    _dqlite_offer "--help $(sed -n 's/^  \(--[a-z-]*\)\( .*\)\{0,1\}$/\1/p' <<<"$help")"
+    _dqlite_offer "--help $(sed -n 's/^  \(--[a-z-]*\)\([ [].*\)\{0,1\}$/\1/p' <<<"$help")"
     return 0
   elif [[ ${#arguments[@]} -eq 0 ]]; then
     _dqlite_offer "help $(sed -n '/^Subcommands:/,/^$/s/^  \([a-z]*\) .*/\1/p' <<<"$help")"

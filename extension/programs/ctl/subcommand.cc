@@ -80,8 +80,12 @@ constexpr Subcommand kSubcommands[] = {
      .run = show_status},
     {.name = "wait",
      .arguments = "",
-     .summary = "wait until the node is ready to read and write",
-     .details = "The node need not be running yet. Fails after --timeout, which is 60s by default.",
+     .options = {"service"},
+     .summary = "wait until the node is ready to read and write, or until a service serves",
+     .details =
+         "The node need not be running yet. Fails after --timeout, which is 60s by default, and then says what is wrong.\n\n"
+         "With --service, it also waits until a program under dqlite-run --single serves, on whichever machine. NAME is that of\n"
+         "its lock. Without NAME, the cluster must have a service, and all of its services must serve.",
      .example = "--database /var/lib/app/app.db --timeout 2min",
      .run = wait_until_ready},
     {.name = "transfer",

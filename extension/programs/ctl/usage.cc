@@ -5,6 +5,7 @@
 #include "codec/base/io/database_path.h"
 #include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
+#include "codec/cluster_lock.h"
 #include "codec/options/settings.h"
 #include "codec/options/similar_names.h"
 #include "extension/programs/ctl/terminal/wording.h"
@@ -20,6 +21,7 @@ struct Option {
   std::string_view help;
   std::string_view other_names{};  // those of other programs, which get a suggestion
   bool is_common = false;          // otherwise Subcommand::options must name it
+  bool is_value_optional = false;  // true if it is also a flag; a value then needs '='
 };
 
 constexpr Option kOptions[] = {
@@ -48,6 +50,11 @@ constexpr Option kOptions[] = {
     {"limit", "NUMBER", "show only the first rows"},
     {"table", "NAME", "show only this table"},
     {"single", "NAME", "the lock, if several are held", "lock name program"},
+    {.name = "service",
+     .value = "NAME",
+     .help = "also wait until this service serves, or all services",
+     .other_names = "serving unit",
+     .is_value_optional = true},
     {"force", "", "proceed even if the program's latest work is lost, as described above", "kill now"},
     {"client", "NAME", "create a key for this client", "name user"},
     {"read_only", "", "the client cannot write", "ro read"},
@@ -101,14 +108,19 @@ std::vector<const Option*> options_of(const Subcommand* subcommand) {
   return options;
 }
 
+std::string value_form(const Option& option) {
+  const std::string value(option.value);
+  if (option.is_value_optional) return "[=" + value + "]";
+  return value.empty() ? "" : " " + value;
+}
+
 std::string options_help(const Subcommand* subcommand) {
   constexpr size_t kOptionWidth = 28;
   std::string text = "Options:\n";
   if (subcommand != nullptr && !subcommand->own_options.empty()) return text.append(subcommand->own_options);
 
   for (const Option* option : options_of(subcommand)) {
-    const std::string form =
-        "  " + option_text(option->name) + (option->value.empty() ? "" : " ") + std::string(option->value);
+    const std::string form = "  " + option_text(option->name) + value_form(*option);
     text += form +
             (form.size() < kOptionWidth ? std::string(kOptionWidth - form.size(), ' ')
                                         : "\n" + std::string(kOptionWidth, ' ')) +
@@ -145,6 +157,8 @@ std::string advice_for_extra(const Subcommand& subcommand, const launcher::Comma
   const std::string& extra = arguments[subcommand.most_arguments];
   if (extra.starts_with("\xe2\x80\x93") || extra.starts_with("\xe2\x80\x94"))
     return "an option begins with two hyphens, not with a dash";
+  if (line.flags.contains("service") && codec::is_lock_name(extra))
+    return "did you mean --service=" + extra + "?";
   if (line.values.contains("node") && looks_like_address(extra))
     return "write the addresses of --node with commas and without spaces";
   if (!line.values.contains("node") && !line.values.contains("database") &&
@@ -184,8 +198,10 @@ Status check_options(const Subcommand& subcommand, const launcher::CommandLine& 
 
 Result<launcher::CommandLine> read_arguments(const std::vector<std::string>& arguments) {
   launcher::CommandSyntax syntax;
-  for (const Option& option : kOptions)
-    (option.value.empty() ? syntax.flags : syntax.options).push_back(option.name);
+  for (const Option& option : kOptions) {
+    if (option.value.empty() || option.is_value_optional) syntax.flags.push_back(option.name);
+    if (!option.value.empty()) syntax.options.push_back(option.name);
+  }
   syntax.advise = [&arguments](const std::string& typed) {
     for (const std::string& argument : arguments) {
       if (const Result<const Subcommand*> found = find_subcommand(argument))

@@ -2,9 +2,11 @@
 #include <CppUTest/TestHarness.h>
 
 #include <fstream>
+#include <functional>
 #include <random>
 
 #include "codec/base/io/small_file.h"
+#include "extension/programs/ctl/setup/cluster_service.h"
 #include "extension/programs/ctl/setup/drop_in.h"
 #include "extension/programs/ctl/setup/inotify_limits.h"
 #include "extension/programs/ctl/setup/record/token.h"
@@ -156,6 +158,70 @@ TEST(SetupLimits, the_limits_of_inotify_are_raised_and_never_lowered) {
 
   STRCMP_CONTAINS("sysctl fs.inotify.max_user_watches=1048576",
                   raise_inotify_limits(directory + "/missing").c_str());
+}
+
+TEST_GROUP(SetupService){
+    static ReportedService run(const char* state, int epoch = 1){return {.name = "default",
+                                                                         .state = state,
+                                                                         .address = "a:1",
+                                                                         .epoch = std::to_string(epoch),
+                                                                         .is_running = true,
+                                                                         .is_from_leader = true};
+}  // namespace
+
+// Asks once a second, and returns the second and the text of the outcome.
+static std::string outcome(const std::function<ReportedService(int)>& answer_at,
+                           ServiceObserver::Expectation expectation = {}) {
+  const Deadline start = Clock::now();
+  ServiceObserver observer(Setup{"app.service"}, expectation, start);
+  int second = -1;
+  while (!observer.has_outcome() && ++second < 1000)
+    observer.note(std::vector{answer_at(second)}, start + std::chrono::seconds(second));
+
+  ServiceReport report;
+  observer.add_outcome(report);
+  const std::string time = std::to_string(second);
+  if (report.has_failure()) return time + " failed: " + report.problems.front().text;
+  return time + (report.confirmed.empty() ? " not checked: " + report.unchecked.at(0)
+                                          : " checked: " + report.confirmed.front());
+}
+};  // namespace dqlite::ctl
+
+TEST(SetupService, one_run_must_serve_for_ten_seconds) {
+  STRCMP_EQUAL("10 checked: the service 'default' is serving on a:1",
+               outcome([](int) { return run("serving"); }).c_str());
+  STRCMP_CONTAINS("69 checked", outcome([](int at) { return run(at < 59 ? "failing" : "serving"); }).c_str());
+  STRCMP_CONTAINS("0 checked",
+                  outcome([](int) { return run("serving"); }, {.is_new_run = false}).substr(0, 9).c_str());
+}
+
+TEST(SetupService, a_program_that_crashes_after_each_start_fails) {
+  STRCMP_CONTAINS("63 failed: no run of the program has lasted",
+                  outcome([](int at) { return run("serving", at / 9); }).c_str());
+
+  const std::string text = outcome([](int at) {
+    ReportedService service = run(at < 5 ? "serving" : "failing", at / 5);
+    service.problem = "it has crashed";
+    return service;
+  });
+  STRCMP_CONTAINS("60 failed: the service 'default' is failing on a:1: it has crashed", text.c_str());
+  STRCMP_CONTAINS("journalctl -u app.service", text.c_str());
+}
+
+TEST(SetupService, only_an_unfinished_change_excuses_a_program_that_has_not_started) {
+  const auto waiting = [](int) {
+    return ReportedService{.name = "default", .state = "starting", .is_from_leader = true};
+  };
+  STRCMP_CONTAINS("60 failed", outcome(waiting).c_str());
+  STRCMP_CONTAINS("10 not checked", outcome(waiting, {.may_need_more_steps = true}).c_str());
+  STRCMP_CONTAINS("60 failed",
+                  outcome([](int) { return run("starting"); }, {.may_need_more_steps = true}).c_str());
+  STRCMP_CONTAINS("60 failed: no launcher",
+                  outcome([](int) { return ReportedService{.name = "other"}; }).c_str());
+}
+
+TEST(SetupService, a_launcher_of_the_previous_release_is_not_checked) {
+  STRCMP_CONTAINS("10 not checked", outcome([](int) { return run(""); }).c_str());
 }
 
 }  // namespace

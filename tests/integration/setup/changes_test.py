@@ -34,7 +34,8 @@ class ChangesTest(AppTest):
         self.assertNotRegex(members, "wiki|rack|2")
 
         for machine in self.machines:
-            machine.run("dqlite-ctl setup app --unset single --yes")
+            said = machine.said("dqlite-ctl setup app --unset single --yes")
+        self.assertIn("has forgotten the service 'default'", said)
         for machine in self.machines:
             self.assertNotRegex(machine.run("pgrep -x web; systemctl cat app dqlite-app; dqlite-ctl status | grep -v ^feature"), "single|files|forward")
 

@@ -4,7 +4,7 @@ import json
 import shutil
 
 from app_service import ALONE, DATABASE, PAIR, AppTest
-from machines import call, type_command
+from machines import JOIN, call, type_command
 from static_program import WAL, static_server
 
 # Starts as root and works as www-data, like Apache.
@@ -145,6 +145,32 @@ class ChecksTest(AppTest):
         self.assertNotIn("warning", self.refusal(machine, f"{unconfirmed} 8000/200", "app", status=2))
         machine.run("systemctl stop app")
         self.assertIn("warning: --health-check was not tried", self.refusal(machine, f"{unconfirmed} 8000/401", "app", status=2))
+
+    def test_the_last_setup_fails_for_a_program_that_crashes_soon_after_each_start(self):
+        first, second = self.boot(2)
+        for machine in self.machines:
+            self.install_web_server(machine, "Restart=always")
+        first.run("touch /run/crash")
+        token = first.run(f"dqlite-ctl setup {PAIR} --single --files off --forward 8080:8000 --yes")
+        done = second.attempt("touch /run/crash; dqlite-ctl setup --token --yes", token)
+        self.assertEqual(1, done.returncode, done.stderr)
+        self.assertRegex(done.stderr, "the service does not work: .*journalctl -u app.service")
+
+        for machine in self.machines:
+            machine.run("rm /run/crash")
+        first.run("dqlite-ctl wait --service")
+        self.assertRegex(second.said("dqlite-ctl setup app --yes"), "(?s)Checked: the service 'default' is serving on 10.*\nfailover: no: ")
+
+    def test_the_undo_of_the_last_launcher_retires_the_service(self):
+        first, second, third = self.boot(3)
+        for machine in self.machines:
+            self.install(machine)
+        self.set_up_all(f"app --database {DATABASE} --join {JOIN} --single --files off")
+        self.assertRegex(third.said("dqlite-ctl setup --undo --yes"), "still knows the service 'default'.*dqlite-ctl forget")
+
+        first.run("systemctl disable --now app")
+        self.assertIn("has forgotten the service 'default'", second.said("dqlite-ctl setup --undo --yes"))
+        first.wait_for("dqlite-ctl status >/tmp/status; ! grep default /tmp/status")
 
     def test_the_limits_are_raised_for_the_forwarder_and_the_files(self):
         machine, = self.boot(1)

@@ -17,6 +17,7 @@
 #include "codec/options/similar_names.h"
 #include "extension/node/advice/advice.h"
 #include "extension/programs/ctl/commands/moved_program.h"
+#include "extension/programs/ctl/commands/service_wait.h"
 #include "extension/programs/ctl/subcommand.h"
 #include "extension/programs/ctl/terminal/terminal.h"
 #include "extension/programs/ctl/terminal/wording.h"
@@ -235,8 +236,21 @@ Status wait_until_ready(const Invocation& invocation) {
   Target& target = invocation.target;
   const Deadline deadline =
       Clock::now() + std::chrono::milliseconds(target.timeout_ms().value_or(kDefaultWaitMs));
+  const bool names_service = invocation.line.values.contains("service");
+  if (names_service && !codec::is_lock_name(invocation.option("service")))
+    return {Code::kInvalid,
+            std::string("invalid --service: expected the name of a lock; ") + codec::kLockNameRule};
+
   DQLITE_TRY(poll_until_ready(target, deadline));
-  invocation.report({{"ready"}, {{{Cell::Type::kNumber, "true"}}}}, "the node is ready");
+  const Cell yes{Cell::Type::kNumber, "true"};
+  if (!names_service && !invocation.line.flags.contains("service")) {
+    invocation.report({{"ready"}, {{yes}}}, "the node is ready");
+    return Status::ok();
+  }
+
+  DQLITE_TRY_VALUE(const std::string serving,
+                   wait_for_services(target, invocation.option("service"), deadline));
+  invocation.report({{"ready", "serving"}, {{yes, yes}}}, serving);
   return Status::ok();
 }
 

@@ -8,6 +8,7 @@
 #include "codec/base/text/lists.h"
 #include "extension/node/advice/advice.h"
 #include "extension/node/json_text.h"
+#include "extension/programs/ctl/contact/failover_answer.h"
 #include "extension/programs/ctl/setup/record/setup_files.h"
 #include "extension/programs/ctl/setup/service_check.h"
 #include "extension/programs/ctl/subcommand.h"
@@ -101,45 +102,6 @@ void print_files(const HealthReport& health) {
     std::cout << "files" << (member.address.empty() ? "" : " on ") << base::one_line(member.address) << ", "
               << base::one_line(member.files) << "\n";
   }
-}
-
-// Returns the member whose answer about a failover counts: the leader, or else a follower, or else any other. Null if none has one.
-const MemberHealth* failover_reporter(const HealthReport& health) {
-  const MemberHealth* chosen = nullptr;
-  for (const MemberHealth& member : health.members) {
-    if (member.failover.empty()) continue;
-
-    if (member.state == ReportedState::kLeader) return &member;
-    if (chosen == nullptr || member.state == ReportedState::kFollower) chosen = &member;
-  }
-  return chosen;
-}
-
-// The members take two seconds to notice a dead machine, but this command has just failed to connect to it.
-std::string failover_answer(const HealthReport& health, const Table& locks) {
-  const MemberHealth* reporter = failover_reporter(health);
-  if (reporter == nullptr) return "";
-  if (!reporter->has_failover) return reporter->failover;
-
-  for (size_t lock = 0; lock < locks.rows.size(); lock++) {
-    size_t voters = 0;
-    size_t survivors = 0;
-    std::string missing;
-    for (const MemberHealth& member : health.members) {
-      const bool is_holder = member.address == locks.at(lock, "address").text;
-      const bool is_unreachable = member.state == ReportedState::kUnreachable;
-      if (is_holder && is_unreachable)
-        return "no: the active machine, " + member.address + ", is not responding";
-      if (member.role != ReportedRole::kVoter) continue;
-
-      voters++;
-      if (is_unreachable) missing = member.address;
-      if (!is_unreachable && !is_holder) survivors++;
-    }
-    if (!missing.empty() && 2 * survivors <= voters)
-      return "no: the database would have no majority, because " + missing + " is not responding";
-  }
-  return reporter->failover;
 }
 
 // Prints the highest level, because a member that is behind or has just started reports a lower one. The first level has no reason.

@@ -3,8 +3,10 @@
 #include <algorithm>
 #include <iostream>
 #include <thread>
+#include <utility>
 
 #include "codec/base/clock.h"
+#include "extension/programs/ctl/contact/failover_answer.h"
 #include "extension/programs/ctl/setup/listed_machines.h"
 #include "extension/programs/ctl/setup/service_data.h"
 #include "extension/programs/ctl/setup/systemd.h"
@@ -15,7 +17,7 @@ namespace dqlite::ctl {
 namespace {
 
 constexpr std::chrono::milliseconds kCheckInterval{250};
-// A large copy or a migration takes longer, and the operator need not wait for it.
+// A large copy or a migration takes longer. Without --single, the operator need not wait for it.
 constexpr std::chrono::seconds kLongestStart{60};
 // A program that crashes at its start, or opens the database then, usually does so within this time.
 constexpr std::chrono::seconds kSettleTime{3};
@@ -26,17 +28,21 @@ bool is_ready(Target& node) {
 }
 
 // Returns why the node is not ready, or an empty text.
-std::string await_node(const Setup& setup, Target& node, Deadline deadline) {
+std::string await_node(const Setup& setup, Target& node, bool has_all_machines, Deadline deadline) {
   if (is_ready(node)) return "";
 
   // A node that has a cluster needs a few seconds after its restart, even if a machine is down.
-  const bool has_all_machines = std::ranges::all_of(setup.options.machines(), is_running_machine);
   const bool was_member = ServiceData(setup.options).has_cluster_data();
   if (!has_all_machines) deadline = Clock::now() + (was_member ? 2 * kSettleTime : std::chrono::seconds(0));
 
-  while (Clock::now() < deadline && stop_signal() == 0) {
+  for (std::string copied; Clock::now() < deadline && stop_signal() == 0;) {
     std::this_thread::sleep_for(kCheckInterval);
     if (is_ready(node)) return "";
+    if (!has_all_machines || !setup.options.has("single")) continue;
+
+    // The last machine must see the service serve, however long its copy of the data takes.
+    const std::string earlier = std::exchange(copied, node.copy_progress());
+    if (copied != earlier) deadline = Clock::now() + kLongestStart;
   }
   if (has_all_machines) return "its node is not ready yet";
   // A further machine may be about to join a cluster that works.
@@ -45,31 +51,71 @@ std::string await_node(const Setup& setup, Target& node, Deadline deadline) {
                   : "its node is not ready yet, and not all machines are running";
 }
 
-ServiceReport await_units(const Setup& setup, Deadline deadline) {
+// `service` is unset without --single.
+ServiceReport await_units(const Setup& setup, Target& node, std::optional<ServiceObserver> service,
+                          Deadline deadline) {
   for (Deadline settled_at = Clock::now() + kSettleTime;; std::this_thread::sleep_for(kCheckInterval)) {
     ServiceReport report = check_units(setup);
+    if (report.has_failure() || stop_signal() != 0) return report;
     if (report.is_starting) settled_at = Clock::now() + kSettleTime;
-    if (report.has_failure() || Clock::now() >= std::min(settled_at, deadline) || stop_signal() != 0)
-      return report;
+    if (service) {
+      const Result<std::vector<ReportedService>> answer = reported_services(node);
+      service->note(answer, Clock::now());
+      service->add_outcome(report);
+    }
+
+    const bool is_settled = Clock::now() >= std::min(settled_at, deadline);
+    if (report.has_failure() || (is_settled && (!service || service->has_outcome()))) return report;
   }
+}
+
+// Returns an empty text if the node does not answer.
+std::string ask_for_failover(Target& node) {
+  const Result<HealthReport> health = node.health();
+  const Result<Table> locks = node.locks();
+  return health && locks ? failover_answer(*health, *locks) : "";
+}
+
+Status report_unready_node(const Setup& setup, Target& node, const std::string& cause,
+                           bool has_all_machines) {
+  // A spare is never ready.
+  if (setup.options.has("single") && has_all_machines && setup.options.value("role") != "spare") {
+    const Result<std::string> reason = node.why_not_ready();
+    return {Code::kRefused,
+            setup.service + " has not started, because " + cause + ": " +
+                (reason ? *reason : reason.status().message()) +
+                "; see 'sudo dqlite-ctl status', and run: " + journal_command(setup.node_unit())};
+  }
+
+  std::cerr << "\nNot checked: " << setup.service << " has not started, because " << cause
+            << ". To check it later, run: sudo dqlite-ctl status\n";
+  return Status::ok();
 }
 
 }  // namespace
 
-Status check_started_units(const Setup& setup, Target& node) {
+Status check_started_units(const Setup& setup, Target& node, ServiceObserver::Expectation expectation) {
   const Deadline deadline = Clock::now() + kLongestStart;
   const std::string activity = "waiting for " + setup.service;
-  const std::string cause = with_progress(activity, {}, [&] { return await_node(setup, node, deadline); });
-  if (!cause.empty()) {
-    std::cerr << "\nNot checked: " << setup.service << " has not started, because " << cause
-              << ". To check it later, run: sudo dqlite-ctl status\n";
-    return Status::ok();
-  }
+  const bool has_all_machines = with_progress(
+      activity, {}, [&] { return std::ranges::all_of(setup.options.machines(), is_running_machine); });
+  const std::string cause =
+      with_progress(activity, {}, [&] { return await_node(setup, node, has_all_machines, deadline); });
+  if (!cause.empty()) return report_unready_node(setup, node, cause, has_all_machines);
 
-  return print_report(setup, with_progress(activity, {}, [&] { return await_units(setup, deadline); }));
+  if (!has_all_machines) expectation.may_need_more_steps = true;
+  std::optional<ServiceObserver> service;
+  if (setup.options.has("single")) service.emplace(setup, expectation, Clock::now());
+
+  const ServiceReport report =
+      with_progress(activity, {}, [&] { return await_units(setup, node, service, deadline); });
+  if (!service || report.has_failure()) return print_report(setup, report);
+  if (stop_signal() != 0)
+    return {Code::kRefused, "interrupted before " + setup.service + " was seen to serve"};
+  return print_report(setup, report, ask_for_failover(node));
 }
 
-Status print_report(const Setup& setup, const ServiceReport& report) {
+Status print_report(const Setup& setup, const ServiceReport& report, const std::string& failover) {
   for (const ServiceProblem& problem : report.problems) {
     if (problem.is_failure)
       return {Code::kRefused, "the service does not work: " + problem.text + journal_lines(setup.service)};
@@ -78,6 +124,7 @@ Status print_report(const Setup& setup, const ServiceReport& report) {
   std::cerr << "\n";
   for (const std::string& text : report.confirmed) std::cerr << "Checked: " << one_line(text) << ".\n";
   for (const std::string& text : report.unchecked) std::cerr << "Not checked: " << one_line(text) << ".\n";
+  if (!failover.empty()) std::cerr << "failover: " << one_line(failover) << "\n";
   for (const ServiceProblem& problem : report.problems)
     std::cerr << "warning: " << one_line(problem.text) << "\n";
   std::cerr << "To repeat these checks, and to see all machines, run: sudo dqlite-ctl status\n";

@@ -59,11 +59,14 @@ class ServiceSetup {
     return restarts_node() || changes_behavior(drop_in_path(service.name));
   }
   [[nodiscard]] bool is_running() const;
+  [[nodiscard]] bool changes_files() const;
 
   void show_changes() const;
   void show_consequences() const;
   Status change_files();
   [[nodiscard]] Result<Target> start_units() const;
+  [[nodiscard]] Status check_unchanged() const;
+  void retire_former_service(Target& node) const;
   [[nodiscard]] Status with_remedy(const Status& failure) const;
   void show_next_steps() const;
   void show_token() const;
@@ -78,7 +81,7 @@ Status ServiceSetup::run() {
   if (plan_.changes.empty() && is_running()) {
     store_setup_warning(setup_, "");
     std::cerr << setup_.service << " is set up already; nothing was changed.\n";
-    const Status checked = print_report(setup_, check_units(setup_));
+    const Status checked = check_unchanged();
     show_next_steps();
     return with_remedy(checked);
   }
@@ -91,7 +94,8 @@ Status ServiceSetup::run() {
   DQLITE_TRY(with_remedy(node.status()));
 
   // The other machines need the token even if the service fails here.
-  const Status checked = check_started_units(setup_, *node);
+  const Status checked = check_started_units(setup_, *node, {.may_need_more_steps = changes_files()});
+  retire_former_service(*node);
   show_next_steps();
   return with_remedy(checked);
 }
@@ -112,6 +116,15 @@ bool ServiceSetup::is_running() const {
   return is_unit_started(setup_.node_unit()) &&
          unit_properties(setup_.node_unit())["UnitFileState"] == "enabled" &&
          std::ranges::none_of(plan_.services, needs_start);
+}
+
+// True if an existing setup gets other options for --files.
+bool ServiceSetup::changes_files() const {
+  if (!plan_.installed) return false;
+
+  const RunOptions& earlier = plan_.installed->options;
+  return earlier.file_directories() != setup_.options.file_directories() ||
+         earlier.values("files_exclude") != setup_.options.values("files_exclude");
 }
 
 // --- the plan ---
@@ -227,6 +240,23 @@ Result<Target> ServiceSetup::start_units() const {
   return node;
 }
 
+// The token may be needed to repair a cluster, so it does not wait for the service.
+Status ServiceSetup::check_unchanged() const {
+  if (!setup_.options.has("single") || request_.prints_token)
+    return print_report(setup_, check_units(setup_));
+
+  DQLITE_TRY_VALUE(Target node, start_node_unit(setup_));
+  return check_started_units(setup_, node, {.is_new_run = false});
+}
+
+// Otherwise, the cluster would report the former lock as a stopped service for ever.
+void ServiceSetup::retire_former_service(Target& node) const {
+  if (!plan_.installed || !plan_.installed->options.has("single")) return;
+
+  const std::string lock = plan_.installed->options.lock_name();
+  if (!setup_.options.has("single") || setup_.options.lock_name() != lock) retire_service(node, lock);
+}
+
 Status ServiceSetup::with_remedy(const Status& failure) const {
   if (failure.is_ok()) return failure;
   return {
@@ -241,14 +271,12 @@ Status ServiceSetup::with_remedy(const Status& failure) const {
 void ServiceSetup::show_next_steps() const {
   const RunOptions& options = setup_.options;
   const RunOptions earlier = plan_.installed ? plan_.installed->options : options;
-  const bool changes_files = earlier.file_directories() != options.file_directories() ||
-                             earlier.values("files_exclude") != options.values("files_exclude");
   if (earlier.is_on("files") && !options.is_on("files")) {
     std::cerr
         << "With --single, the service runs with --files off only after the stored files are deleted. When no machine has "
            "--files DIR any more, run: sudo dqlite-ctl drop "
         << base::shell_word(codec::file_store_name(earlier.lock_name())) << "\n";
-  } else if (earlier.is_on("files") && changes_files) {
+  } else if (earlier.is_on("files") && changes_files()) {
     std::cerr
         << "When all machines have the new options, run this on the machine that ran the service last: sudo dqlite-ctl files choose\n";
   } else if (options.is_on("files") && options.has("join") &&

@@ -10,6 +10,7 @@
 #include "codec/base/io/small_file.h"
 #include "codec/base/text/quoting.h"
 #include "codec/file_store.h"
+#include "extension/programs/ctl/setup/cluster_service.h"
 #include "extension/programs/ctl/setup/node_unit.h"
 #include "extension/programs/ctl/setup/record/setup_files.h"
 #include "extension/programs/ctl/setup/service_data.h"
@@ -178,6 +179,8 @@ void Undo::show_plan() const {
 // The checkpoint is an entry of the Raft log, so this node's files then have all that was committed before.
 Status Undo::leave_cluster() {
   if (!is_member()) return Status::ok();
+
+  if (setup_.options.has("single") && other_members_ != 0) retire_service(*node_, setup_.options.lock_name());
 
   const Progress progress("leaving the cluster");
   node_->set_default_timeout(kUndoTimeoutMs);
