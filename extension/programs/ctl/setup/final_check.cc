@@ -79,7 +79,8 @@ std::string ask_for_failover(Target& node) {
 Status report_unready_node(const Setup& setup, Target& node, const std::string& cause,
                            bool has_all_machines) {
   // A spare is never ready.
-  if (setup.options.has("single") && has_all_machines && setup.options.value("role") != "spare") {
+  const bool is_spare = extension::reported_role(setup.options.value("role")) == ReportedRole::kSpare;
+  if (setup.options.has("single") && has_all_machines && !is_spare) {
     const Result<std::string> reason = node.why_not_ready();
     return {Code::kRefused,
             setup.service + " has not started, because " + cause + ": " +

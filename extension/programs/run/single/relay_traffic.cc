@@ -36,8 +36,8 @@ bool begins_in_any_case(std::string_view text, std::string_view prefix) {
 }
 
 // `name` is in lower case, and ends with the colon. Returns an empty text if the message has no such header.
-std::string_view http_header(std::string_view message, std::string_view name) {
-  std::string_view lines = message.substr(0, message.find(kEndOfHead));
+std::string_view http_header(std::string_view bytes, std::string_view name) {
+  std::string_view lines = bytes.substr(0, bytes.find(kEndOfHead));
   for (size_t end = 0; (end = lines.find("\r\n")) != std::string_view::npos;) {
     lines.remove_prefix(end + 2);
     if (!begins_in_any_case(lines, name)) continue;
