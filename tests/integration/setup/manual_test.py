@@ -243,7 +243,7 @@ class OneInstanceTest(NotesTest):
         first.run("rm /var/lib/app/logo.svg")
         self.follow("files.md", "Recover deleted files")
         self.follow("single.md", "Watch and move the program")
-        self.follow("single.md", "Does the service work?")
+        self.follow("single.md", "The state of a service")
         self.check_notes("buy milk", port=8080)
 
         self.follow("replace.md", "Rejoin")
