@@ -37,6 +37,7 @@
 #include "extension/programs/run/node_directory.h"
 #include "extension/programs/run/node_process.h"
 #include "extension/programs/run/paged_start.h"
+#include "extension/programs/run/refused_start.h"
 #include "extension/programs/run/required_choices.h"
 #include "extension/programs/run/run_options.h"
 #include "extension/programs/run/single/port_forwarder.h"
@@ -274,6 +275,13 @@ Status place_node(const Options& options, Paging paging) {
   return launcher::prepare_node_directory(options);
 }
 
+launcher::SingleOptions single_options_of(const Options& options) {
+  launcher::SingleOptions single = *options.single;
+  single.is_unit = options.unit.has_value();
+  single.program = options.program[0];
+  return single;
+}
+
 // Returns only if the supervisor cannot begin.
 int run_single(const Options& options, const std::string& extension, const std::string& library,
                const std::optional<Reachability>& reach) {
@@ -314,10 +322,7 @@ int run_single(const Options& options, const std::string& extension, const std::
     return become_with_preload(options, library, !is_plain && reach->accepts_preload != 0);
   };
 
-  launcher::SingleOptions single = *options.single;
-  single.is_unit = options.unit.has_value();
-  single.program = options.program[0];
-  return fail(1, launcher::supervise_single(task, single, files, execute).message());
+  return fail(1, launcher::supervise_single(task, single_options_of(options), files, execute).message());
 }
 
 // Variables with untidy names get their exact ones, since shells do not pass the others on.
@@ -423,7 +428,12 @@ int run(const std::vector<std::string>& words) {
   if (options->allows_unreplicated) ::setenv("DQLITE_ALLOW_UNREPLICATED", "1", 1);
   if (options->follows_run()) follow_run(*options, *preloaded);
   const std::optional<Reachability> reach = launcher::examine_command(options->program, false);
-  if (options->single) return run_single(*options, extension, *preloaded, reach);
+  if (options->single) {
+    const int code = run_single(*options, extension, *preloaded, reach);
+    if (code != kUsage)
+      launcher::report_refused_start(single_options_of(*options), node_directory_of(*options), extension);
+    return code;
+  }
 
   // Otherwise the exec will fail, and a node would remember the options of a command line that may be cut off.
   if (reach) {

@@ -3,6 +3,7 @@
 import os
 import signal
 
+from launching import RUN
 from nodes import NODES
 from processes import wait_until
 from site_machines import SiteTest
@@ -77,6 +78,21 @@ class ServiceTest(SiteTest):
 
         self.forget()
         self.expect_no_lock()
+
+    def test_a_launcher_that_cannot_begin_ends_the_stop_of_its_service(self):
+        def start_missing_program():
+            done = self.execute(RUN, "--single", "--files", "off", "--forward", f"{self.port}:{self.program_port}", "--database", "n1/app.db",
+                                "--", "./missing")
+            self.assertEqual(127, done.returncode, done.stderr)
+            return self.lock("n2").get("service") in ("starting", "failing")
+
+        until(start_missing_program, "the cluster to know the service")
+
+        self.launch("n1", "--forward", f"{self.port}:{self.program_port}", program=["sleep", "600"])
+        self.run_number(1)
+        self.stop_machines("n1")
+        self.wait_for_service("n2", "stopped")
+        until(start_missing_program, "the stop to end")
 
     def test_a_job_is_forgotten_however_it_ends(self):
         for number, job in enumerate(("true", "false"), 1):
