@@ -128,7 +128,7 @@ class Case:
 
     def start_launchers(self) -> None:
         self.note("the launchers start")
-        for machine in self.machines:
+        for machine in self.running_machines():
             machine.launcher.start()
 
     def assign_roles(self) -> None:
@@ -184,7 +184,8 @@ class Case:
                     machine.launcher.restart()
         elif name == "stop and start of all launchers":
             for machine in (*waiting, active):
-                machine.launcher.stop()
+                if machine.is_on:
+                    machine.launcher.stop()
             self.start_launchers()
         elif name == "kill of the program":
             if active.is_on:

@@ -80,6 +80,8 @@ class Drawing:
         events.append(self.random.choice(TRIGGERS))
         if self.chance(0.3):
             events.append("change of the leader")
+        if self.chance(0.25):
+            events.append("stop and start of all launchers")
         return Plan(self.has_health_check, self.leader, events)
 
     def some_faults(self) -> Plan:

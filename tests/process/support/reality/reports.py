@@ -61,8 +61,8 @@ def disagreement(machine: Machine) -> str:
     }
     failing = {
         "table": any(row["service"] == "failing" for row in json.loads(table.stdout or "[]")),
-        "warning": "warning: the program of the lock" in status.text,
-        "page": "does not serve: " in page or "is <b>failing</b>" in page,
+        "warning": "does not serve: " in status.text,
+        "page": "is <b>failing</b>" in page,
         "metric": samples(metrics).get('dqlite_program_failing{name="default"}') == 1,
     }
     if len(set(failover.values())) > 1:
