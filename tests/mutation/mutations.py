@@ -879,8 +879,8 @@ FILES = "extension/programs/files/"
 mutation("files: a write counts only when its file is closed", FILES + "holder/change_watch.cc", "kWatchedEvents = IN_MODIFY | ", "kWatchedEvents = ")
 mutation("files: a change of attributes is not stored", FILES + "holder/change_watch.cc", "kWatchedEvents = IN_MODIFY | IN_ATTRIB | ",
          "kWatchedEvents = IN_MODIFY | ")
-mutation("files: what has changed while it was read is published", FILES + "holder/recorder.cc", "if (is_consistent) return publish();",
-         "if (is_consistent || round == 0) return publish();")
+mutation("files: what has changed while it was read is published", FILES + "holder/recorder.cc", "if (is_consistent) return publish(flushed_ns);",
+         "if (is_consistent || round == 0) return publish(flushed_ns);")
 mutation("files: an overflow is ignored", FILES + "holder/change_watch.cc", "if ((event->mask & IN_Q_OVERFLOW) != 0) handle_overflow(changes);", "")
 mutation("files: a COMMIT does not wait", "vfs/sqlite/commit_group.cc", "fence_.is_set() ? await_files(timeout_ms_) : Status::ok()", "Status::ok()",
          process_test="test_a_commit_waits_for_earlier_files_and_a_dead_watcher_ends_the_run")
@@ -904,12 +904,24 @@ mutation("files: a database counts as a file", FILES + "tree/tree.cc", "return d
 mutation("files: a missing directory is a deletion", FILES + "tree/tree.cc", "if (root.directory.is_in_place()) continue;", "continue;")
 mutation("files: a stored path may lead through a link", FILES + "tree/directory.cc", "kDirectoryFlags | O_NOFOLLOW", "kDirectoryFlags")
 mutation("files: a stored path may lead upward", FILES + "tree/selection.cc", ' || name == "..")', ")")
-mutation("files: edits after a clean stop are undone", FILES + "waiter/planner.cc", "keep_edits(plan_, tree_, *stop_, held_);", "")
-mutation("files: a clean stop is marked without a sync", FILES + "local/clean_stop.cc", "::syncfs(opened->get()) != 0", "false")
-mutation("files: a clean stop stays marked during a repair", FILES + "waiter/mirror.cc", "DQLITE_TRY(run.remove_clean_stop());", ";")
+mutation("files: edits after a clean stop are undone", FILES + "waiter/planner.cc", "!keep_edits(plan_, tree_, *stop_, held_, settings_.limits)", "true")
+mutation("files: changes count after a power failure", FILES + "store/decisions.cc", "!end.has_rebooted && ", "")
+mutation("files: changes count after a kill in an outage", FILES + "store/decisions.cc", " && !end.was_killed", "")
+mutation("files: a kill in an outage is not noted", "extension/programs/run/single/single_program.cc", "if (files_) files_->note_killed_program();", "",
+         process_test="test_a_save_during_an_outage_counts_unless_the_program_was_killed")
+mutation("files: only some differences count after a crash", FILES + "store/decisions.cc", "differences.are_all_edits && ", "")
+mutation("files: changes beyond the limits count after a crash", FILES + "store/decisions.cc", " && !differences.exceed_limits", "")
+mutation("files: a directory is emptied without an order", FILES + "store/decisions.cc", "if (differences.empty_a_directory) return false;", "")
+mutation("files: an order takes what this machine has not changed", FILES + "store/decisions.cc", "evidence.chosen != evidence.base && ", "",
+         "return evidence.stored != evidence.base || ", "return (evidence.chosen != evidence.base && evidence.stored != evidence.base) || ")
+mutation("files: an order replaces a later change without --force", FILES + "store/decisions.cc", "evidence.stored != evidence.base || ", "")
+mutation("files: an order is not checked again at the takeover", FILES + "waiter/choice.cc", "return files.at(key).is_forced;", "return true;")
+mutation("files: an order publishes the damage of a power failure", FILES + "store/decisions.cc", " || evidence.may_be_damaged", "")
+mutation("files: a clean stop is marked without a sync", FILES + "local/run_marker.cc", "::syncfs(opened->get()) != 0", "false")
+mutation("files: a clean stop stays marked during a repair", FILES + "waiter/mirror.cc", "DQLITE_TRY(run.remove_marker());", ";")
 mutation("files: a run without changes is not recorded", FILES + "holder/store_writer.cc", "DQLITE_TRY(record_run());", "")
-mutation("files: edits count after a recovery", FILES + "local/clean_stop.cc", "history == history_ && ", "")
-mutation("files: a recreated directory is an edit", FILES + "local/clean_stop.cc", " && *mounts == mounts_", "")
+mutation("files: edits count after a recovery", FILES + "local/run_marker.cc", "history == history_ && ", "")
+mutation("files: a recreated directory is an edit", FILES + "local/run_marker.cc", " && *mounts == mounts_", "")
 mutation("files: a restored disk is an edit", FILES + "store/decisions.cc", "return evidence.has_changed;", "return true;")
 mutation("files: an emptied directory is an edit", FILES + "store/decisions.cc", " && !evidence.is_root_empty", "")
 mutation("files: silence counts as an empty directory", FILES + "store/decisions.cc",

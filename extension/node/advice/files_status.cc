@@ -99,7 +99,7 @@ Advice aside_warning(const std::string& directory) {
           "files that the cluster has not stored were moved to " + directory + base::kFilesAsideDirectory +
           amount +
           ": they are edits made while this machine was not running the program, or changes lost in a crash; "
-          "edit files on the active machine; keep what you need, and delete the rest with 'files clear-aside'; "
+          "publish those that you need with 'dqlite-ctl files choose PATH', and delete the rest with 'files clear-aside'; "
           "to list them, run",
       .command = "files aside",
       .is_local = true};

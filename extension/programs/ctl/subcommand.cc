@@ -171,13 +171,16 @@ constexpr Subcommand kSubcommands[] = {
      .run = list_databases},
     {.name = "files",
      .arguments =
-         "[list [PATH] | extract DIRECTORY [PATH] | choose | deleted | unprotected | accept-loss PATH... |\n    aside [PATH...] | clear-aside [PATH...]]",
+         "[list [PATH] | extract DIRECTORY [PATH] | choose [PATH...] | deleted | unprotected |\n    accept-loss PATH... | aside [PATH...] | clear-aside [PATH...]]",
      .most_arguments = std::numeric_limits<size_t>::max(),
      .options = {"single", "backup", "archive", "at", "force", "allow_stale"},
      .summary = "list or extract the files of dqlite-run --files",
      .details =
          "  list (the default)        show the stored files, or those below PATH\n"
          "  extract                   write them to the new DIRECTORY; needs a majority or --allow-stale\n"
+         "  choose PATH...            publish what has changed on this machine below PATH, which may be in files-aside,\n"
+         "                            and restart the program here; asks for confirmation; needs --force if the cluster\n"
+         "                            has changed such a file since; deletions count only while the service is stopped here\n"
          "  choose                    let the cluster store this machine's files, if it has none yet or has other --files\n"
          "                            options; asks for confirmation; needs --force if another machine has changes that\n"
          "                            could not be stored\n"

@@ -46,7 +46,7 @@ class EditTest(FilesTest):
         self.expect_content("n2/config", "n1")
         self.assertEqual(["n2"], self.contents_aside("n2"))
         self.expect_error_output("n2", f"restoring {self.directory}/n2/plugins")
-        self.expect_error_output("n2", "n2/config; edit files on the active machine")
+        self.expect_error_output("n2", "n2/config; to use them on all machines, run: dqlite-ctl files choose")
 
     def test_edits_do_not_count_after_a_restore_of_the_same_files(self):
         write(self.directory / "n1/config", "original")

@@ -12,6 +12,7 @@
 #include "codec/options/path_values.h"
 #include "extension/archive/settings/utc_time.h"
 #include "extension/programs/ctl/commands/aside_commands.h"
+#include "extension/programs/ctl/commands/chosen_paths.h"
 #include "extension/programs/ctl/commands/files_orders.h"
 #include "extension/programs/ctl/commands/local_files.h"
 #include "extension/programs/ctl/subcommand.h"
@@ -179,7 +180,10 @@ Status check_files_arguments(const std::string& action, size_t count) {
     return {Code::kInvalid, "DIRECTORY is missing, as in: dqlite-ctl files extract /tmp/files"};
   if (action == "accept-loss" && count < 2)
     return {Code::kInvalid, "PATH is missing; 'dqlite-ctl status' prints the whole command"};
-  if (action != "accept-loss" && count > (action == "extract" ? 3 : action == "list" ? 2 : 1))
+  if (action != "accept-loss" && action != "choose" &&
+      count > (action == "extract" ? 3
+               : action == "list"  ? 2
+                                   : 1))
     return {Code::kInvalid, "too many arguments for 'files " + action + "'; see 'dqlite-ctl files --help'"};
   return Status::ok();
 }
@@ -250,6 +254,7 @@ Status run_files(const Invocation& invocation) {
             "'files choose' takes only --database; run it on the machine whose files should be used"};
   if (!is_local && action == "accept-loss")
     return {Code::kInvalid, "'files accept-loss' takes only --database; run it on a machine of the cluster"};
+  if (action == "choose" && arguments.size() > 1) return choose_paths(invocation, lock);
   if (action == "choose") return choose_files(invocation, lock);
   if (action == "accept-loss") return accept_losses(invocation, lock);
   if (!is_local &&

@@ -23,19 +23,6 @@ namespace {
 
 namespace files = launcher::files;
 
-// Returns nothing if the cluster has no store yet.
-Result<std::optional<files::SqlDatabase>> open_local_store(Target& target, const std::string& lock) {
-  const std::string name = codec::file_store_name(lock);
-  target.set_database(name);
-  DQLITE_TRY_VALUE(const bool has_store, target.has_database(name));
-  if (!has_store) return std::optional<files::SqlDatabase>();
-
-  DQLITE_TRY(target.open_database(Target::Database::kOnly));
-  DQLITE_TRY_VALUE(files::SqlDatabase database, files::SqlDatabase::open(target.location().directory / name,
-                                                                         "vfs=dqlite&may_host=0&mode=rw"));
-  return std::optional(std::move(database));
-}
-
 Status write_order(const std::string& path, const std::string& text) {
   ::unlink(path.c_str());
   const launcher::Descriptor file(base::create_node_file(path, O_WRONLY));
@@ -84,6 +71,23 @@ Status no_mark_failure(const std::string& typed, const files::StoredMarks& store
 
 }  // namespace
 
+Result<std::optional<files::SqlDatabase>> open_local_store(Target& target, const std::string& lock) {
+  const std::string name = codec::file_store_name(lock);
+  target.set_database(name);
+  DQLITE_TRY_VALUE(const bool has_store, target.has_database(name));
+  if (!has_store) return std::optional<files::SqlDatabase>();
+
+  DQLITE_TRY(target.open_database(Target::Database::kOnly));
+  DQLITE_TRY_VALUE(files::SqlDatabase database, files::SqlDatabase::open(target.location().directory / name,
+                                                                         "vfs=dqlite&may_host=0&mode=rw"));
+  return std::optional(std::move(database));
+}
+
+bool is_marked_machine(const std::string& directory, const std::string& lock) {
+  return base::read_note(codec::files_state_path(directory, lock, files::kMarkedEnding))
+      .starts_with(files::kMarkedByte);
+}
+
 Status choose_files(const Invocation& invocation, const std::string& lock) {
   const std::string directory = invocation.target.location().directory;
   if (base::inode_at(codec::files_state_path(directory, lock, base::kLauncherLockEnding)) == 0)
@@ -92,9 +96,7 @@ Status choose_files(const Invocation& invocation, const std::string& lock) {
 
   // The launcher refuses a stale copy in any case, so the node need not run.
   Result<std::optional<files::SqlDatabase>> database = open_local_store(invocation.target, lock);
-  if (database.is_ok() && *database &&
-      !base::read_note(codec::files_state_path(directory, lock, files::kMarkedEnding))
-           .starts_with(files::kMarkedByte)) {
+  if (database.is_ok() && *database && !is_marked_machine(directory, lock)) {
     files::Store store(**database);
     DQLITE_TRY_VALUE(const files::StoredMarks marks, files::read_marks(store));
     if (!marks.empty()) return choose_despite_marks(invocation, lock, store, marks);

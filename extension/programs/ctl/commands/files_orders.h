@@ -9,7 +9,12 @@
 
 namespace dqlite::ctl {
 
-// Carries out `files choose`. The target must be local.
+// Returns nothing if the cluster has no store yet. The target must be local.
+Result<std::optional<launcher::files::SqlDatabase>> open_local_store(Target& target, const std::string& lock);
+// True if this machine's launcher has last found that it has the changes of all marked paths.
+bool is_marked_machine(const std::string& directory, const std::string& lock);
+
+// Carries out `files choose` without a path. The target must be local.
 Status choose_files(const Invocation& invocation, const std::string& lock);
 // Carries out `files accept-loss`. The target must be local.
 Status accept_losses(const Invocation& invocation, const std::string& lock);

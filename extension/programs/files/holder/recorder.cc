@@ -181,14 +181,21 @@ void Recorder::poll() {
   must_publish_ |= held_.set_links(links_.data_links());
 }
 
+Status Recorder::mark_start(uint64_t lineage) {
+  DQLITE_TRY_VALUE(const StoreHistory history, StoreHistory::of(store_, writer_.head(), lineage));
+  DQLITE_TRY_VALUE(const RunMarker marker, RunMarker::of_start(tree_, history));
+  return RunRecord(applied_).set_marker(marker);
+}
+
 Status Recorder::flush(Deadline deadline) {
+  const int64_t flushed_ns = file_clock_ns() - event_delay_.count();
   notice_changes();
   if (needs_polling()) poll();
   if (!has_changes()) return Status::ok();
 
   for (int round = 0;; round++) {
     DQLITE_TRY_VALUE(const bool is_consistent, read_round(round < kSilentRounds));
-    if (is_consistent) return publish();
+    if (is_consistent) return publish(flushed_ns);
     if (round < kSilentRounds) continue;
 
     // The end of a transaction may cause no event, so the wait for one is limited to a millisecond.
@@ -448,7 +455,7 @@ Result<Entry> Recorder::last_content(const std::string& key, ino_t inode) {
   return last && !last->is_paged() ? *last : Entry();
 }
 
-Status Recorder::publish() {
+Status Recorder::publish(int64_t flushed_ns) {
   // If a selected directory was unmounted or removed during the round, its files were not found, and the batch has their deletions.
   // Failing here keeps the stored files.
   DQLITE_TRY(tree_.check_in_place());
@@ -463,13 +470,13 @@ Status Recorder::publish() {
   DQLITE_TRY(writer_.publish(batch, marks));
   has_marks_ = !marks.empty();
   const bool is_new = !has_published_ || writer_.head().position != before;
-  if (!has_published_) DQLITE_TRY(RunRecord(applied_).remove_clean_stop());
+  if (!has_published_) DQLITE_TRY(RunRecord(applied_).remove_marker());
   has_published_ = true;
   must_publish_ = false;
 
   may_have_garbage_ |= !batch.empty() || !states_.has_any({FileState::kUploading});
   // Without this record, the files would later be moved aside instead of being deleted.
-  if (is_new) (void)record_applied(batch);
+  if (is_new) (void)record_applied(batch, flushed_ns);
 
   for (const std::string& key : states_.keys_in(FileStates::kInBatch))
     handle(key, Event::kPublished, changes_);
@@ -482,10 +489,11 @@ Status Recorder::publish() {
 }
 
 // The program has not synced the files, so they get no signature.
-Status Recorder::record_applied(const Batch& published) {
+Status Recorder::record_applied(const Batch& published, int64_t flushed_ns) {
   return applied_.database().write([&] {
     for (const auto& [key, entry] : published)
       DQLITE_TRY(applied_.set(key, entry ? std::optional(AppliedVersion{entry->digest()}) : std::nullopt));
+    DQLITE_TRY(RunRecord(applied_).set_last_publication({boot_, flushed_ns}));
     return applied_.set_position(writer_.head().position);
   });
 }

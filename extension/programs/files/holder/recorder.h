@@ -35,6 +35,11 @@ class Recorder {
   void use_pages(PageSettings settings) { databases_.configure(std::move(settings)); }
   // Without this call, a log counts as an upload.
   void set_append_test(OpenFiles::IsOnlyAppended test) { open_files_.set_append_test(std::move(test)); }
+  // Only tests call this.
+  void set_boot(uint64_t boot, std::chrono::nanoseconds event_delay) {
+    boot_ = boot;
+    event_delay_ = event_delay;
+  }
 
   // One of these two is called next: the directories have the stored state except for the keys `kept`, or are to replace it.
   Status begin(const std::set<std::string>& kept);
@@ -49,6 +54,8 @@ class Recorder {
   // Returns when all changes before the call are published, except those that are held back. Returns kTimeout if files are still
   // changing at `deadline`. After a failure, the next call continues.
   Status flush(Deadline deadline);
+  // Called after the first flush, before the program starts. Writes the RunMarker, which each publication then advances.
+  Status mark_start(uint64_t lineage);
   // Called when the program has ended, so that no file is open any more.
   void close_files();
   // Makes the next flush read a key.
@@ -98,8 +105,8 @@ class Recorder {
   Status read_link(const std::string& key, const Tree::Found& found);
   Status read_file(const std::string& key, const Place& place);
   Result<Entry> last_content(const std::string& key, ino_t inode);
-  Status publish();
-  Status record_applied(const Batch& published);
+  Status publish(int64_t flushed_ns);
+  Status record_applied(const Batch& published, int64_t flushed_ns);
 
   Result<FollowedDatabases::Form> maybe_follow(const std::string& key, FollowedDatabases::Use use);
   void hold_back(const std::string& key, Cause cause, Scope scope);
@@ -112,6 +119,9 @@ class Recorder {
   StoreWriter& writer_;
   ChangeWatch& watch_;
   AppliedState& applied_;
+  uint64_t boot_ = boot_identity();
+  // A write sets the ctime when it begins, and causes its event when it ends.
+  std::chrono::nanoseconds event_delay_ = std::chrono::seconds(1);
 
   FileStates states_;
   Changes changes_;  // those that no round has taken yet

@@ -4,12 +4,14 @@
 #include <unistd.h>
 
 #include "codec/base/io/node_files.h"
+#include "codec/fields.h"
 #include "codec/options/path_values.h"
+#include "extension/programs/files/tree/mounts.h"
 
 namespace dqlite::launcher::files {
 namespace {
 
-// The last three tables belong to RunRecord.
+// The last four tables belong to RunRecord. `clean_stop` has a RunMarker of either kind.
 constexpr const char* kAppliedTables = R"(
     PRAGMA locking_mode = EXCLUSIVE;
     PRAGMA journal_mode = WAL;
@@ -17,7 +19,11 @@ constexpr const char* kAppliedTables = R"(
     CREATE TABLE IF NOT EXISTS position(store_id, version, nonce);
     CREATE TABLE IF NOT EXISTS file(key BLOB PRIMARY KEY, digest, signature) WITHOUT ROWID;
     CREATE TABLE IF NOT EXISTS mount_point(path BLOB PRIMARY KEY) WITHOUT ROWID;
+    CREATE TABLE IF NOT EXISTS unfinished_update(unused);
+    CREATE TABLE IF NOT EXISTS aside(key BLOB, digest, base, PRIMARY KEY(key, digest)) WITHOUT ROWID;
+    CREATE TABLE IF NOT EXISTS tree(description);
     CREATE TABLE IF NOT EXISTS tenure(id);
+    CREATE TABLE IF NOT EXISTS publication(boot, time_ns);
     CREATE TABLE IF NOT EXISTS clean_stop(content);
     CREATE TABLE IF NOT EXISTS held_file(key BLOB PRIMARY KEY, content) WITHOUT ROWID)";
 
@@ -83,16 +89,62 @@ Status AppliedState::for_each_key(const std::function<void(const std::string&)>&
   return database_.run("SELECT key FROM file", {}, [&take](const SqlRow& row) { take(row.text(0)); });
 }
 
+Result<bool> AppliedState::has_unfinished_update() {
+  DQLITE_TRY_VALUE(const int64_t exists, database_.number("SELECT 1 FROM unfinished_update"));
+  return exists != 0;
+}
+
+Status AppliedState::set_unfinished_update(bool is_unfinished) {
+  if (is_unfinished) return database_.run("REPLACE INTO unfinished_update(rowid) VALUES(1)");
+  return database_.run("DELETE FROM unfinished_update WHERE rowid = 1");
+}
+
+Result<uint64_t> AppliedState::base_of_aside(const std::string& key, uint64_t digest) {
+  DQLITE_TRY_VALUE(const int64_t base,
+                   database_.number("SELECT base FROM aside WHERE key = ? AND digest = ?", {key, digest}));
+  return static_cast<uint64_t>(base);
+}
+
+Status AppliedState::set_base_of_aside(const std::string& key, uint64_t digest, uint64_t base) {
+  return database_.run("REPLACE INTO aside VALUES(?, ?, ?)", {key, digest, base});
+}
+
+Result<std::optional<Tree::Description>> AppliedState::tree_description() {
+  std::optional<Tree::Description> found;
+  DQLITE_TRY(database_.run("SELECT description FROM tree", {}, [&found](const SqlRow& row) {
+    if (!read_fields(row.bytes(0), found.emplace())) found.reset();
+  }));
+  return found;
+}
+
+Status AppliedState::set_tree_description(const Tree::Description& description) {
+  const Bytes content = write_fields(description);
+  DQLITE_TRY_VALUE(const int64_t is_known,
+                   database_.number("SELECT 1 FROM tree WHERE description = ?", {ByteView(content)}));
+  if (is_known != 0) return Status::ok();
+  return database_.run("REPLACE INTO tree(rowid, description) VALUES(1, ?)", {ByteView(content)});
+}
+
+Result<bool> AppliedState::was_mount_point(const std::string& path) {
+  DQLITE_TRY_VALUE(const int64_t exists,
+                   database_.number("SELECT 1 FROM mount_point WHERE path = ?", {path}));
+  return exists != 0;
+}
+
 Status AppliedState::check_mounts(const Tree& tree) {
+  for (const Mount& mount : mounts_of(tree)) {
+    if (!mount.is_selected_directory())
+      DQLITE_TRY(database_.run("INSERT OR IGNORE INTO mount_point VALUES(?)", {tree.path_of(mount.key)}));
+  }
+
   for (const Root& root : tree.selection().roots()) {
     if (tree.directory_of(root).is_mount_point()) {
       DQLITE_TRY(database_.run("INSERT OR IGNORE INTO mount_point VALUES(?)", {root.path}));
       continue;
     }
 
-    DQLITE_TRY_VALUE(const int64_t was_mounted,
-                     database_.number("SELECT 1 FROM mount_point WHERE path = ?", {root.path}));
-    if (was_mounted == 0) continue;
+    DQLITE_TRY_VALUE(const bool was_mounted, was_mount_point(root.path));
+    if (!was_mounted) continue;
     return {Code::kRefused, "the directory " + root.path +
                                 " of --files is no longer mounted; mount it or, if that is intended, " +
                                 "stop dqlite-run and delete " + path_};

@@ -32,8 +32,22 @@ class AppliedState {
   Status for_each_key(const std::function<void(const std::string&)>& take);
   Status forget_files() { return database_.run("DELETE FROM file"); }
 
-  // Fails if a selected directory was a mount point before, and is none now.
+  // True from the first change of an update until all files have their stored versions. Files may be missing meanwhile.
+  Result<bool> has_unfinished_update();
+  Status set_unfinished_update(bool is_unfinished);
+
+  // Returns ChoiceEvidence::base for a file that was moved aside with this content. That is 0 without a record.
+  Result<uint64_t> base_of_aside(const std::string& key, uint64_t digest);
+  Status set_base_of_aside(const std::string& key, uint64_t digest, uint64_t base);
+  Status forget_aside() { return database_.run("DELETE FROM aside"); }
+
+  // dqlite-ctl learns the launcher's options from this, also while neither the launcher nor its node runs.
+  Result<std::optional<Tree::Description>> tree_description();
+  Status set_tree_description(const Tree::Description& description);
+
+  // Remembers the mount points. Fails if a selected directory was one before, and is none now.
   Status check_mounts(const Tree& tree);
+  Result<bool> was_mount_point(const std::string& path);
 
  private:
   AppliedState(SqlDatabase database, std::string path)

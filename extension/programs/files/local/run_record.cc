@@ -45,27 +45,47 @@ Status RunRecord::invalidate() {
 }
 
 Status RunRecord::clear() {
-  return run_durably("DELETE FROM tenure; DELETE FROM clean_stop; DELETE FROM held_file");
+  return run_durably(
+      "DELETE FROM tenure; DELETE FROM clean_stop; DELETE FROM publication; DELETE FROM held_file");
 }
 
-Result<std::optional<CleanStop>> RunRecord::clean_stop() {
-  std::optional<CleanStop> stop;
-  DQLITE_TRY(database_.run("SELECT content FROM clean_stop", {}, [&stop](const SqlRow& row) {
-    if (!read_fields(row.bytes(0), stop.emplace())) stop.reset();
+Result<std::optional<RunMarker>> RunRecord::marker() {
+  std::optional<RunMarker> found;
+  DQLITE_TRY(database_.run("SELECT content FROM clean_stop", {}, [&found](const SqlRow& row) {
+    if (!read_fields(row.bytes(0), found.emplace())) found.reset();
   }));
-  return stop;
+  return found;
 }
 
-Status RunRecord::set_clean_stop(const CleanStop& stop) {
-  const Bytes content = write_fields(stop);
+Status RunRecord::set_marker(const RunMarker& marker) {
+  const Bytes content = write_fields(marker);
   return write_durably([&] {
+    if (marker.is_clean()) DQLITE_TRY(database_.run("DELETE FROM publication"));
     return database_.run("REPLACE INTO clean_stop(rowid, content) VALUES(1, ?)", {ByteView(content)});
   });
 }
 
-Status RunRecord::remove_clean_stop() {
+Status RunRecord::remove_marker() {
   DQLITE_TRY_VALUE(const int64_t exists, database_.number("SELECT 1 FROM clean_stop"));
   return exists == 0 ? Status::ok() : run_durably("DELETE FROM clean_stop");
+}
+
+Result<std::optional<Publication>> RunRecord::last_publication() {
+  std::optional<Publication> last;
+  DQLITE_TRY(database_.run("SELECT boot, time_ns FROM publication", {}, [&last](const SqlRow& row) {
+    last = Publication{row.bits(0), row.number(1)};
+  }));
+  return last;
+}
+
+Status RunRecord::set_last_publication(const Publication& publication) {
+  return database_.run("REPLACE INTO publication(rowid, boot, time_ns) VALUES(1, ?, ?)",
+                       {publication.boot, publication.time_ns});
+}
+
+Result<bool> RunRecord::may_have_lost_writes(uint64_t boot) {
+  DQLITE_TRY_VALUE(const std::optional<Publication> last, last_publication());
+  return last && (last->boot != boot || boot == 0);
 }
 
 Result<HeldFiles> RunRecord::held_files() {

@@ -7,7 +7,7 @@
 #include <string>
 
 #include "extension/programs/files/local/applied_state.h"
-#include "extension/programs/files/local/clean_stop.h"
+#include "extension/programs/files/local/run_marker.h"
 
 namespace dqlite::launcher::files {
 
@@ -28,6 +28,12 @@ struct HeldFile {
 
 using HeldFiles = std::map<std::string, HeldFile>;  // by key
 
+// The last publication of a run that has had no clean stop.
+struct Publication {
+  uint64_t boot = 0;    // `boot_identity`
+  int64_t time_ns = 0;  // all earlier changes are stored, unless they were held back
+};
+
 class RunRecord {
  public:
   explicit RunRecord(AppliedState& applied) : database_(applied.database()) {}
@@ -40,9 +46,15 @@ class RunRecord {
   Status invalidate();
   Status clear();
 
-  Result<std::optional<CleanStop>> clean_stop();
-  Status set_clean_stop(const CleanStop& stop);
-  Status remove_clean_stop();
+  Result<std::optional<RunMarker>> marker();
+  Status set_marker(const RunMarker& marker);
+  Status remove_marker();
+
+  Result<std::optional<Publication>> last_publication();
+  // Must be called in the transaction that records the published versions, and is only as durable as those.
+  Status set_last_publication(const Publication& publication);
+  // True if the machine has rebooted since a run without a clean stop. The files that the run has written may then be damaged.
+  Result<bool> may_have_lost_writes(uint64_t boot);
 
   Result<HeldFiles> held_files();
   // An unset value removes its key.

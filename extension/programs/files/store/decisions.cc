@@ -75,10 +75,56 @@ Disposal dispose_of(const LocalVersion& local, std::optional<uint64_t> stored,
   return local.digest == applied ? Disposal::kDelete : Disposal::kMoveAside;
 }
 
+// A power failure loses unsynced writes, and a kill may have interrupted a save that SIGTERM had begun.
+bool are_files_intact(const RunEnd& end) {
+  return end.is_clean || (!end.has_rebooted && !end.was_killed);
+}
+
 bool is_edit(const EditEvidence& evidence) {
   if (evidence.exists) return evidence.has_changed;
   if (evidence.has_lost_parent) return true;
   return evidence.has_changed && !evidence.is_root_empty && !evidence.has_stale_files;
+}
+
+std::string find_emptied_directory(const std::string& root, const std::map<std::string, bool>& files) {
+  struct Tally {
+    size_t all = 0;
+    size_t deleted = 0;
+  };
+  std::map<std::pair<std::string, bool>, Tally> tallies;  // by the prefix, and true with the subdirectories
+  for (const auto& [key, is_deleted] : files) {
+    const auto count = [&, is_deleted = is_deleted](const std::string& prefix, bool has_subdirectories) {
+      Tally& tally = tallies[{prefix, has_subdirectories}];
+      tally.all++;
+      tally.deleted += is_deleted ? 1 : 0;
+    };
+    count(key.substr(0, key.rfind('/') + 1), false);
+    for (size_t slash = root.size() - 1; slash != std::string::npos; slash = key.find('/', slash + 1))
+      count(key.substr(0, slash + 1), true);
+  }
+
+  for (const auto& [directory, tally] : tallies) {
+    if (tally.deleted >= kManyDeletedFiles && tally.deleted > tally.all / 2) return directory.first;
+  }
+  return "";
+}
+
+bool do_edits_count(const Differences& differences) {
+  // The other edits may belong to the same deployment, and two versions must not be mixed.
+  if (differences.empty_a_directory) return false;
+  if (differences.follow_clean_stop) return true;
+
+  // A part of the differences would be a state that the directories never had: one database could go back while others go on.
+  return differences.are_all_edits && !differences.exceed_limits;
+}
+
+bool is_own_change(const ChoiceEvidence& evidence) {
+  return evidence.chosen != evidence.base && evidence.chosen != evidence.stored;
+}
+
+bool needs_force(const ChoiceEvidence& evidence) {
+  if (evidence.chosen == evidence.stored) return false;
+  return evidence.stored != evidence.base || evidence.may_be_damaged;
 }
 
 uint64_t newest_round(const Offers& offers) {

@@ -1,9 +1,10 @@
-// Decides what becomes of a local file, what is an edit, and which machine provides the first content. Pure.
+// Decides what becomes of a local file, what is an edit, what an order may publish, and which machine provides the first content. Pure.
 #pragma once
 
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <string>
 
 namespace dqlite::launcher::files {
 
@@ -30,10 +31,20 @@ enum class Disposal : uint8_t {
 Disposal dispose_of(const LocalVersion& local, std::optional<uint64_t> stored,
                     std::optional<uint64_t> applied);
 
-// What is known of a key that differs from the store after a clean stop.
+// How the last run has ended on the machine that had it.
+struct RunEnd {
+  bool is_clean = false;  // true if its last changes were stored and synced
+  bool has_rebooted = false;
+  bool was_killed = false;  // true if the launcher has killed the program
+};
+
+// True if the files are as the program or an administrator has left them, so that their differences from the store may count.
+bool are_files_intact(const RunEnd& end);
+
+// What is known of a key that differs from the store on that machine.
 struct EditEvidence {
   bool exists = false;
-  // True if it has changed since the stop, or is in a directory that was moved here since. For a missing key, its nearest parent counts.
+  // True if it has changed since the stop or the last publication, or is in a directory that was moved here since. For a missing key, its nearest parent counts.
   bool has_changed = false;
   bool has_lost_parent = false;  // true if an edit has deleted its parent, or replaced that with a file
   bool is_root_empty = false;
@@ -42,6 +53,37 @@ struct EditEvidence {
 };
 
 bool is_edit(const EditEvidence& evidence);
+
+// A deletion of at least so many files needs an order if they are over half of a directory.
+inline constexpr size_t kManyDeletedFiles = 20;
+
+// Takes the stored files of the selected directory `root`, each with true if it was deleted. Returns the prefix of a directory whose
+// deletions need an order, or an empty text. A directory is counted both with and without its subdirectories.
+std::string find_emptied_directory(const std::string& root, const std::map<std::string, bool>& files);
+
+// What is known of all differences together.
+struct Differences {
+  bool follow_clean_stop = false;
+  bool are_all_edits = false;
+  bool exceed_limits = false;
+  bool empty_a_directory = false;
+};
+
+// False if no edit counts.
+bool do_edits_count(const Differences& differences);
+
+// The digests of a key that an order covers. 0 means that it is missing.
+struct ChoiceEvidence {
+  uint64_t chosen = 0;
+  uint64_t base = 0;  // the stored version that this machine had before its change
+  uint64_t stored = 0;
+  bool may_be_damaged = false;  // true if a power failure or an interrupted update may have caused the change
+};
+
+// False for a file that this machine has not changed, however old it is.
+bool is_own_change(const ChoiceEvidence& evidence);
+// True if publishing the chosen version would lose a stored one that the administrator has not replaced knowingly.
+bool needs_force(const ChoiceEvidence& evidence);
 
 inline constexpr uint64_t kEmptyDigest = 0;
 

@@ -22,6 +22,11 @@ inline constexpr const char* kPagedSelection = " --paged --database ";
 struct Root {
   std::string prefix;  // ends with a slash
   std::string path;    // absolute
+
+  static void fields(auto& m, auto& each) {
+    each(m.prefix, m.path);
+    each.require(m.prefix.ends_with('/'));
+  }
 };
 
 class Selection {
@@ -49,10 +54,14 @@ class Selection {
   // Returns the options in a form that is the same on all machines if they mean the same.
   [[nodiscard]] std::string text() const;
 
+  static void fields(auto& m, auto& each) { each(m.roots_, m.exclusions_); }
+
  private:
   struct Exclusion {
     std::string prefix;   // of the only directory to which it applies; empty for all
     std::string pattern;  // matches a whole path if it begins with a slash, and otherwise any name
+
+    static void fields(auto& m, auto& each) { each(m.prefix, m.pattern); }
   };
 
   Status add_root(const std::string& typed, const std::string& database_directory);

@@ -31,6 +31,14 @@ class Tree {
     Place place;
     FileInfo info;
   };
+  // All that another process needs to open the same tree.
+  struct Description {
+    Selection selection;
+    std::vector<std::string> databases;
+    std::vector<std::string> secret_paths;
+
+    static void fields(auto& m, auto& each) { each(m.selection, m.databases, m.secret_paths); }
+  };
 
   static Result<Tree> open(Selection selection, const std::string& node_directory,
                            ListDatabases list_databases);
@@ -39,6 +47,8 @@ class Tree {
   }
 
   [[nodiscard]] const Selection& selection() const { return selection_; }
+  // Returns the names from the last `refresh_databases`.
+  [[nodiscard]] const std::set<std::string>& databases() const { return databases_; }
   [[nodiscard]] const Directory& directory_of(const Root& root) const {
     return directories_.at(root.prefix).directory;
   }

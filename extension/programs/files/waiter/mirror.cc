@@ -67,6 +67,13 @@ bool has_applied_content(const Plan::Item& item) {
   return item.applied && item.local.digest == item.applied->digest;
 }
 
+// Returns ChoiceEvidence::base. A version without a signature was written by the program and not synced since, or was only about to be
+// written by an update.
+uint64_t base_of(const Plan::Item& item, bool follows_crash) {
+  if (!item.applied) return 0;
+  return follows_crash && item.applied->signature == 0 ? kUnknownBase : item.applied->digest;
+}
+
 // What is left in the directory is excluded, or a database.
 Status clear_directory(const Place& place, bool is_name_needed) {
   DQLITE_TRY(remove_if_empty(place));
@@ -107,14 +114,19 @@ Result<Plan> Mirror::update(Comparison comparison, const std::function<void(cons
 Status Mirror::carry_out() {
   // After a crash, a half-done update would look like edits.
   RunRecord run(applied_);
-  if (std::ranges::any_of(plan_.items, [](const auto& each) { return each.second.differs(); }))
-    DQLITE_TRY(run.remove_clean_stop());
+  DQLITE_TRY_VALUE(follows_unfinished_update_, applied_.has_unfinished_update());
+  if (!plan_.put_back.empty() ||
+      std::ranges::any_of(plan_.items, [](const auto& each) { return each.second.differs(); })) {
+    DQLITE_TRY(run.remove_marker());
+    DQLITE_TRY(applied_.set_unfinished_update(true));
+  }
 
   report_.why_not_kept = deleted_.keep_stored(plan_.deleted_files, store_).message();
   DQLITE_TRY(clear_places());
   deleted_.expire(::time(nullptr), Clock::now() + kExpiryTime, bytes_to_write(plan_, 0));
   DQLITE_TRY(record(false));
   for (auto& [key, item] : plan_.items) DQLITE_TRY(fill(key, item));
+  for (const auto& [key, source] : plan_.put_back) DQLITE_TRY(put_back(key, source));
   DQLITE_TRY(sync_directories());
   DQLITE_TRY(record(true));
   return plan_.has_stale_record ? run.clear() : Status::ok();
@@ -224,6 +236,7 @@ Status Mirror::clear(const std::string& key, const Item& item, std::multiset<uin
 
 Result<Place> Mirror::place_aside(const std::string& key) {
   if (!aside_) {
+    if (::access(settings_.aside_directory.c_str(), F_OK) != 0) DQLITE_TRY(applied_.forget_aside());
     DQLITE_TRY_VALUE(aside_, create_aside_directory(settings_.aside_directory));
     report_.aside_directory = aside_->path();
   }
@@ -236,6 +249,8 @@ Status Mirror::move_aside(const std::string& key, const Item& item, const Place&
   if (!tree_.is_tracked(key)) return Status::ok();
 
   DQLITE_TRY_VALUE(const Place target, place_aside(key));
+  const uint64_t base = base_of(item, plan_.may_have_lost_writes || follows_unfinished_update_);
+  if (item.local.digest) DQLITE_TRY(applied_.set_base_of_aside(key, *item.local.digest, base));
   Status moved = move_place(place, target);
   if (moved.is_ok()) {
     report_.moved_aside.push_back(key);
@@ -327,6 +342,32 @@ Status Mirror::create(const std::string& key, const Place& place, const Item& it
   return create_entry(place, entry, store_);
 }
 
+Status Mirror::put_back(const std::string& key, const std::string& source) {
+  DQLITE_TRY(create_parents(key));
+  DQLITE_TRY_VALUE(const Directory aside, Directory::open(settings_.aside_directory));
+  DQLITE_TRY_VALUE(const Place from, aside.locate(source));
+  DQLITE_TRY_VALUE(const Place to, tree_.locate(key));
+  DQLITE_TRY(move_place(from, to));
+
+  remove_empty_parents(from.path, settings_.aside_directory);
+  return Status::ok();
+}
+
+// Directories are not moved aside, so a missing one gets the owner and the mode of its own parent.
+Status Mirror::create_parents(const std::string& key) {
+  const std::string parent = tree_.selection().parent_of(key);
+  if (parent.empty() || tree_.find(parent)) return Status::ok();
+
+  DQLITE_TRY(create_parents(parent));
+  DQLITE_TRY_VALUE(const Place place, tree_.locate(parent));
+  FileInfo above{};
+  if (::fstat(place.parent.get(), &above) != 0) return failed_to("examine", parent_prefix(place.path));
+
+  plan_.kept.insert(parent);
+  changed_directories_.insert(parent_prefix(parent));
+  return create_entry(place, attributes_of(above), store_);
+}
+
 Status Mirror::sync_directories() {
   for (const std::string& prefix : changed_directories_) {
     const Result<Descriptor> directory = tree_.open_directory(prefix);
@@ -347,7 +388,11 @@ Status Mirror::record(bool is_complete) {
 
     // The store lacks the secrets. A file that stops being one would otherwise be deleted as a known version.
     for (const std::string& key : tree_.secrets()) DQLITE_TRY(applied_.set(key, std::nullopt));
-    return is_complete ? applied_.set_position(plan_.head.position) : Status::ok();
+    if (!is_complete) return Status::ok();
+
+    // Only a comparison of all files finds all that an earlier update has left undone.
+    if (plan_.is_complete || !follows_unfinished_update_) DQLITE_TRY(applied_.set_unfinished_update(false));
+    return applied_.set_position(plan_.head.position);
   });
 }
 

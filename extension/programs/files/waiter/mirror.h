@@ -51,6 +51,8 @@ class Mirror {
   Status fill(const std::string& key, Item& item);
   Status correct_attributes(const Place& place, const Item& item);
   Status create(const std::string& key, const Place& place, const Item& item);
+  Status put_back(const std::string& key, const std::string& source);
+  Status create_parents(const std::string& key);
   Status sync_directories();
   Status record(bool is_complete);
 
@@ -61,6 +63,7 @@ class Mirror {
   const DeletedFiles deleted_{settings_.deleted_directory};
 
   Plan plan_;
+  bool follows_unfinished_update_ = false;
   MirrorReport report_;
   std::multimap<uint64_t, std::string>
       reusable_;                   // by digest: the keys of temporary files, which were to be deleted

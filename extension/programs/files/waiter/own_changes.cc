@@ -24,8 +24,9 @@ std::vector<std::string> with_side_files(const Plan& plan, const Tree& tree, con
 
 // True if a stored file differs without having changed, as on a restored disk.
 bool is_stale(const Plan& plan, const HasChanged& has_changed, const std::string& key) {
+  // SQLite writes a -shm file through a mapping, which need not change its ctime.
   const auto found = plan.items.find(key);
-  if (found == plan.items.end()) return false;
+  if (found == plan.items.end() || key.ends_with("-shm")) return false;
 
   const Plan::Item& item = found->second;
   return item.is_file_or_link() && item.stored && item.needs_removal() && !item.local.needs_wal &&
@@ -92,6 +93,55 @@ void list_deleted_files(Plan& plan, const Tree& tree, const std::set<std::string
   }
 }
 
+// A file that has only been renamed is not deleted. Files that an order covers have no items, and so count neither way.
+std::string emptied_directory_of(const Plan& plan, const Tree& tree, const std::set<std::string>& edits) {
+  std::multiset<std::optional<uint64_t>> arrived;
+  for (const std::string& key : edits) arrived.insert(plan.items.at(key).local.digest);
+
+  std::map<std::string, std::map<std::string, bool>> files_by_root;
+  for (const auto& [key, item] : plan.items) {
+    if (!item.stored || item.stored->is_directory()) continue;
+
+    bool is_deleted = !item.is_file_or_link() && !is_behind_outside_link(plan, tree, key);
+    if (const auto renamed = arrived.find(item.stored->digest()); is_deleted && renamed != arrived.end()) {
+      arrived.erase(renamed);
+      is_deleted = false;
+    }
+    files_by_root[tree.selection().root_of(key)->prefix][key] = is_deleted;
+  }
+
+  for (const auto& [root, files] : files_by_root) {
+    if (std::string prefix = find_emptied_directory(root, files); !prefix.empty()) return prefix;
+  }
+  return "";
+}
+
+// True if the update would take a file back to another content than it has, although the other files keep their edits.
+bool has_undone_content(const Plan& plan, const std::set<std::string>& edits) {
+  return std::ranges::any_of(plan.items, [&](const auto& each) {
+    const auto& [key, item] = each;
+    if (!item.differs() || item.is_redundant || item.is_excluded || key.ends_with("-shm")) return false;
+    if (item.stored ? item.local.digest == item.stored->digest() : item.is_directory()) return false;
+
+    return std::ranges::none_of(database_files_of(key),
+                                [&](const std::string& member) { return edits.contains(member); });
+  });
+}
+
+bool exceeds_limits(const Plan& plan, const std::set<std::string>& edits, const Limits& limits) {
+  uint64_t count = plan.head.count;
+  uint64_t bytes = plan.head.bytes;
+  for (const std::string& key : edits) {
+    const Plan::Item& item = plan.items.at(key);
+    if (item.unstorable == Cause::kTooLarge) return true;
+
+    count = count + (item.exists() ? 1 : 0) - (item.stored ? 1 : 0);
+    bytes = bytes + (item.is_file_or_link() ? item.local_size : 0) - (item.stored ? item.stored->size : 0);
+  }
+  return count > std::max(limits.count, plan.head.count) ||
+         bytes > std::max(limits.total_bytes, plan.head.bytes);
+}
+
 bool is_paged_and_present(const Plan::Item& item) {
   return item.stored && item.stored->is_paged() && item.exists();
 }
@@ -152,7 +202,7 @@ std::vector<std::string> drop_tree(Plan& plan, const std::string& key) {
 }
 
 bool has_marked_file(const Tree& tree, const std::string& key, const codec::UnprotectedPath& mark,
-                     const HeldFiles& held, const std::optional<CleanStop>& stop) {
+                     const HeldFiles& held, const std::optional<RunMarker>& stop) {
   const auto recorded = held.find(key);
   if (recorded == held.end() || !tree.selection().contains(key)) return false;
   if (is_recorded_file(tree.find(key), recorded->second)) return true;
@@ -178,7 +228,8 @@ Status keep_held_files(Plan& plan, const Tree& tree, Store& store, const HeldFil
   return Status::ok();
 }
 
-void keep_edits(Plan& plan, const Tree& tree, const CleanStop& stop, const HeldFiles& held) {
+bool keep_edits(Plan& plan, const Tree& tree, const RunMarker& stop, const HeldFiles& held,
+                const Limits& limits) {
   // Files that were held back together differ without having changed, so an edit of one counts for all.
   const HasChanged has_changed = [&](const std::string& key) {
     const auto is_held = [&held](const std::string& member) { return held.contains(member); };
@@ -197,6 +248,13 @@ void keep_edits(Plan& plan, const Tree& tree, const CleanStop& stop, const HeldF
   };
 
   const std::set<std::string> edits = find_edits(plan, tree, has_changed);
+  plan.emptied_directory = emptied_directory_of(plan, tree, edits);
+  if (!do_edits_count({.follow_clean_stop = stop.is_clean(),
+                       .are_all_edits = !has_undone_content(plan, edits),
+                       .exceed_limits = exceeds_limits(plan, edits, limits),
+                       .empty_a_directory = !plan.emptied_directory.empty()}))
+    return false;
+
   plan.edited.assign(edits.begin(), edits.end());
   list_deleted_files(plan, tree, edits);
 
@@ -207,6 +265,58 @@ void keep_edits(Plan& plan, const Tree& tree, const CleanStop& stop, const HeldF
     }
     keep_parents(plan, tree, key);
   }
+  return true;
+}
+
+void skip_chosen_files(Plan& plan, const Tree& tree, const ChosenFiles& chosen) {
+  for (const auto& [key, file] : chosen) {
+    if (!file.is_in_place) continue;
+
+    // The cluster may have changed the parents or the side files since the order, which its takeover then judges.
+    const std::optional<Tree::Found> found = tree.find(key);
+    if (!found || !S_ISDIR(found->info.st_mode)) {
+      for (const std::string& member : database_files_of(key)) drop_tree(plan, member);
+    }
+    for (std::string each = key; !each.empty(); each = tree.selection().parent_of(each)) {
+      if (each == key || found) plan.items.erase(each);
+    }
+  }
+}
+
+Status list_replaced_files(Plan& plan, Store& store, const ChosenFiles& chosen) {
+  for (const auto& [key, file] : chosen) {
+    DQLITE_TRY_VALUE(const std::optional<Entry> stored, store.find(key));
+    if (!stored || stored->is_directory()) continue;
+
+    // A local file with the stored version either stays, or is kept when it is cleared. A WAL changes a database without its main file.
+    const auto item = plan.items.find(key);
+    const bool is_here = item != plan.items.end() && item->second.local.digest == stored->digest();
+    const bool has_new_commits = stored->is_paged() && file.is_in_place && chosen.contains(key + "-wal");
+    if (!is_here || has_new_commits) plan.deleted_files[key] = *stored;
+  }
+  return Status::ok();
+}
+
+std::map<std::string, Plan::Item> keep_chosen_files(Plan& plan, const ChosenFiles& chosen) {
+  std::map<std::string, Plan::Item> in_the_way;
+  for (const auto& [key, file] : chosen) {
+    plan.kept.insert(key);
+    if (!file.is_in_place && !file.source.empty()) plan.put_back[key] = file.source;
+
+    auto node = plan.items.extract(key);
+    if (node.empty() || file.is_in_place) continue;
+
+    // The item now says that the store has deleted the key.
+    Plan::Item& item = node.mapped();
+    if (item.stored && item.local.digest == item.stored->digest())
+      item.applied = AppliedVersion{item.stored->digest()};
+    const std::optional<uint64_t> known = item.applied ? std::optional(item.applied->digest) : std::nullopt;
+    item.disposal = item.is_redundant ? Disposal::kDelete : dispose_of(item.local, std::nullopt, known);
+    item.stored.reset();
+    item.needs_attributes = false;
+    in_the_way.insert(std::move(node));
+  }
+  return in_the_way;
 }
 
 }  // namespace dqlite::launcher::files

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "extension/programs/files/local/applied_state.h"
+#include "extension/programs/files/local/files_order.h"
 #include "extension/programs/files/local/unprotected.h"
 #include "extension/programs/files/store/marks.h"
 
@@ -55,18 +56,21 @@ struct Plan {
   [[nodiscard]] bool has_stale_copy() const { return !marks.empty() && !is_marked_machine; }
 
   Head head;
-  bool is_complete = false;       // true if all files were compared
-  bool is_last_holder = false;    // true if no other machine has run the program since this one
-  bool has_stale_record = false;  // true if the RunRecord is of an earlier run than the last
+  bool is_complete = false;           // true if all files were compared
+  bool is_last_holder = false;        // true if no other machine has run the program since this one
+  bool has_stale_record = false;      // true if the RunRecord is of an earlier run than the last
+  bool may_have_lost_writes = false;  // as in RunRecord
   StoredMarks marks;
   bool is_marked_machine = false;  // true if there are marks, and this machine has the changes of all of them
 
   std::map<std::string, Item> items;  // by key
-  // The keys whose local state replaces the stored one at this machine's next run. They have no items.
+  // The keys whose local state replaces the stored one at this machine's next run. Only those of `put_back` have items.
   std::set<std::string> kept;
-  std::vector<std::string> edited;  // those of `kept` that were changed after a clean stop
-  std::map<std::string, Entry>
-      deleted_files;  // the stored files that such edits have deleted, or replaced with older ones
+  std::vector<std::string> edited;  // those of `kept` that were changed since its last publication
+  // The stored files that such edits have deleted or replaced with older ones, and all that an order replaces.
+  std::map<std::string, Entry> deleted_files;
+  std::map<std::string, std::string> put_back;  // by key: the ChosenFile::source that takes its place
+  std::string emptied_directory;  // its prefix, if no edit counts because most of its files were deleted
 
   std::vector<std::string> undone;  // the keys whose deletion, or whose change of mode, is not stored
   UnprotectedList unprotected;

@@ -52,14 +52,32 @@ Result<Plan> Planner::make(Comparison comparison) {
   }
 
   DQLITE_TRY(leave_local_files());
+  std::map<std::string, Item> in_the_way;
+  if (is_waiter_) {
+    skip_chosen_files(plan_, tree_, settings_.chosen);
+  } else {
+    DQLITE_TRY(list_replaced_files(plan_, store_, settings_.chosen));
+    in_the_way = keep_chosen_files(plan_, settings_.chosen);
+  }
+
   if (stop_) {
     // After a run on another machine, the store may have newer files than those that were edited.
     DQLITE_TRY(DQLITE_CHECK_EVIDENCE(comparison == Comparison::kTakeover && plan_.is_last_holder));
-    keep_edits(plan_, tree_, *stop_, held_);
+    if (!keep_edits(plan_, tree_, *stop_, held_, settings_.limits)) return make_without_edits();
   }
+  plan_.items.merge(in_the_way);
   move_databases_whole();
   list_undone_changes();
   return std::move(plan_);
+}
+
+// The marker has affected the comparison too, so all of it is repeated.
+Result<Plan> Planner::make_without_edits() {
+  Planner again(tree_, store_, applied_, settings_);
+  again.discards_marker_ = true;
+  DQLITE_TRY_VALUE(Plan plan, again.make(Comparison::kTakeover));
+  plan.emptied_directory = plan_.emptied_directory;
+  return plan;
 }
 
 // --- comparing ---
@@ -93,12 +111,27 @@ Status Planner::read_record() {
   plan_.is_last_holder = tenure == plan_.head.run.tenure;
   plan_.has_stale_record = !plan_.is_last_holder;
   DQLITE_TRY_VALUE(held_, record_.held_files());
-  DQLITE_TRY_VALUE(std::optional<CleanStop> stop, record_.clean_stop());
-  has_crashed_ = !stop;
-  if (!plan_.is_last_holder) return Status::ok();
+  DQLITE_TRY_VALUE(plan_.may_have_lost_writes, record_.may_have_lost_writes(settings_.boot));
+  return read_marker();
+}
+
+Status Planner::read_marker() {
+  DQLITE_TRY_VALUE(std::optional<RunMarker> marker, record_.marker());
+  has_crashed_ = !marker || !marker->is_clean();
+  if (discards_marker_) return record_.remove_marker();
+  if (!marker || !plan_.is_last_holder) return Status::ok();
+  if (!are_files_intact({marker->is_clean(), plan_.may_have_lost_writes, settings_.was_killed}))
+    return Status::ok();
+
+  if (!marker->is_clean()) {
+    DQLITE_TRY_VALUE(const std::optional<Publication> last, record_.last_publication());
+    DQLITE_TRY_VALUE(const Position published, applied_.position());
+    if (!last) return Status::ok();
+    marker->advance(published, last->time_ns, plan_.head.position);
+  }
 
   DQLITE_TRY_VALUE(const StoreHistory history, StoreHistory::of(store_, plan_.head, settings_.lineage));
-  if (stop && stop->applies_to(tree_, history)) stop_ = std::move(stop);
+  if (marker->applies_to(tree_, history)) stop_ = std::move(marker);
   return Status::ok();
 }
 
@@ -347,7 +380,7 @@ void Planner::dispose_of_side_files(const std::string& key, const Item& main) {
   }
 }
 
-// Only after a clean stop is the directory known to have the stored content. It might be an empty mount point otherwise.
+// Only with a marker is the directory known to have the stored content. It might be an empty mount point otherwise.
 Status Planner::skip_unreadable_directory(const std::string& key) {
   if (plan_.items.at(key).stored && !stop_)
     return {

@@ -30,6 +30,9 @@ struct PlanSettings {
   std::function<Result<NamedDatabase>()> named_database = [] { return NamedDatabase::kMissing; };
   std::set<std::string> shared_prefixes{};  // of the directories that a waiter shares with another machine
   std::string command_options{};            // for `stale_copy_text`
+  uint64_t boot = boot_identity();
+  bool was_killed = false;  // as in RunEnd
+  ChosenFiles chosen{};     // from `confirm_choice`
 };
 
 // One object makes one plan, within a read transaction of the store.
@@ -44,8 +47,10 @@ class Planner {
  private:
   using Item = Plan::Item;
 
+  Result<Plan> make_without_edits();
   Status read_position();
   Status read_record();
+  Status read_marker();
   Status read_own_marks();
   Status compare();
   void leave_shared_storage();
@@ -74,11 +79,12 @@ class Planner {
 
   Plan plan_;
   bool is_waiter_ = false;
+  bool discards_marker_ = false;
   // True if this machine's last run has had no clean stop, and no update has followed.
   bool has_crashed_ = false;
   int64_t applied_version_ = 0;
   Store::Ancestry ancestry_ = Store::Ancestry::kUnrelated;
-  std::optional<CleanStop> stop_;  // set if it applies
+  std::optional<RunMarker> stop_;  // set if it applies
   HeldFiles held_;
 };
 

@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <array>
 
+#include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
 #include "codec/base/system/large_blocks.h"
 #include "codec/base/text/amount_text.h"
@@ -75,7 +76,8 @@ class Holder {
  public:
   Holder(const FilesTask& task, int supervisor, Session& session, StoreWriter& writer, ChangeWatch& watch,
          BarrierServer& barrier)
-      : supervisor_(supervisor),
+      : task_(task),
+        supervisor_(supervisor),
         session_(session),
         writer_(writer),
         watch_(watch),
@@ -99,6 +101,7 @@ class Holder {
     DQLITE_TRY(flush_with_retries());
     DQLITE_TRY(session_.list_paged_databases());
     session_.forget_choice();
+    mark_start();
     mounts_of_tree_ = mounts_of(session_.tree());
     database_due_at_ = Clock::now() + kCreationTime;
     return Status::ok();
@@ -125,6 +128,19 @@ class Holder {
   }
 
  private:
+  // After a failure, only a clean stop makes later changes count. That stop warns if it fails for the same cause.
+  void mark_start() {
+    if (recorder_.mark_start(session_.details().lineage).is_ok())
+      (void)Descriptor(base::create_node_file(task_.state_path(kNotKilledEnding), O_WRONLY));
+  }
+
+  // Files are put back only while the program is stopped. After a failure, the next check retries.
+  void check_order() {
+    const Result<bool> has_other_order = session_.refresh_order();
+    if (has_other_order.is_ok() && session_.has_order())
+      send_packet(supervisor_, write_fields(FilesReport{.wants_restart = true}));
+  }
+
   [[nodiscard]] bool is_idle() const {
     return !recorder_.has_changes() && !recorder_.needs_polling() && !unreached_.needs_polling();
   }
@@ -230,10 +246,9 @@ class Holder {
     const Result<StoreHistory> history =
         StoreHistory::of(session_.store(), writer_.head(), session_.details().lineage);
     send_packet(supervisor_, write_fields(FilesReport{true}));
-    const Result<CleanStop> stop =
-        history.is_ok() ? CleanStop::create(session_.tree(), *history, stopped_ns) : history.status();
-    const Status recorded =
-        stop.is_ok() ? RunRecord(session_.applied()).set_clean_stop(*stop) : stop.status();
+    const Result<RunMarker> stop =
+        history.is_ok() ? RunMarker::of_clean_stop(session_.tree(), *history, stopped_ns) : history.status();
+    const Status recorded = stop.is_ok() ? RunRecord(session_.applied()).set_marker(*stop) : stop.status();
     if (!recorded.is_ok())
       print_warning("edits of the files before the next run will be moved aside: " + recorded.message() +
                     "; edit them while the program runs");
@@ -273,7 +288,9 @@ class Holder {
       if (!session_.details().key_paths.empty()) (void)session_.refresh_details();
       barrier_.set_state(base::BarrierState::kBusy);  // because the review may read events
       recorder_.review();
+      session_.describe_tree();
     }
+    check_order();
     if (now >= find_mappings_at_) find_mappings(Clock::now());
     unreached_.review();
     poll_named_database();
@@ -349,6 +366,7 @@ class Holder {
     return list;
   }
 
+  const FilesTask& task_;
   const int supervisor_;
   Session& session_;
   StoreWriter& writer_;
@@ -385,6 +403,7 @@ Result<std::optional<Plan>> take_over(Session& session, const std::optional<Head
 
   if (head) DQLITE_TRY(session.accept_losses(/*is_holder=*/false));
   if (head && selection.is_ok() && !session.is_forced(*head)) {
+    DQLITE_TRY(session.refresh_order());
     DQLITE_TRY_VALUE(Plan plan, session.update_files(Comparison::kTakeover));
     return std::optional(std::move(plan));
   }
@@ -395,36 +414,36 @@ Result<std::optional<Plan>> take_over(Session& session, const std::optional<Head
   // Until its first publication, the marked machine needs its record to start again.
   RunRecord record(session.applied());
   DQLITE_TRY_VALUE(const bool was_holder, head ? session.is_last_holder(*head) : false);
-  DQLITE_TRY(was_holder ? record.remove_clean_stop() : record.clear());
+  DQLITE_TRY(was_holder ? record.remove_marker() : record.clear());
   return std::optional<Plan>();
 }
 
 // Sets `is_fatal` if only other options can help.
-Status hold_files(const FilesTask& task, const codec::Fence& fence, int supervisor, bool& is_fatal) {
-  DQLITE_TRY(load_extension_for_files(task, fence));
-  DQLITE_TRY_VALUE(const std::unique_ptr<Session> session, Session::open(task));
-  DQLITE_TRY_VALUE(const std::optional<Head> head, session->store().head());
+Status hold_files(const FilesTask& task, const codec::Fence& fence, int supervisor, Session& session,
+                  bool& is_fatal) {
+  DQLITE_TRY_VALUE(const std::optional<Head> head, session.store().head());
   if (!head) {
-    Status checked = refuse_known_losses(session->tree(), task.accepted_losses);
+    Status checked = refuse_known_losses(session.tree(), task.accepted_losses);
     is_fatal = checked.code() == Code::kRefused;
     DQLITE_TRY(checked);
   }
 
-  DQLITE_TRY_VALUE(std::optional<Plan> plan, take_over(*session, head));
-  DQLITE_TRY_VALUE(const RunId run, RunRecord(session->applied()).begin_run(fence.epoch));
-  DQLITE_TRY_VALUE(const codec::FilesFacts facts, session->facts());
+  DQLITE_TRY_VALUE(std::optional<Plan> plan, take_over(session, head));
+  DQLITE_TRY_VALUE(const RunId run, RunRecord(session.applied()).begin_run(fence.epoch));
+  DQLITE_TRY_VALUE(const codec::FilesFacts facts, session.facts());
   DQLITE_TRY_VALUE(
       StoreWriter writer,
-      StoreWriter::open(session->store(), {session->selection_text(), run, task.state_path(".spool"),
-                                           facts.home_member == facts.member ? facts.home_address : ""}));
-  DQLITE_TRY(session->accept_losses(/*is_holder=*/true));
-  DQLITE_TRY(list_own_mounts(session->tree(), session->store(), run));
-  if (task.paging == Paging::kRequired) DQLITE_TRY(session->enable_pages());
-  DQLITE_TRY_VALUE(ChangeWatch watch, ChangeWatch::open(session->tree()));
+      StoreWriter::open(session.store(), {session.selection_text(), run, task.state_path(".spool"),
+                                          facts.home_member == facts.member ? facts.home_address : ""}));
+  DQLITE_TRY(session.accept_losses(/*is_holder=*/true));
+  DQLITE_TRY(list_own_mounts(session.tree(), session.store(), run));
+  if (task.paging == Paging::kRequired) DQLITE_TRY(session.enable_pages());
+  DQLITE_TRY_VALUE(ChangeWatch watch, ChangeWatch::open(session.tree()));
   DQLITE_TRY_VALUE(BarrierServer barrier,
                    BarrierServer::open(task.state_path(base::kBarrierSocketEnding), watch.descriptor()));
-  Holder holder(task, supervisor, *session, writer, watch, barrier);
+  Holder holder(task, supervisor, session, writer, watch, barrier);
   DQLITE_TRY(holder.prepare(std::exchange(plan, {})));
+  session.end_order(Status::ok(), fence.epoch);
 
   send_packet(supervisor, write_fields(FilesReport{true}));
   Status outcome = holder.run();
@@ -432,11 +451,21 @@ Status hold_files(const FilesTask& task, const codec::Fence& fence, int supervis
   return outcome;
 }
 
+Status open_and_hold(const FilesTask& task, const codec::Fence& fence, int supervisor, bool& is_fatal) {
+  DQLITE_TRY(load_extension_for_files(task, fence));
+  DQLITE_TRY_VALUE(const std::unique_ptr<Session> session, Session::open(task));
+  Status outcome = hold_files(task, fence, supervisor, *session, is_fatal);
+
+  // An order that has stopped the start would otherwise take the lock from a working machine again and again.
+  if (!outcome.is_ok() && !is_temporary(outcome)) session->end_order(outcome);
+  return outcome;
+}
+
 }  // namespace
 
 void run_holder_process(const FilesTask& task, const codec::Fence& fence, int supervisor) {
   bool is_fatal = false;
-  const Status outcome = hold_files(task, fence, supervisor, is_fatal);
+  const Status outcome = open_and_hold(task, fence, supervisor, is_fatal);
   if (!outcome.is_ok())
     send_packet(supervisor, write_fields(FilesReport{.obstacle = outcome.message(), .is_fatal = is_fatal}));
   ::_exit(outcome.is_ok() ? 0 : 1);

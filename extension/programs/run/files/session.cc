@@ -22,8 +22,6 @@ namespace {
 
 constexpr size_t kMaxLoggedPaths = 20;
 constexpr std::chrono::minutes kForcedChoiceLifetime{15};
-constexpr const char* kEditRemedy =
-    "; edit files on the active machine or, after a clean stop of all launchers, on the machine that ran the program last, and start that one first";
 
 // A failed update is retried every second, and meets the same conditions again.
 void warn_unless_repeated(const std::string& message) {
@@ -95,6 +93,7 @@ Result<std::unique_ptr<Session>> Session::open(const FilesTask& task) {
   session->tree_.emplace(std::move(tree));
   DQLITE_TRY(session->refresh_details());
   DQLITE_TRY(session->classify_reserved_names());
+  session->describe_tree();
   return session;
 }
 
@@ -196,11 +195,15 @@ std::string Session::paths_text(const std::vector<std::string>& keys) const {
 void Session::announce(const Plan& plan) const {
   if (!plan.edited.empty())
     print_problem(LOG_INFO, "storing the edits since the last run: " + paths_text(plan.edited));
+  if (!plan.emptied_directory.empty())
+    warn_unless_repeated("no change since the last run counts: most files of " +
+                         tree_->path_of(plan.emptied_directory) + " were deleted, which needs an order" +
+                         repeat_remedy({}));
   if (!plan.undone.empty())
     warn_unless_repeated(
         "restoring " + paths_text(plan.undone) +
         ": deleted or changed on this machine by an edit or a crash, which the cluster has not stored" +
-        kEditRemedy);
+        repeat_remedy(plan.undone));
   if (!plan.invalid_key.empty())
     warn_unless_repeated("ignored the stored entry '" + plan.invalid_key +
                          "': it is invalid, so a client has written to " +
@@ -215,7 +218,9 @@ Result<Plan> Session::update_files(Comparison comparison, const std::set<std::st
   const PlanSettings settings{.lineage = details_.lineage,
                               .named_database = [this] { return named_database(); },
                               .shared_prefixes = shared_prefixes,
-                              .command_options = command_options()};
+                              .command_options = command_options(),
+                              .was_killed = base::inode_at(task_.state_path(kNotKilledEnding)) == 0,
+                              .chosen = chosen_};
   Mirror mirror(*tree_, store_, applied_,
                 {task_.directory + base::kFilesAsideDirectory, task_.deleted_files().path(), settings});
   Result<Plan> done = mirror.update(comparison, [&](const Plan& plan) {
@@ -223,12 +228,15 @@ Result<Plan> Session::update_files(Comparison comparison, const std::set<std::st
     if (before_long_work && is_long_work(plan)) before_long_work();
   });
 
+  if (comparison != Comparison::kChanges) describe_tree();
+
   const MirrorReport& report = mirror.report();
   if (const size_t count = report.moved_aside.size(); count != 0) {
     print_warning("moved " + std::to_string(count) + (count == 1 ? " file" : " files") + " to " +
                   report.aside_directory +
                   ": the cluster has not stored this machine's edits or last changes of " +
-                  paths_text(report.moved_aside) + kEditRemedy);
+                  paths_text(report.moved_aside) +
+                  "; to use them on all machines, run: " + choose_command({report.aside_directory}));
   }
   if (!report.why_not_kept.empty())
     warn_unless_repeated("deleted files are not kept: " + report.why_not_kept);

@@ -108,6 +108,18 @@ class Session {
   // Returns the value for Head::selection.
   [[nodiscard]] std::string selection_text() const;
 
+  // --- the order of `dqlite-ctl files choose PATH...` (session_orders.cc) ---
+
+  // Takes a new order, and ends one that has expired or cannot be carried out. Returns true if the order has changed. Needs a head.
+  Result<bool> refresh_order();
+  [[nodiscard]] bool has_order() const { return order_id_ != 0; }
+  // Does nothing without an order. `epoch` is that of the run that has published the files.
+  void end_order(const Status& outcome, uint64_t epoch = 0);
+  // Orders a switchover to this machine, and waits for it for a while.
+  Status ask_for_lock();
+  // Keeps AppliedState::tree_description current. Best effort.
+  void describe_tree();
+
   // --- databases that are stored page by page (session_pages.cc) ---
 
   // Returns the key of --database if that file is stored in this form at any size, and otherwise an empty text.
@@ -139,6 +151,8 @@ class Session {
   Result<Bytes> ask_node(const char* sql);
   [[nodiscard]] std::string paths_text(const std::vector<std::string>& keys) const;
   void announce(const Plan& plan) const;
+  [[nodiscard]] std::string choose_command(const std::vector<std::string>& paths) const;
+  [[nodiscard]] std::string repeat_remedy(const std::vector<std::string>& keys) const;
 
   Status list_as_paged(std::set<std::string> names);
   Result<bool> replicates_named_database();
@@ -159,6 +173,9 @@ class Session {
   std::set<std::string> paged_names_;  // as the node knows them
   Deadline enable_at_{};
   Status enabled_;  // the outcome of the last attempt
+
+  uint64_t order_id_ = 0;  // 0 without an order
+  ChosenFiles chosen_;
 
   SqlDatabase database_;
   Store store_{database_};

@@ -28,6 +28,8 @@ constexpr std::chrono::milliseconds kRecheckInterval = std::chrono::seconds(10);
 constexpr std::chrono::seconds kTakeoverCheckInterval{5};
 constexpr int kTakeoverCheckTimeShare = 50;
 constexpr std::chrono::milliseconds kWaiterExpirySlice{100};
+// A switchover for an order is refused while nobody holds the lock, and until the leader knows that this launcher is ready.
+constexpr std::chrono::milliseconds kLockRequestInterval{500};
 
 enum class Severity : uint8_t { kNormal, kWarning, kBlocksProgram };
 
@@ -40,6 +42,7 @@ class Waiter {
       const Status outcome = advance();
       if (!outcome.is_ok()) fail(outcome);
       release_placeholders();
+      if (outcome.is_ok()) maybe_ask_for_lock();
       task_.deleted_files().expire(::time(nullptr), Clock::now() + kWaiterExpirySlice);
       aside_summary_.refresh();
       pause_ms = outcome.is_ok() ? kStorePollMs : kWaiterRetryMs;
@@ -56,6 +59,14 @@ class Waiter {
     // The supervisor asks for no lock while it knows of an obstacle.
     if (next.is_ready) next.obstacle.clear();
     if (std::exchange(reported_, next) != next) send_packet(supervisor_, write_fields(next));
+  }
+
+  void maybe_ask_for_lock() {
+    if (!session_->has_order() || !followed_ || !reported_ || !reported_->is_ready || Clock::now() < ask_at_)
+      return;
+
+    (void)session_->ask_for_lock();  // a later poll retries
+    ask_at_ = Clock::now() + kLockRequestInterval;
   }
 
   // The next attempt begins anew, because a directory or the store may have been replaced.
@@ -114,6 +125,10 @@ class Waiter {
     DQLITE_TRY(session_->check_adopted());
     session_->forget_choice();  // so that it cannot apply to later options
     first_content_.reset();
+
+    // The updates leave the files of an order alone, so all files must be compared when it ends.
+    DQLITE_TRY_VALUE(const bool has_other_order, session_->refresh_order());
+    if (has_other_order) compare_at_ = {};
 
     // An order removes marks without a new head.
     if (!marks_.empty()) {
@@ -301,6 +316,7 @@ class Waiter {
   std::optional<Head> followed_;  // set once all files have been compared
   std::optional<RunId> registered_run_;
   Deadline compare_at_{};
+  Deadline ask_at_{};
 };
 
 }  // namespace

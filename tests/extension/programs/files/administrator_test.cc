@@ -1,5 +1,6 @@
 // An administrator edits, deletes and copies files on any machine, as root and as the program's user, between and during runs. Machines
-// stop and crash in any order, containers are recreated, disks are restored, and the power fails. DQLITE_FILES_SEEDS sets the number of seeds.
+// stop and crash in any order, containers are recreated, disks are restored, and the power fails. The administrator also chooses paths, with
+// and without --force. DQLITE_FILES_SEEDS sets the number of seeds.
 #include <CppUTest/TestHarness.h>
 #include <unistd.h>
 
@@ -21,6 +22,8 @@ struct Host : Machine {
 
   // Stored files that the administrator has deleted here, and that have not been reported yet.
   Files deleted_here{};
+  std::set<Files::value_type> had{};  // each file that has ever been in its directory while it was stored
+  bool is_order_forced = false;
   struct Backup {
     Files files;
     std::string state;
@@ -63,7 +66,16 @@ std::string text_of(const Files& files) {
   return text;
 }
 
+bool has_damage(const Files& files) {
+  return std::ranges::any_of(files, [](const auto& file) { return file.second.starts_with('\0'); });
+}
+
 struct Totals {
+  unsigned counted_after_crash = 0;
+  unsigned refused_orders = 0;
+  unsigned published_orders = 0;
+  unsigned forced_losses = 0;
+  unsigned put_back_files = 0;
   unsigned counted_edits = 0;
   unsigned undone_deletions = 0;
   unsigned kept_held_files = 0;
@@ -86,6 +98,8 @@ class AdministeredCluster {
         administer(host);
       } else if (is_running(host)) {
         act_on_holder();
+      } else if (one_in(4)) {
+        choose(host);
       } else {
         act_on_waiter(host);
       }
@@ -142,16 +156,71 @@ class AdministeredCluster {
     in_step_.erase(&host);
     if (&host != last_) return;
 
-    do_edits_count_ = false;
+    do_edits_count_ = may_edits_count_ = false;
     is_held_intact_ = false;
+  }
+
+  // The order often waits while the program runs elsewhere.
+  void choose(Host& host) {
+    ChoiceSettings settings{.aside_directory = host.aside, .takes_deletions = !one_in(3)};
+    settings.is_forced = one_in(3) && !has_damage(files_in(host.files)) && !has_damage(files_in(host.aside));
+    if (fs::exists(host.aside) && one_in(2)) {
+      settings.aside_paths = {""};
+    } else {
+      settings.keys = {std::array{".", ".", "./a", "./db", "./d"}[random_() % 5]};
+    }
+
+    const Files before = files_in(host.files);
+    const Choice choice = host.choose(settings);
+    expect(files_in(host.files) == before, "an order has changed files by itself");
+    if (choice.changes.empty()) return;
+    if (!choice.conflicts.empty() && !settings.is_forced) {
+      totals_.refused_orders++;
+      return;
+    }
+
+    host.is_order_forced = settings.is_forced;
+    if (one_in(3)) return;
+    if (holder_) stop();
+    holder_.reset();
+    take_over(host, false);
+  }
+
+  void note_what_it_has(Host& host) {
+    for (const auto& [path, content] : files_in(host.files)) {
+      if (stored_.contains(path) && stored_.at(path) == content) host.had.emplace(path, content);
+    }
   }
 
   // --- the holder ---
 
   void act_on_holder() {
     if (one_in(2)) return flush();
-    if (!one_in(4)) stop();
+    one_in(3) ? crash() : stop();
     holder_.reset();
+  }
+
+  void crash() {
+    if (one_in(2)) return;
+
+    may_edits_count_ = false;
+    if (one_in(2)) {
+      last_->was_killed = true;
+    } else {
+      fail_power();
+    }
+  }
+
+  // The files that the program has written keep their sizes, but not their content.
+  void fail_power() {
+    last_->boot++;
+    may_edits_count_ = false;
+    const Files files = files_in(last_->files);
+    for (const auto& [path, content] : without(stored_, held_)) {
+      const std::optional<AppliedVersion> version = value_of(holder_->applied.find("./" + path));
+      if (version && version->signature == 0 && files.contains(path) && files.at(path) == content)
+        write_file(last_->files / path, std::string(content.size(), '\0'));
+    }
   }
 
   // For each file, either the promise holds, or the list names it.
@@ -182,6 +251,7 @@ class AdministeredCluster {
       expect(!content.starts_with('\0'), "the result of a power failure is published");
       ever_stored_.insert(content);
     }
+    note_what_it_has(*last_);
   }
 
   void stop() {
@@ -194,12 +264,13 @@ class AdministeredCluster {
 
     const unsigned syncs = file_system_syncs();
     survives_crash([this] { holder_->stop(); }, 12);
-    do_edits_count_ = value_of(RunRecord(holder_.emplace(*last_).applied).clean_stop()).has_value();
-    if (file_system_syncs() != syncs || one_in(2)) return;
+    do_edits_count_ = has_clean_stop(holder_.emplace(*last_));
+    if (file_system_syncs() == syncs && one_in(2)) fail_power();
+  }
 
-    // The power fails, and the files keep their sizes but not their content.
-    for (const auto& [path, content] : without(stored_, held_))
-      write_file(last_->files / path, std::string(content.size(), '\0'));
+  static bool has_clean_stop(Process& process) {
+    const std::optional<RunMarker> marker = value_of(RunRecord(process.applied).marker());
+    return marker && marker->is_clean();
   }
 
   // --- the other machines ---
@@ -211,7 +282,7 @@ class AdministeredCluster {
       fs::remove(host.files);
       fs::create_directory(host.files);
       replace_disk(host, image_);
-    } else if (choice == 1) {
+    } else if (choice == 1 && !has_damage(files_in(host.files))) {
       host.backup = {files_in(host.files), content_at(host.state), runs_};
     } else if (choice == 2 && host.backup && host.backup->run != runs_) {
       replace_disk(host, host.backup->files);
@@ -244,10 +315,14 @@ class AdministeredCluster {
     waiter.reset();
 
     check_nothing_lost(host, before, plan);
+    note_what_it_has(host);
     if (&host == last_ && do_edits_count_)
       expect(files_in(host.files) == before, "the last holder has undone an edit");
     if (!has_finished || !outcome.is_ok() || comparison != Comparison::kAll) return;
-    if (&host == last_ && plan.has_stale_copy()) return;
+    if ((&host == last_ && plan.has_stale_copy()) || !host.order.empty()) return;
+
+    // After a crash, only the takeover compares the files.
+    if (&host == last_ && may_edits_count_ && !do_edits_count_) return;
 
     in_step_[&host] = contents_of(stored_);
     if (!holder_ && one_in(2)) take_over(host, true);
@@ -258,6 +333,7 @@ class AdministeredCluster {
     wait_for_file_clock();  // otherwise chance would decide which files count as changed during the run
     const std::map<std::string, Cause> marks = host.marks();
     const Status outcome = holder_.emplace(host).try_to_hold();
+    for (const auto& [key, file] : holder_->chosen) host.deleted_here.erase(relative_path_of(key));
     check_nothing_lost(host, before, holder_->plan);
     if (outcome.message().find("accept-loss") != std::string::npos) return meet_refusal(host, before);
     expect(marks.empty() || &host == last_, "a stale copy is used without an order");
@@ -267,14 +343,15 @@ class AdministeredCluster {
       expect(outcome.message().find(host.files.string() + "/") != std::string::npos,
              "no path is named: " + outcome.message());
       give_to_program(host.files);
-      if (&host == last_) do_edits_count_ &= value_of(RunRecord(holder_->applied).clean_stop()).has_value();
+      if (&host == last_) do_edits_count_ &= has_clean_stop(*holder_);
       return take_over(host, true);
     }
 
-    check_takeover(host, before);
+    holder_->chosen.empty() ? check_takeover(host, before) : check_order(host, before);
     last_ = &host;
     runs_++;
     do_edits_count_ = false;
+    may_edits_count_ = true;
     host.deleted_here.clear();
     in_step_.erase(&host);
     flush();
@@ -298,6 +375,12 @@ class AdministeredCluster {
     if (&host != last_)
       return expect(published == stored_, "another machine than the last holder has published its files");
 
+    for (const std::string& path : held_) {
+      if (!is_held_intact_ || !before.contains(path) || !stored_.contains(path)) continue;
+      expect(after.contains(path) && after.at(path) == before.at(path), path + " is rolled back");
+      totals_.kept_held_files++;
+    }
+
     std::set<std::string> unprotected = held_;
     for (const auto& [path, cause] : holder_->unprotected()) unprotected.insert(path);
     if (do_edits_count_) {
@@ -308,12 +391,45 @@ class AdministeredCluster {
       return;
     }
 
-    expect(without(published, held_) == without(stored_, held_), "a change that is no edit is published");
-    for (const std::string& path : held_) {
-      if (!is_held_intact_ || !before.contains(path) || !stored_.contains(path)) continue;
-      expect(after.contains(path) && after.at(path) == before.at(path), path + " is rolled back");
-      totals_.kept_held_files++;
+    // After a crash, all differences count, or none.
+    if (may_edits_count_ && !holder_->plan.edited.empty()) {
+      expect(after == before, "only some changes count:" + text_of(before) + " became" + text_of(after));
+      totals_.counted_after_crash++;
+      return;
     }
+
+    expect(without(published, held_) == without(stored_, held_), "a change that is no edit is published");
+  }
+
+  // Without --force, an order replaces only versions that its machine has had. It keeps all that it replaces.
+  void check_order(const Host& host, const Files& before) {
+    const Files published = host.stored_files();
+    Contents kept = host.contents_deleted();
+    kept.merge(host.contents_aside());  // a database goes there whole if its WAL is unknown
+    for (const auto& [path, content] : stored_) {
+      if (published.contains(path) && published.at(path) == content) continue;
+
+      const bool is_chosen = holder_->chosen.contains("./" + path);
+      expect(is_chosen || &host == last_, path + " has changed, but was not chosen");
+      if (!is_chosen) continue;
+
+      expect(kept.contains(content), path + " is replaced and not kept");
+      const bool is_lost = !host.had.contains({path, content});
+      expect(!is_lost || host.is_order_forced, path + "=" + content + " is lost without --force");
+      totals_.forced_losses += is_lost ? 1 : 0;
+    }
+
+    const Files after = files_in(host.files);
+    for (const auto& [key, file] : holder_->chosen) {
+      const std::string path = relative_path_of(key);
+      if (file.is_in_place && before.contains(path))
+        expect(after.contains(path) && after.at(path) == before.at(path), path + " is chosen, and undone");
+      if (!file.is_in_place && !file.source.empty()) {
+        expect(after.contains(path) && !fs::exists(host.aside / file.source), path + " is not put back");
+        totals_.put_back_files++;
+      }
+    }
+    totals_.published_orders++;
   }
 
   // A file in the directory for files that were moved aside is a warning.
@@ -347,7 +463,9 @@ class AdministeredCluster {
   Host* last_ = hosts_.data();  // runs the program, or ran it last
   std::optional<Process> holder_;
   unsigned runs_ = 0;
-  bool do_edits_count_ = false;
+  bool do_edits_count_ = false;  // true after a clean stop
+  bool may_edits_count_ =
+      true;  // true if the last run has had no kill, reboot or replaced disk since its start
   std::set<std::string> held_;  // the unprotected paths at the last flush
   bool is_held_intact_ = true;  // true if no file was deleted or replaced since then
   std::set<std::string> accepted_;
@@ -362,7 +480,10 @@ TEST_GROUP(FilesAdministrator){};
 TEST(FilesAdministrator, nothing_is_lost_without_a_report_and_a_current_machine_can_take_over) {
   Totals totals;
   for (unsigned seed = 1; seed <= seed_count(); seed++) AdministeredCluster(seed, totals).run();
-  CHECK(totals.counted_edits != 0 && totals.undone_deletions != 0 && totals.kept_held_files != 0);
+  CHECK(totals.published_orders != 0 && totals.refused_orders != 0 && totals.forced_losses != 0);
+  CHECK(totals.put_back_files != 0 && totals.counted_after_crash != 0);
+  CHECK(totals.counted_edits != 0 && totals.undone_deletions != 0);
+  CHECK(totals.kept_held_files != 0);
   CHECK(totals.refused_starts != 0 && totals.marked_starts != 0);
 }
 

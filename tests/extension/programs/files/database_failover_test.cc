@@ -45,7 +45,7 @@ class DatabaseFailoverRun {
       Machine& machine = choose_successor();
       while (!catch_up(machine, Comparison::kAll)) {
       }
-      hold(machine, check_successor(machine));
+      hold(machine);
     }
   }
 
@@ -116,8 +116,14 @@ class DatabaseFailoverRun {
   }
 
   // The last holder keeps what it could not store, which is then later than its other files.
-  DirectoryState check_successor(const Machine& machine) {
-    DirectoryState state = check_state(files_in(machine.files), "the successor", kept_);
+  DirectoryState check_successor(const Process& process) {
+    std::set<std::string> held;
+    for (const std::string& key : process.plan.kept) held.insert(relative_path_of(key));
+    for (const std::string& key : process.plan.edited) {
+      for (const std::string& member : database_files_of(key)) held.erase(relative_path_of(member));
+    }
+
+    DirectoryState state = check_state(files_in(process.machine.files), "the successor", held);
     for (size_t index = 0; index < kDatabaseNames.size(); index++) {
       const std::string& name = kDatabaseNames[index];
       expect(accepted_.contains(name) || program_->has_had(index, state.transactions[index], barrier_),
@@ -133,9 +139,10 @@ class DatabaseFailoverRun {
 
     Machine& candidate = one_in(2) ? machine : *last_;
     Process process(candidate);
-    const Result<Plan> plan = Planner(process.tree, process.store, process.applied,
-                                      {.lineage = candidate.lineage, .limits = candidate.limits})
-                                  .make(Comparison::kTakeover);
+    const Result<Plan> plan =
+        Planner(process.tree, process.store, process.applied,
+                {.lineage = candidate.lineage, .limits = candidate.limits, .boot = candidate.boot})
+            .make(Comparison::kTakeover);
     if (plan.is_ok()) {
       expect(&candidate == last_, "a stale copy starts without an order");
       totals_.marked_starts++;
@@ -232,8 +239,6 @@ class DatabaseFailoverRun {
       expect(updated.is_ok(), updated.message());
       is_clean_[&machine] = true;
       move_local_databases_aside(process);
-      kept_.clear();
-      for (const std::string& key : process.plan.kept) kept_.insert(relative_path_of(key));
     } catch (const Crash&) {
     }
     before_step = {};
@@ -347,16 +352,27 @@ class DatabaseFailoverRun {
     pass_barrier(program_->now());
   }
 
-  void hold(Machine& machine, const DirectoryState& found) {
-    program_.emplace(machine.files, found, random_, numbers_, has_low_limit());
+  // The last holder decides only at its takeover whether its changes count.
+  void take_over(Process& process) {
+    const Files unstored = unstored_files(process.machine);
+    must_work(process.try_to_hold([&] {
+      move_local_databases_aside(process);
+      check_survival(process.machine, unstored);
+      const DirectoryState found = check_successor(process);
+      program_.emplace(process.machine.files, found, random_, numbers_, has_low_limit());
+    }));
+  }
+
+  void hold(Machine& machine) {
+    std::optional<Process> holder(machine);
+    take_over(*holder);
     barrier_ = 0;
     is_idle_ = false;
     steps_left_ = random_() % (has_ballast() ? 1500 : 3000);
     is_clean_[&machine] = false;
     unstored_.erase(&machine);
     try {
-      Process process(machine);
-      process.hold();
+      Process& process = *holder;
       last_ = &machine;
       births_ = births_in(machine);
       while (!one_in(100)) {
@@ -371,10 +387,14 @@ class DatabaseFailoverRun {
     } catch (const Crash&) {
     }
 
+    holder.reset();
     check_store();
     for (unsigned count = random_() % 4; count > 0; count--) program_->step();
     program_->kill();
-    if (one_in(4) && !has_low_limit()) lose_a_write(machine.files / kDatabaseNames[random_() % 2]);
+    if (!one_in(4)) return;
+
+    machine.boot++;
+    if (!has_low_limit()) lose_a_write(machine.files / kDatabaseNames[random_() % 2]);
   }
 
   // After a power cut, a file may have its size and its time, but not all of its content.
@@ -400,7 +420,6 @@ class DatabaseFailoverRun {
   std::vector<Birth> births_;         // of its databases, at its last flush
   std::set<std::string> marked_;
   std::set<std::string> accepted_;
-  std::set<std::string> kept_;  // by the last update
 
   int numbers_ = 0;
   std::optional<DatabaseProgram> program_;  // the last that has run

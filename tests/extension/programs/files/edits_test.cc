@@ -1,4 +1,4 @@
-// Edits while the program is stopped, and the deleted files that are kept.
+// Changes since the last publication of a run, and the deleted files that are kept.
 #include <CppUTest/TestHarness.h>
 
 #include <ctime>
@@ -25,6 +25,14 @@ TEST_GROUP(FilesEdits) {
   void edit() {
     write_file(first.files / "config", "closed");
     fs::remove(first.files / "plugins/old");
+  }
+  void add_uploads(const std::string& directory, int count) {
+    fs::create_directories(first.files / directory);
+    for (int i = 0; i < count; i++)
+      write_file(first.files / directory / std::to_string(i), directory + std::to_string(i));
+  }
+  void delete_uploads(int count) {
+    for (int i = 0; i < count; i++) fs::remove(first.files / "uploads" / std::to_string(i));
   }
   void expect_undone() {
     Process holder(first);
@@ -63,11 +71,119 @@ TEST(FilesEdits, a_directory_that_was_prepared_earlier_may_be_moved_into_place) 
   CHECK(first.contents_deleted().empty());
 }
 
-TEST(FilesEdits, edits_after_a_crash_are_undone_and_reported) {
-  run_and_stop();
+TEST(FilesEdits, changes_after_a_crash_count_without_a_reboot) {
   Process(first).hold();
   edit();
+  must_work(Process(first).update());
+  Process(first).hold();
+  CHECK(first.stored_files() == Files({{"config", "closed"}}));
+  CHECK(first.contents_deleted() == Contents({"unsafe"}));
+}
+
+TEST(FilesEdits, changes_after_a_publication_of_unknown_outcome_count) {
+  {
+    Process holder(first);
+    holder.hold();
+    write_file(first.files / "plugins/new", "safe");
+    const FailingCommit failure(0, true);
+    CHECK_FALSE(holder.flush().is_ok());
+  }
+  edit();
+  Process(first).hold();
+  CHECK(first.stored_files() == Files({{"config", "closed"}, {"plugins/new", "safe"}}));
+}
+
+TEST(FilesEdits, changes_after_a_crash_and_a_reboot_are_undone_and_reported) {
+  run_and_stop();
+  Process(first).hold();
+  first.boot++;
+  edit();
   expect_undone();
+}
+
+TEST(FilesEdits, edits_after_a_clean_stop_count_after_a_kill_and_a_reboot) {
+  run_and_stop();
+  first.was_killed = true;
+  first.boot++;
+  edit();
+  Process(first).hold();
+  CHECK(first.stored_files() == Files({{"config", "closed"}}));
+}
+
+TEST(FilesEdits, no_change_counts_if_the_program_was_killed_in_an_outage) {
+  Process(first).hold();
+  edit();
+  first.was_killed = true;
+  expect_undone();
+}
+
+TEST(FilesEdits, after_a_crash_all_differences_count_or_none_but_a_wal_index_is_ignored) {
+  write_file(first.files / "db-shm", "stored");
+  for (const std::string unseen : {"db-shm", "config"}) {
+    {
+      Process holder(first);
+      holder.hold();
+      write_file(first.files / unseen, "written without an event");
+      Changes lost;
+      holder.watch->drain(lost, [](const std::string&, uint32_t) { return false; });
+      wait_for_file_clock();
+      write_file(first.files / "later", unseen);
+      must_work(holder.flush());
+    }
+    write_file(first.files / "plugins/old", unseen);
+    Process(first).hold();
+    CHECK(first.stored_files().at("plugins/old") == "db-shm");
+    CHECK(first.stored_files().at("config") == "open");
+  }
+}
+
+TEST(FilesEdits, no_change_counts_after_a_crash_if_the_store_cannot_take_them_all) {
+  first.limits = {.file_bytes = 100, .total_bytes = 150, .count = 6};
+  for (const std::vector<size_t>& sizes : {std::vector<size_t>{90, 90}, {1, 1, 1, 1}, {101}}) {
+    Process(first).hold();
+    write_file(first.files / "config", "closed");
+    for (size_t i = 0; i < sizes.size(); i++)
+      write_file(first.files / ("new" + std::to_string(i)), std::string(sizes[i], 'x'));
+    Process(first).hold();
+    CHECK(first.stored_files() == original);
+  }
+}
+
+TEST(FilesEdits, deleting_most_files_of_a_directory_needs_an_order) {
+  add_uploads("uploads", 30);
+  add_uploads("other", 100);
+  run_and_stop();
+  const Files stored = first.stored_files();
+  delete_uploads(20);
+  edit();
+  {
+    Process holder(first);
+    holder.hold();
+    STRCMP_EQUAL("./uploads/", holder.plan.emptied_directory.c_str());
+    CHECK(first.stored_files() == stored && files_in(first.files) == stored);
+    CHECK(first.contents_aside() == Contents({"closed"}));
+    holder.stop();
+  }
+
+  delete_uploads(20);
+  edit();
+  const Files edited = files_in(first.files);
+  first.choose({.aside_directory = "", .keys = {"./uploads"}, .takes_deletions = true});
+  Process(first).hold();
+  CHECK(first.stored_files() == edited);
+}
+
+TEST(FilesEdits, a_renamed_directory_and_fewer_deletions_need_no_order) {
+  add_uploads("uploads", 40);
+  add_uploads("other", 30);
+  for (const int count : {20, 39}) {
+    run_and_stop();
+    delete_uploads(count);
+    if (count == 20) fs::rename(first.files / "other", first.files / "renamed");
+    const Files edited = files_in(first.files);
+    Process(first).hold();
+    CHECK(first.stored_files() == edited);
+  }
 }
 
 TEST(FilesEdits, a_later_run_elsewhere_counts_even_without_changes) {

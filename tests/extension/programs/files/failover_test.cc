@@ -118,7 +118,6 @@ class FailoverRun {
       note_stored();
       while (!catch_up(machine, Comparison::kAll)) {
       }
-      CHECK_TEXT(std::ranges::count(possible_, machine.snapshot()) != 0, name_.c_str());
       hold(machine);
     }
   }
@@ -142,13 +141,16 @@ class FailoverRun {
     }
     before_step = {};
 
+    check_survival(machine, before);
+    is_clean_[&machine] = has_finished;
+    return has_finished;
+  }
+
+  void check_survival(const Machine& machine, const Contents& before) {
     Contents after = contents_of(files_in(machine.files));
     for (const std::string& content : machine.contents_aside()) after.insert(content);
     for (const std::string& content : before)
       CHECK_TEXT(ever_stored_.contains(content) || after.contains(content), name_.c_str());
-
-    is_clean_[&machine] = has_finished;
-    return has_finished;
   }
 
   // After a power cut, a file may have its size and its time, but not its content.
@@ -173,11 +175,17 @@ class FailoverRun {
   }
 
   void hold(Machine& machine) {
+    // The last holder decides only at its takeover whether its changes count.
+    const Contents before = contents_of(files_in(machine.files));
+    Process process(machine);
+    process.hold();
+    check_survival(machine, before);
+    CHECK_TEXT(std::ranges::count(possible_, machine.snapshot()) != 0, name_.c_str());
+    note_stored();
+
     RandomProgram program(machine.files, random_);
     size_t oldest = 0;  // the state at the last barrier
     try {
-      Process process(machine);
-      process.hold();
       for (unsigned steps_left = random_() % 400;;) {
         for (unsigned count = random_() % 4; count > 0; count--) program.change();
 
@@ -202,7 +210,10 @@ class FailoverRun {
 
     is_clean_[&machine] = false;
     possible_.assign(program.history().begin() + oldest, program.history().end());
-    if (random_() % 3 == 0) lose_unsynced_content(machine, program.history().front());
+    if (random_() % 3 != 0) return;
+
+    machine.boot++;
+    lose_unsynced_content(machine, program.history().front());
   }
 
   std::mt19937 random_;

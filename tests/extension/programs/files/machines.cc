@@ -168,6 +168,21 @@ void Machine::follow_databases(const std::string& program_database, uint64_t lar
            .old_wal_age_per_byte = std::chrono::seconds(1)};
 }
 
+Choice Machine::choose(ChoiceSettings settings) {
+  settings.aside_directory = aside;
+  settings.boot = boot;
+  settings.limits = limits;
+
+  Process process(*this);
+  const AsUser root(AsUser::kRoot);
+  Choice choice = value_of(find_choice(process.tree, &process.store, process.applied, settings));
+  if (choice.changes.empty() || (!choice.conflicts.empty() && !settings.is_forced)) return choice;
+
+  order.clear();
+  for (const auto& [key, file] : choice.files) order.push_back(file);
+  return choice;
+}
+
 Process::Process(Machine& of)
     : machine(of),
       database(value_of(SqlDatabase::open(of.store, "vfs=unix"))),
@@ -178,25 +193,41 @@ Process::Process(Machine& of)
 Status Process::update(Comparison comparison) {
   PlanSettings settings{
       .lineage = machine.lineage, .limits = machine.limits, .shared_prefixes = machine.shared_prefixes};
+  settings.boot = machine.boot;
+  settings.was_killed = machine.was_killed;
+  const Result<ChosenFiles> confirmed = confirm_choice(
+      tree, store, machine.order, {.aside_directory = machine.aside, .limits = machine.limits});
+  if (!confirmed.is_ok()) machine.order.clear();
+  settings.chosen = chosen = confirmed.is_ok() ? *confirmed : ChosenFiles();
   if (machine.pages) settings.large_bytes = machine.pages->large_bytes;
   Mirror mirror(tree, store, applied, {machine.aside, machine.deleted, settings});
-  return mirror.update(comparison, [this](const Plan& announced) { plan = announced; }).status();
+  DQLITE_TRY_VALUE(const Plan done,
+                   mirror.update(comparison, [this](const Plan& announced) { plan = announced; }));
+  plan.kept = done.kept;
+  return Status::ok();
 }
 
-Status Process::try_to_hold() {
+Status Process::try_to_hold(const std::function<void()>& after_update) {
   static uint64_t epoch = 0;
   const std::optional<Head> head = value_of(store.head());
   const bool has_stored_state = head && head->selection == tree.selection().text();
-  DQLITE_TRY(has_stored_state ? update(Comparison::kTakeover) : RunRecord(applied).clear());
+  const Status updated = has_stored_state ? update(Comparison::kTakeover) : RunRecord(applied).clear();
+  machine.order.clear();
+  DQLITE_TRY(updated);
+  if (after_update) after_update();
 
   const RunId run = value_of(RunRecord(applied).begin_run(++epoch));
   writer = std::make_unique<StoreWriter>(value_of(StoreWriter::open(
       store, {tree.selection().text(), run, machine.state.string() + ".spool", "", machine.limits})));
   watch = std::make_unique<ChangeWatch>(value_of(ChangeWatch::open(tree)));
   recorder = std::make_unique<Recorder>(tree, store, *writer, *watch, applied);
+  recorder->set_boot(machine.boot, {});
   if (machine.pages) recorder->use_pages(*machine.pages);
   DQLITE_TRY(has_stored_state ? recorder->begin(plan.kept) : recorder->begin_with_own_files());
-  return flush();
+  DQLITE_TRY(flush());
+
+  machine.was_killed = false;
+  return recorder->mark_start(machine.lineage);
 }
 
 void Process::stop(const std::function<void()>& meanwhile) {
@@ -206,7 +237,8 @@ void Process::stop(const std::function<void()>& meanwhile) {
 
   wait_for_file_clock();
   const StoreHistory history = value_of(StoreHistory::of(store, writer->head(), machine.lineage));
-  must_work(RunRecord(applied).set_clean_stop(value_of(CleanStop::create(tree, history, file_clock_ns()))));
+  must_work(
+      RunRecord(applied).set_marker(value_of(RunMarker::of_clean_stop(tree, history, file_clock_ns()))));
 }
 
 Files Machine::stored_files() const {

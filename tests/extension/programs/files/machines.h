@@ -8,6 +8,7 @@
 #include <string>
 
 #include "extension/programs/files/holder/recorder.h"
+#include "extension/programs/files/waiter/choice.h"
 #include "extension/programs/files/waiter/mirror.h"
 
 namespace dqlite::launcher::files::test {
@@ -98,6 +99,9 @@ struct Machine {
   fs::path state;
   Limits limits{};
   uint64_t lineage = 1;
+  uint64_t boot = 1;  // a power failure raises it
+  bool was_killed = false;
+  std::vector<ChosenFile> order{};  // until it fails, or a takeover ends it
   std::vector<std::string> patterns{};
   std::vector<std::string> databases{};
   std::optional<PageSettings> pages{};
@@ -105,6 +109,8 @@ struct Machine {
 
   // Lets databases be stored page by page. No database is then held back because of the time that a test takes.
   void follow_databases(const std::string& program_database, uint64_t large_bytes);
+  // Does what `dqlite-ctl files choose` does. Gives no order if it would be refused.
+  Choice choose(ChoiceSettings settings);
   [[nodiscard]] Files stored_files() const;
   // Returns the causes by path.
   [[nodiscard]] std::map<std::string, Cause> marks() const;
@@ -122,7 +128,7 @@ struct Process {
   Status update(Comparison comparison = Comparison::kAll);
   // Compares all files, or makes them the first content, and begins to record.
   void hold() { must_work(try_to_hold()); }
-  Status try_to_hold();
+  Status try_to_hold(const std::function<void()>& after_update = {});
   Status flush() { return recorder->flush(Deadline::max()); }
   // Ends the run cleanly. `meanwhile` changes the files as if that had happened before the stop, and unseen.
   void stop(const std::function<void()>& meanwhile = {});
@@ -134,7 +140,8 @@ struct Process {
   Store store{database};
   AppliedState applied;
   Tree tree;
-  Plan plan;  // of the last update
+  Plan plan;           // of the last update
+  ChosenFiles chosen;  // likewise
   std::unique_ptr<StoreWriter> writer;
   std::unique_ptr<ChangeWatch> watch;
   std::unique_ptr<Recorder> recorder;

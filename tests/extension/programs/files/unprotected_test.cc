@@ -89,6 +89,7 @@ TEST(FilesUnprotected, an_unreadable_empty_mount_point_is_no_deletion) {
   write_file(first.files / "uploads/photo", "stored");
   holder->hold();
   holder.emplace(first);
+  first.boot++;
   fs::remove(first.files / "uploads/photo");
   fs::permissions(first.files / "uploads", fs::perms::none);
   STRCMP_CONTAINS("it is unreadable", holder->try_to_hold().message().c_str());
@@ -164,6 +165,7 @@ TEST(FilesUnprotected, a_file_of_an_image_does_not_count_as_the_held_file) {
   grow_database("db");
   fs::remove(first.files / "db");
   write_file(first.files / "db", "of the image");
+  first.boot++;
   CHECK(holder.emplace(first).try_to_hold().code() == Code::kRefused);
 
   first.accept_loss_of("db");

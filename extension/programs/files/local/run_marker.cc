@@ -1,9 +1,10 @@
-#include "extension/programs/files/local/clean_stop.h"
+#include "extension/programs/files/local/run_marker.h"
 
 #include <unistd.h>
 
 #include <algorithm>
 
+#include "codec/base/io/small_file.h"
 #include "codec/checksum.h"
 #include "codec/fields.h"
 #include "extension/programs/files/tree/mounts.h"
@@ -53,29 +54,47 @@ Result<StoreHistory> StoreHistory::of(Store& store, const Head& head, uint64_t l
   return StoreHistory{head.position, head.run, schema_version, lineage};
 }
 
-Result<CleanStop> CleanStop::create(const Tree& tree, const StoreHistory& history, int64_t time_ns) {
-  CleanStop stop;
-  stop.history_ = history;
-  stop.time_ns_ = time_ns;
-  DQLITE_TRY_VALUE(stop.mounts_, mount_checksums(tree));
+uint64_t boot_identity() {
+  const std::string id = base::read_note("/proc/sys/kernel/random/boot_id");
+  return id.empty() ? 0 : codec::checksum(write_fields(id)) | 1;
+}
 
-  const auto add = [&stop](const std::string& prefix, const Descriptor& directory) {
-    stop.directories_.push_back(directory_checksum(prefix, birth_of(directory.get())));
+Result<RunMarker> RunMarker::of_start(const Tree& tree, const StoreHistory& history) {
+  RunMarker marker;
+  marker.history_ = history;
+  DQLITE_TRY_VALUE(marker.mounts_, mount_checksums(tree));
+
+  const auto add = [&marker](const std::string& prefix, const Descriptor& directory) {
+    marker.directories_.push_back(directory_checksum(prefix, birth_of(directory.get())));
     return Status::ok();
   };
   for (const Root& root : tree.selection().roots()) DQLITE_TRY(tree.walk(root.prefix, {.directory = add}));
-  std::ranges::sort(stop.directories_);
-
-  for (const Mount& mount : mounts_of(tree)) DQLITE_TRY(sync_mount(tree, mount));
-  return stop;
+  std::ranges::sort(marker.directories_);
+  return marker;
 }
 
-bool CleanStop::applies_to(const Tree& tree, const StoreHistory& history) const {
+Result<RunMarker> RunMarker::of_clean_stop(const Tree& tree, const StoreHistory& history, int64_t time_ns) {
+  DQLITE_TRY_VALUE(RunMarker marker, of_start(tree, history));
+  marker.is_clean_ = true;
+  marker.time_ns_ = time_ns;
+
+  for (const Mount& mount : mounts_of(tree)) DQLITE_TRY(sync_mount(tree, mount));
+  return marker;
+}
+
+// The run may not have learned that its last publication was committed.
+void RunMarker::advance(const Position& published, int64_t time_ns, const Position& stored) {
+  const bool is_next = stored.store_id == published.store_id && stored.version == published.version + 1;
+  history_.position = is_next ? stored : published;
+  time_ns_ = time_ns;
+}
+
+bool RunMarker::applies_to(const Tree& tree, const StoreHistory& history) const {
   const Result<std::vector<uint64_t>> mounts = mount_checksums(tree);
   return history == history_ && mounts.is_ok() && *mounts == mounts_;
 }
 
-bool CleanStop::has_changed(const Tree& tree, const std::string& key) const {
+bool RunMarker::has_changed(const Tree& tree, const std::string& key) const {
   bool is_nearest = true;
   for (std::string each = key; !each.empty(); each = tree.selection().parent_of(each)) {
     const std::optional<Tree::Found> found = tree.find(each);
