@@ -21,6 +21,7 @@ WantedBy=multi-user.target
 class CoverageTest(unittest.TestCase):
     def test_every_section_with_a_transcript_is_followed(self):
         source = "".join(path.read_text() for path in REPOSITORY.glob("tests/integration/setup/*_test.py"))
+        source += (REPOSITORY / "tests/process/files/files_repair_test.py").read_text()  # needs no systemd
         sections = {(page.name, heading) for page in (REPOSITORY / "docs").glob("*.md")
                     for heading, text in re.findall(r"^#+ ([^\n]*)\n(.*?)(?=^#+ |\Z)", page.read_text(), re.M | re.S) if "```console" in text}
         self.assertEqual(set(), sections - set(re.findall(r'"([\w-]+\.md)", "(.*?)"', source)))

@@ -190,7 +190,7 @@ class LastChangesTest(FilesTest):
         until(lambda: self.execute(CTL, "status", "--database", "n1").stdout, "the node")
         write(self.directory / "n1/state", "old")
         self.start_service("trap 'if grep -q old n1/state; then printf saved >n1/state; exit; else printf half >n1/state; fi' TERM",
-                   "--may-host", "0", "--stop-timeout", "5s", takeover="3s")
+                           "--may-host", "0", "--stop-timeout", "5s", takeover="3s")
 
         for number, sign in ((2, "the last changes of the files may not be stored"), (3, "killed the program")):
             (self.directory / "started").touch()
