@@ -54,7 +54,8 @@ _dqlite_ctl() {
     _dqlite_offer "help $(sed -n '/^Subcommands:/,/^$/s/^  \([a-z]*\) .*/\1/p' <<<"$help")"
     return 0
   else
-    read -ra usage <<<"$(sed -n 's/^usage: dqlite-ctl //p' <<<"$help")"
+    # A list of actions continues in the next line after a `|`.
+    read -ra usage <<<"$(sed -e '/^usage: .*|$/N' -e 's/\n//' <<<"$help" | sed -n 's/^usage: dqlite-ctl //p')"
     choices=${usage[${#arguments[@]}]:-}
     # In `[list [PATH] | choose]`, each action has arguments of its own.
     if [[ ${usage[*]} == *' | '* ]]; then

@@ -52,7 +52,7 @@ class CompletionTest(unittest.TestCase):
                 (("role", ""), ""),
                 (("role", "db1", ":", "9001", "--yes", "s"), "standby spare"),
                 (("archive", "--archive", "=", "x", "c"), "check choose"),
-                (("files", ""), "list extract choose deleted unprotected accept-loss"),
+                (("files", ""), "list extract choose deleted unprotected accept-loss aside clear-aside"),
                 (("files", "extract", ""), ""),
                 (("files", "accept-loss", ""), ""),
                 (("files", "choose", "--f"), "--force"),
