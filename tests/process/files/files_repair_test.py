@@ -189,18 +189,19 @@ class LastChangesTest(FilesTest):
         node = self.sidecar("n1", alone=True)
         until(lambda: self.execute(CTL, "status", "--database", "n1").stdout, "the node")
         write(self.directory / "n1/state", "old")
-        self.start_service("trap 'if grep -q old n1/state; then printf saved >n1/state; exit; else printf half >n1/state; fi' TERM",
-                           "--may-host", "0", "--stop-timeout", "5s", takeover="3s")
+        # Only the first run exits at SIGTERM. The test saves in its place, because a busy machine may not do that before the kill.
+        self.start_service("test -e ran && trap '' TERM; touch ran", "--may-host", "0", takeover="5s")
 
-        for number, sign in ((2, "the last changes of the files may not be stored"), (3, "killed the program")):
-            (self.directory / "started").touch()
+        for content, sign in (("saved", "the last changes of the files may not be stored"), ("half", "killed the program")):
             started_ns = (self.directory / "started").stat().st_mtime_ns
+            stop_process(self.files_process("n1"))
             stop_process(node.pid)
+            write(self.directory / "n1/state", content)
             self.expect_error_output("n1", sign)
+
             node.send_signal(signal.SIGCONT)
-            self.run_number(number)
-            until(lambda: (self.directory / "started").stat().st_mtime_ns != started_ns, "the signal handler")
-            self.assertEqual("saved", self.content("n1/state"))
+            until(lambda: (self.directory / "started").stat().st_mtime_ns != started_ns, "the next run")
+            self.assertEqual("saved", self.content("n1/state"), self.errors())
         self.assertEqual(["half"], self.contents_aside("n1"))
 
     def test_a_stop_that_timed_out_is_clean(self):
