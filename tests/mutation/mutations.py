@@ -1050,3 +1050,10 @@ mutation("fresh reads: a guest uses the lease of an earlier host", "vfs/sharing/
 mutation("fresh reads: a new host reports before it has raised the generation", "raft/reads/read_leases.cc",
          "  if (published_.has_earlier_readers.load()) return;\n", "",
          process_test="test_no_read_fails_or_is_stale_while_readers_pause_and_hosts_change")
+
+# --- the memory of services ---
+SERVICES = "raft/locks/service_memory.cc"
+mutation("services: a run counts at once after a crash", SERVICES, "now < *run.serves_since + kLastingTime", "false", sim_group="SimServices")
+mutation("services: a new leader starts the time anew", SERVICES, "std::min(view.down_ms, kMaxDownMs)", "0 * kMaxDownMs", sim_group="SimServices")
+mutation("services: a restart hides a crashing program", SERVICES, "!service.has_crashed || now >=", "true || now >=", sim_group="SimServices")
+mutation("services: an unfit waiter keeps its place", ARBITER, "!returns && !obstacle_of(request).empty()", "!returns && false", sim_group="SimServices")

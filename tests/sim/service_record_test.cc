@@ -65,6 +65,20 @@ TEST(ClaimantHealth, failures_are_reported_after_half_the_timeout_and_move_the_p
   CHECK(claimant->take_request(now()).value().comes_last);
 }
 
+TEST(ClaimantHealth, a_program_serves_only_while_its_port_is_open_and_its_forwarder_listens) {
+  start({std::nullopt, true});
+  claimant->note_open_port(now());
+  claimant->note_forwarder(false);
+  run_for(1, "");
+  CHECK(report().service == Service::kStarting);
+
+  claimant->note_forwarder(true);
+  run_for(1, "");
+  CHECK(report().service == Service::kServing);
+  run_for(15, "");
+  CHECK(report().service == Service::kStarting);
+}
+
 TEST(ClaimantHealth, one_success_within_each_timeout_keeps_the_program) {
   start({kLimits, false});
   for (int round = 0; round < 10; round++) {

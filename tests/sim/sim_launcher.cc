@@ -20,7 +20,7 @@ SimLauncher::SimLauncher(SimHost& host, LauncherPlan the_plan, uint64_t seed)
 
 void SimLauncher::start() {
   is_stopping_ = false;
-  if (!claimant_) begin_claim({plan.health, false});
+  if (!claimant_) begin_claim({plan.health, false, 0, plan.is_unit});
 }
 
 void SimLauncher::begin_claim(const launcher::ServiceRecord& service) {
@@ -65,6 +65,11 @@ void SimLauncher::exit_program() {
   end_program(0);
 }
 
+void SimLauncher::crash_program() {
+  if (program_) program_->fails = true;
+  end_program(0);
+}
+
 void SimLauncher::hang_program() {
   if (program_) program_->is_hung = true;
 }
@@ -102,7 +107,10 @@ void SimLauncher::step() {
     if (!is_stopping_) begin_claim(service);
     return;
   }
-  if (const std::optional<codec::LockRequest> request = claimant_->take_request(now())) send(*request);
+  if (std::optional<codec::LockRequest> request = claimant_->take_request(now())) {
+    request->details.obstacle = obstacle;
+    send(*request);
+  }
 
   const Deadline next = claimant_->next_deadline();
   const uint64_t timer = ++timer_number_;
@@ -192,6 +200,10 @@ void SimLauncher::start_program() {
   program_ = std::make_shared<Program>(Program{newest_fence_, true, is_program_broken});
   claimant_->program_started(now());
   keep_writing(program_);
+  if (!exits_after) return;
+
+  program_->fails = !exits_with_0;
+  end_program(*exits_after);
 }
 
 void SimLauncher::end_program(Micros delay) {
@@ -205,7 +217,7 @@ void SimLauncher::end_program(Micros delay) {
 
     schedule(kLocalDelay, [this] {
       if (!claimant_->has_ended_program()) handle(Lifecycle::Event::kStop);
-      claimant_->program_exited(true, now());
+      claimant_->program_exited(!program_->fails, now());
       handle(Lifecycle::Event::kProgramEnded);
     });
   });

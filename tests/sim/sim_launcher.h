@@ -21,6 +21,7 @@ struct LauncherPlan {
   Micros shutdown_time = 50 * kMillisecond;   // from SIGTERM until the program exits
   bool resends = false;  // true if some writes are proposed much later, as a COMMIT that is sent again
   std::optional<launcher::HealthLimits> health{};
+  bool is_unit = false;
 };
 
 class SimLauncher {
@@ -36,6 +37,7 @@ class SimLauncher {
   void pause();
   void resume();
   void exit_program();
+  void crash_program();
   // The present run fails its health checks from now on.
   void hang_program();
 
@@ -48,7 +50,10 @@ class SimLauncher {
   [[nodiscard]] bool has_exited() const { return !claimant_; }
 
   LauncherPlan plan;
-  bool is_program_broken = false;  // true if each new run hangs from its start
+  bool is_program_broken = false;     // true if each new run hangs from its start
+  std::optional<Micros> exits_after;  // if set, each new run exits by itself after this time
+  bool exits_with_0 = false;          // the status of those exits
+  std::string obstacle;               // what this launcher reports about its machine
 
  private:
   using Claimant = launcher::Claimant;
@@ -57,6 +62,7 @@ class SimLauncher {
     codec::Fence fence;
     bool is_alive = true;
     bool is_hung = false;
+    bool fails = false;  // true if its exit status is not 0
   };
 
   [[nodiscard]] Deadline now() const;

@@ -215,6 +215,13 @@ bool SimProcess::send_member_request(NodeId to, const net::MemberRequest& reques
 }
 
 bool SimProcess::send_lock_call(NodeId to, const net::LockCall& call) {
+  if (!host_.plan.has_read_leases) return send_or_wake(to, net::encode(net::LockCall{call.id, call.request}));
+
+  const auto peer = peers_.find(to);
+  SimNetwork& network = host_.world.network;
+  if (call.has_details && peer != peers_.end() && network.is_connected(*this, peer->second) &&
+      !network.process_at(peer->second)->make_hello(0).has_read_leases)
+    host_.world.checker.fail("a lock request has details that the previous release cannot read");
   return send_or_wake(to, net::encode(call));
 }
 

@@ -75,6 +75,7 @@ class Simulation {
   void check_loss_is_told();
   [[nodiscard]] bool programs_run();
   void check_programs_run(Micros limit);
+  void check_services_serve(Micros limit);
 
   const SimulationOptions options_;
   FaultPlan plan_;

@@ -1,6 +1,7 @@
 // Part of the simulation in which the hosts run programs under `dqlite-run --single`: the class `single`.
 #include <algorithm>
 
+#include "raft/locks/service_memory.h"
 #include "tests/sim/simulation.h"
 
 namespace dqlite::raft::sim {
@@ -27,6 +28,7 @@ void Simulation::add_launcher(SimHost& host) {
   plan.shutdown_time = random.below(random.below(3) == 0 ? 4 * kSecond : 100 * kMillisecond);
   plan.resends = true;
   if (plan.takeover_ms % 2 == 0) plan.health = {std::chrono::seconds(1), std::chrono::seconds(1)};
+  plan.is_unit = plan.takeover_ms % 3 == 0;
 
   launchers_.push_back(std::make_unique<SimLauncher>(host, plan, random.next()));
   launchers_.back()->start();
@@ -68,6 +70,7 @@ void Simulation::disturb_launcher(SimHost& host, Random& random) {
     case 6:
       return launcher.plan.health ? launcher.hang_program() : launcher.exit_program();
     case 7:
+      return launcher.crash_program();
     case 8:
       return launcher.exit_program();
     default:
@@ -107,6 +110,24 @@ bool Simulation::programs_run() {
   return wanted.empty();
 }
 
+// Checks that the leader's memory of the faults raises no lasting alarm about a program that serves.
+void Simulation::check_services_serve(Micros limit) {
+  const auto is_quiet = [this] {
+    SimHost* leads = cluster_.leader();
+    if (leads == nullptr) return false;
+
+    NodeStatus status;
+    leads->process()->member()->fill(status);
+    return std::ranges::all_of(status.locks, [](const LockStatus& lock) {
+      using Service = codec::RunReport::Service;
+      const Service service = lock.view.report.service;
+      return !lock.view.is_running || service == Service::kServing || service == Service::kUnknown;
+    });
+  };
+  if (!cluster_.run_until(is_quiet, limit + micros_of(ServiceMemory::kLastingTime)))
+    cluster_.world.checker.fail("a program serves, but its service does not:" + cluster_.describe());
+}
+
 // Checks that the programs run again, and then keep their locks for a whole period without an entry.
 void Simulation::check_programs_run(Micros limit) {
   World& world = cluster_.world;
@@ -119,7 +140,7 @@ void Simulation::check_programs_run(Micros limit) {
 
     const uint64_t entries = world.locks.lock_entries();
     cluster_.run_for(kLongestTakeoverMs * kMillisecond);
-    if (programs_run() && world.locks.lock_entries() == entries) return;
+    if (programs_run() && world.locks.lock_entries() == entries) return check_services_serve(limit);
   }
   world.checker.fail("idle holders append entries:" + cluster_.describe());
 }

@@ -306,6 +306,21 @@ TEST(Wire, forwarded_command_keeps_its_fence_and_its_ended_stream) {
   }
 }
 
+TEST(Wire, lock_messages_have_their_evidence_only_on_request) {
+  LockCall call = claim_call();
+  call.request.details = {.obstacle = "missing", .unreached = {3}};
+  CHECK(encode(call) == encode(claim_call()));
+  call.has_details = true;
+  const Result<LockCall> decoded_call = decode<LockCall>(body_of(encode(call)));
+  CHECK(decoded_call->has_details && decoded_call->request.details.unreached == std::vector<uint64_t>{3});
+
+  LockReply reply{5, {}, {{.name = "app", .waiters = {{1, "n1", true, "missing"}}, .down_ms = 7}}};
+  LONGS_EQUAL(0, decode<LockReply>(body_of(encode(reply)))->locks.at(0).down_ms);
+  reply.has_evidence = true;
+  const codec::LockView lock = decode<LockReply>(body_of(encode(reply)))->locks.at(0);
+  CHECK(lock.down_ms == 7 && lock.waiters.at(0).obstacle == "missing");
+}
+
 TEST(Wire, invalid_lock_request_is_refused) {
   CHECK(encode(*decode<LockCall>(body_of(encode(claim_call())))) == encode(claim_call()));
 

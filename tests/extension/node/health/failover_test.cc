@@ -86,6 +86,34 @@ TEST(FailoverAnswer, a_waiter_reports_only_what_would_stop_the_program) {
   STRCMP_EQUAL("a is not protected", files_problem_of(facts, "app").c_str());
 }
 
+TEST(FailoverAnswer, one_fit_waiter_is_enough) {
+  lock().waiters[0].obstacle = "app is missing";
+  expect("yes");
+  lock().waiters[1].obstacle = "its last run there has failed";
+  expect("no: no waiting machine is fit to run the program of the lock 'app'; on n1, app is missing");
+}
+
+TEST(FailoverAnswer, the_remaining_voters_must_reach_each_other_in_both_directions) {
+  lock().waiters[1].unreached = {2};
+  expect("yes");
+  lock().waiters[1].unreached = {1};
+  expect("no: the remaining machines would have no majority, because n1 and n3 cannot reach each other");
+
+  add_voter();
+  add_voter();
+  expect("yes");
+}
+
+TEST(FailoverAnswer, a_service_without_launchers_has_none) {
+  lock() = {.name = "app", .report = {.service = codec::RunReport::Service::kStopped}};
+  expect("no: the service of the lock 'app' is stopped");
+  CHECK(judge_services(facts).at(0).state == ServiceState::kStopped);
+
+  lock().report = {.service = codec::RunReport::Service::kFailing, .problem = "no launcher runs"};
+  expect("no: nobody holds the lock 'app'");
+  STRCMP_EQUAL("no launcher runs", judge_services(facts).at(0).problem.c_str());
+}
+
 TEST(FailoverAnswer, unprotected_files_of_the_holder_and_a_broken_forwarder_count) {
   lock().forward_problem = "cannot listen on :80";
   expect("no: a launcher of the lock 'app' cannot listen on :80");
