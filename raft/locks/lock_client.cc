@@ -10,6 +10,8 @@ namespace {
 
 // A member without a launcher asks this often, for its status.
 constexpr std::chrono::seconds kLockRefreshInterval{1};
+// Replaces that interval while it knows no lock. The configuration does not show a service that nobody runs.
+constexpr std::chrono::seconds kLockSearchInterval{10};
 constexpr std::chrono::seconds kLockViewLifetime{3};
 // Must outlast the drain of forwarded connections, which comes between the end of a job and the stop of its node.
 constexpr std::chrono::seconds kFinishedJobLifetime{15};
@@ -130,14 +132,13 @@ void LockClient::tick() {
 }
 
 void LockClient::maybe_refresh() {
-  // The configuration does not show a service that nobody runs, so a node asks once after its start.
   const Configuration& committed = core_.committed_configuration();
-  const bool may_have_service = !viewed_at_ && committed.feature_level >= kFeatureLevelLocks;
-  const bool has_locks = !committed.locks.empty() || !views_.empty() || may_have_service;
-  if (!has_locks || !calls_.empty() || core_.leader() == 0) return;
+  if (committed.feature_level < kFeatureLevelLocks || !calls_.empty() || core_.leader() == 0) return;
 
+  const bool has_locks = !committed.locks.empty() || !views_.empty();
   const Index configuration = core_.committed_configuration_index();
-  const bool is_recent = viewed_at_ && loop_.now() < *viewed_at_ + kLockRefreshInterval;
+  const bool is_recent =
+      viewed_at_ && loop_.now() < *viewed_at_ + (has_locks ? kLockRefreshInterval : kLockSearchInterval);
   if (std::exchange(viewed_configuration_, configuration) == configuration && is_recent) return;
   refresh();
 }
