@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <tuple>
+#include <utility>
 
 namespace dqlite::raft {
 namespace {
@@ -56,6 +57,11 @@ LockArbiter::LockArbiter(Deadline elected_at, const Configuration& configuration
 
   // This counts only if no node remembers a run, as after a power failure right after the first start.
   for (const HeldLock& held : configuration.locks) locks_[held.name].last_run.member = held.member;
+}
+
+void LockArbiter::inherit_services(const std::vector<codec::LockView>& views, Deadline now) {
+  if (views.empty() || now >= elected_at_ + kInheritTime || std::exchange(has_inherited_, true)) return;
+  services_.inherit(views, now);
 }
 
 void LockArbiter::postpone_first_start() {

@@ -45,6 +45,9 @@ class LockArbiter {
   // A first claim that comes this long after the election is not part of a restart.
   static constexpr std::chrono::seconds kRestartTime{60};
 
+  // A member that comes later after an election has been cut off, so its views of the services are out of date.
+  static constexpr std::chrono::seconds kInheritTime{5};
+
   // Waiters must hear of a returned connection within this time. Its addresses may be used again later.
   static constexpr std::chrono::seconds kReturnTime{5};
 
@@ -54,10 +57,8 @@ class LockArbiter {
   // `configuration` is that of the election.
   LockArbiter(Deadline elected_at, const Configuration& configuration, WeightOf weight_of = {});
 
-  // See ServiceMemory::inherit.
-  void inherit_services(const std::vector<codec::LockView>& views, Deadline viewed_at) {
-    services_.inherit(views, viewed_at);
-  }
+  // Takes what a member has last heard from an earlier leader. Only the first such views count.
+  void inherit_services(const std::vector<codec::LockView>& views, Deadline now);
   // Called repeatedly while a new cluster waits for its voters. The founder's launcher cannot claim until then.
   // The last calls may come after the voters have joined, and even after a program has run.
   void postpone_first_start();
@@ -131,6 +132,7 @@ class LockArbiter {
   const WeightOf weight_of_;
   std::map<std::string, Lock> locks_;
   ServiceMemory services_;
+  bool has_inherited_ = false;
   std::set<NodeId> leaving_;
   std::optional<FirstStart> first_start_;  // unset in an established cluster
 };

@@ -58,7 +58,7 @@ void LockClient::send(uint64_t id) {
   if (leader == 0 || (call.asked == leader && call.asked_in == core_.term())) return;
 
   const bool is_old = leader != core_.self() && is_old_(leader);
-  net::LockCall message{id, call.request, !is_old};
+  net::LockCall message{id, call.request, !is_old, views_for_new_leader()};
   // Such a leader remembers no service.
   if (is_old && call.request.action == codec::LockRequest::Action::kForget)
     message.request = {.member = core_.self()};
@@ -67,6 +67,15 @@ void LockClient::send(uint64_t id) {
   call.asked = leader;
   call.asked_in = core_.term();
   if (leader == core_.self()) ask_here_(message);
+}
+
+std::vector<codec::LockView> LockClient::views_for_new_leader() const {
+  if (!viewed_at_ || viewed_term_ == core_.term()) return {};
+
+  std::vector<codec::LockView> views = views_;
+  const auto age_ms = static_cast<uint64_t>((loop_.now() - *viewed_at_) / std::chrono::milliseconds(1));
+  for (codec::LockView& view : views) view.down_ms += age_ms;
+  return views;
 }
 
 void LockClient::handle_reply(const net::LockReply& reply) {
@@ -97,6 +106,7 @@ void LockClient::handle_reply(const net::LockReply& reply) {
 void LockClient::remember(const Call& call, const std::vector<codec::LockView>& locks) {
   views_ = locks;
   viewed_at_ = loop_.now();
+  viewed_term_ = call.asked_in;
 
   const codec::LockRequest& request = call.request;
   const codec::LockView lock = codec::lock_named(locks, request.name);

@@ -46,9 +46,6 @@ class LockClient {
   void fail_all(const Status& reason);
 
   [[nodiscard]] std::vector<LockStatus> status() const;
-  // These two return the newest reply of any leader, however old it is, and its time.
-  [[nodiscard]] const std::vector<codec::LockView>& last_views() const { return views_; }
-  [[nodiscard]] std::optional<Deadline> viewed_at() const { return viewed_at_; }
   // Returns the locks whose programs have just succeeded on this machine.
   [[nodiscard]] std::set<std::string> finished_jobs() const;
 
@@ -69,6 +66,7 @@ class LockClient {
   };
 
   void send(uint64_t id);
+  [[nodiscard]] std::vector<codec::LockView> views_for_new_leader() const;
   void remember(const Call& call, const std::vector<codec::LockView>& locks);
   void maybe_refresh();
 
@@ -82,6 +80,7 @@ class LockClient {
 
   std::vector<codec::LockView> views_;  // of the newest reply
   std::optional<Deadline> viewed_at_;
+  Term viewed_term_ = 0;
   Index viewed_configuration_ = 0;
   std::map<std::string, LocalRun> local_runs_;   // by name
   std::map<std::string, Deadline> finished_at_;  // by name

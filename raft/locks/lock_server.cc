@@ -18,11 +18,7 @@ bool LockServer::follow_leadership() {
 
   term_ = term;
   arbiter_.reset();
-  if (term != 0) {
-    arbiter_.emplace(loop_.now(), core_.configuration(), weight_of_);
-    arbiter_->inherit_services(client_.last_views(), client_.viewed_at().value_or(loop_.now()));
-  }
-
+  if (term != 0) arbiter_.emplace(loop_.now(), core_.configuration(), weight_of_);
   for (const auto& [ticket, pending] : std::exchange(pending_, {}))
     answer(pending.from, {pending.id, not_the_lock_server()});
   return term != 0;
@@ -31,6 +27,7 @@ bool LockServer::follow_leadership() {
 void LockServer::handle(net::ConnectionId from, const net::LockCall& call) {
   if (!follow_leadership()) return answer(from, {call.id, not_the_lock_server()});
 
+  arbiter_->inherit_services(call.last_views, loop_.now());
   const Status handled = arbiter_->handle(call.request, core_.configuration(), loop_.now());
   if (!handled.is_ok()) return answer(from, {call.id, handled});
   advance();
@@ -78,7 +75,7 @@ bool LockServer::answer_confirmed() {
 }
 
 void LockServer::answer(net::ConnectionId to, const net::LockReply& reply) {
-  if (to == 0) return client_.handle_reply(reply);
+  if (to == 0) return answer_here_(reply);
   network_.reply(to, reply);
 }
 

@@ -10,7 +10,6 @@
 
 #include "raft/core/core.h"
 #include "raft/locks/lock_arbiter.h"
-#include "raft/locks/lock_client.h"
 #include "raft/loop/event_loop.h"
 #include "raft/net/network.h"
 
@@ -20,15 +19,15 @@ class LockServer {
  public:
   // Begins a ReadIndex round in the present term, and calls its argument once with the outcome.
   using Confirm = std::function<void(std::function<void(const Status&)>)>;
+  using AnswerHere = std::function<void(const net::LockReply&)>;
 
-  // `client` is this node's own, and is not used by the constructor.
-  LockServer(Core& core, net::Network& network, const EventLoop& loop, Confirm confirm, LockClient& client,
-             LockArbiter::WeightOf weight_of)
+  LockServer(Core& core, net::Network& network, const EventLoop& loop, Confirm confirm,
+             AnswerHere answer_here, LockArbiter::WeightOf weight_of)
       : core_(core),
         network_(network),
         loop_(loop),
         confirm_(std::move(confirm)),
-        client_(client),
+        answer_here_(std::move(answer_here)),
         weight_of_(std::move(weight_of)) {}
 
   // `from` is 0 for this node itself. The answer may come before this returns.
@@ -58,7 +57,7 @@ class LockServer {
   net::Network& network_;
   const EventLoop& loop_;
   const Confirm confirm_;
-  LockClient& client_;
+  const AnswerHere answer_here_;
   const LockArbiter::WeightOf weight_of_;
 
   Term term_ = 0;                        // of `arbiter_`

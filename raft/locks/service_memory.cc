@@ -15,15 +15,18 @@ constexpr uint64_t kMaxDownMs = uint64_t{3650} * 24 * 3600 * 1000;
 
 }  // namespace
 
-void ServiceMemory::inherit(const std::vector<codec::LockView>& views, Deadline viewed_at) {
+void ServiceMemory::inherit(const std::vector<codec::LockView>& views, Deadline now) {
   for (const codec::LockView& view : views) {
     if (view.report.service == ServiceState::kUnknown || services_.size() >= kMaxServices) continue;
 
+    // A launcher may have started since.
+    if (view.report.service == ServiceState::kStopped && services_.contains(view.name)) continue;
+
     Service& service = services_[view.name];
-    service.served_at = viewed_at - std::chrono::milliseconds(std::min(view.down_ms, kMaxDownMs));
+    service.served_at = now - std::chrono::milliseconds(std::min(view.down_ms, kMaxDownMs));
     service.has_crashed = view.has_crashed;
     service.failed_members.insert(view.failed_members.begin(), view.failed_members.end());
-    if (view.report.service == ServiceState::kStopped) service.stopped_at = viewed_at - kDownTime;
+    if (view.report.service == ServiceState::kStopped) service.stopped_at = now - kDownTime;
   }
 }
 

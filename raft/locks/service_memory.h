@@ -33,8 +33,8 @@ class ServiceMemory {
     bool has_launchers = false;
   };
 
-  // Takes the views that this member has last got from the previous leader.
-  void inherit(const std::vector<codec::LockView>& views, Deadline viewed_at);
+  // Takes the views of an earlier leader. Their times must count until `now`.
+  void inherit(const std::vector<codec::LockView>& views, Deadline now);
   // Takes a claim or a release.
   void note(const codec::LockRequest& request, Context context, Deadline now);
   void forget(const std::string& name) { services_.erase(name); }

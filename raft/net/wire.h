@@ -316,9 +316,17 @@ struct LockCall {
   uint64_t id = 0;
   codec::LockRequest request;
   bool has_details = false;  // false from and for a member of version 0.30.0
+  // What an earlier leader has told the sender, until this leader has answered it once.
+  std::vector<codec::LockView> last_views{};
   static void fields(auto& m, auto& each) {
     each(m.id, m.request);
-    if (each.follows(m.has_details)) each(m.request.details);
+    if (!each.follows(m.has_details)) return;
+
+    each(m.request.details, m.last_views);
+    for (auto& lock : m.last_views) {
+      each(lock.report);
+      codec::LockView::evidence(lock, each);
+    }
   }
 };
 

@@ -92,7 +92,7 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
       lock_server_(
           core_, services.network, services.loop,
           [this](std::function<void(const Status&)> done) { confirm_term(core_.term(), std::move(done)); },
-          lock_client_,
+          [this](const net::LockReply& reply) { lock_client_.handle_reply(reply); },
           [this](NodeId id) { return services_.handshake.placement_of(id).value_or(Placement{}).weight; }),
       lock_client_(
           core_, services.network, services.loop,

@@ -127,6 +127,22 @@ TEST(SimServices, a_stopped_service_stays_stopped_and_starts_without_an_alarm) {
   expect(Service::kServing);
 }
 
+TEST(SimServices, a_leader_that_has_just_started_learns_of_a_service_from_the_others) {
+  start_service();
+  for (const auto& launcher : launchers) launcher->kill(0);
+  cluster.run_for(kDownTime);
+
+  bool has_led_again = false;
+  for (int round = 0; round < 20; round++) {
+    SimHost* old = cluster.await_leader();
+    cluster.restart(*old);
+    has_led_again |= cluster.await_leader() == old;
+    cluster.run_for(3 * kSecond);
+    expect(Service::kFailing);
+  }
+  CHECK(has_led_again);
+}
+
 TEST(SimServices, restarts_and_a_failover_raise_no_alarm) {
   start_service();
   for (const auto& launcher : launchers) {
@@ -181,8 +197,11 @@ TEST(SimServices, a_failed_run_counts_against_its_machine_until_a_run_is_stable)
 }
 
 TEST(SimServices, a_leader_of_the_previous_release_gets_no_details) {
-  for (SimHost* follower : followers) follower->change_release(false);
-  cluster.run_for(3 * kSecond);
+  for (SimHost* follower : followers) {
+    follower->change_release(false);
+    CHECK(follower->start());
+    cluster.run_for(3 * kSecond);
+  }
   SimLauncher& holder = holder_on(leader, unit);
   replace_leader();
   cluster.run_for(2 * kPeriod);
