@@ -143,7 +143,9 @@ class ChooseTest(RepairTest):
         for path, refusal in (("n2/app.db", "does not store it"), ("runs", "it is not in"), ("n2/dqlite-node/files-aside", "does not exist")):
             self.assertIn(refusal, self.choose("n2", path).stderr)
 
-        # The second order adds to the first.
+        # The second order adds to the first, unless only the first is forced.
+        self.choose("n2", "n2/uploads", "--force")
+        self.assertIn("cancels the earlier order with --force", self.choose("n2", "n2/settings.ini").stderr)
         self.assertIn("start it within 15 minutes", self.choose("n2", "n2/settings.ini").stdout)
         self.assertIn(f"delete  {self.directory}/n2/uploads/photo.jpg", self.choose("n2", "n2/uploads").stdout)
         self.choose("n3", "n3/settings.ini")

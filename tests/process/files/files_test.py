@@ -61,7 +61,7 @@ class FailoverTest(FilesTest):
         self.run_number(2)
         self.assertIn("its files can no longer be stored", self.errors())
         self.assertEqual([{"x": 1}], self.rows("n1", "ATTACH 'file:n1/app.db?vfs=dqlite' AS app; SELECT x FROM t"))
-        self.assertIn("second", self.ctl("n1", "files").stdout)  # the same machine has published it at its next start
+        self.assertEqual(["not stored"], self.contents_aside("n1"))  # because the kill may have interrupted a save
 
     def test_a_run_fails_if_its_last_changes_are_not_stored(self):
         beyond_the_total = "mkdir huge; cd huge; truncate --size 4G $(seq 9); mv ../huge ../n1"

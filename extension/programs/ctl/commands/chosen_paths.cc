@@ -73,7 +73,11 @@ Result<files::AppliedState> copy_record(const std::string& path, SpoolFile& spoo
     const uint64_t before = signature_at(path);
     DQLITE_TRY(copy_record_file(path, spool.path()));
     DQLITE_TRY(copy_record_file(path + "-wal", spool.path() + "-wal"));
-    if (signature_at(path) == before) return files::AppliedState::open(spool.path());
+    if (signature_at(path) != before) continue;
+
+    DQLITE_TRY_VALUE(files::AppliedState copy, files::AppliedState::open(spool.path()));
+    copy.set_shown_path(path);
+    return copy;
   }
   return Status(Code::kBusy, "cannot read " + path + ": it keeps changing; repeat the command");
 }
@@ -243,6 +247,8 @@ class PathChooser {
     // The active machine stores its changes by itself.
     files::ChoiceSettings settings = settings_;
     if (is_active_) settings.keys.clear();
+    settings.was_killed =
+        signature_at(codec::files_state_path(directory_, lock_, files::kNotKilledEnding)) == 0;
     if (!store_) return files::find_choice(*tree_, nullptr, record, settings);
 
     files::Choice choice;
@@ -362,6 +368,7 @@ class PathChooser {
 
     const files::ChosenFiles& newer = choice.files;
     std::vector<std::string> kept;
+    std::vector<std::string> dropped;
     for (const files::ChosenFile& file : earlier->files) {
       const bool is_covered =
           std::ranges::any_of(settings_.keys, std::bind_front(files::is_at_or_below, file.key));
@@ -369,9 +376,19 @@ class PathChooser {
           !tree_->is_tracked(file.key))
         continue;
 
+      // Only a command with --force may renew the permission to replace the cluster's changes.
+      if (file.is_forced && !settings_.is_forced) {
+        dropped.push_back(file.key);
+        continue;
+      }
+
       order.files.push_back(file);
       kept.push_back(file.key);
     }
+    if (!dropped.empty())
+      std::cerr << one_line("warning: this cancels the earlier order with --force for " +
+                            paths_text(dropped) + "; to keep that order, add --force")
+                << "\n";
     if (!kept.empty())
       std::cerr << one_line("note: an earlier order still counts for " + paths_text(kept)) << "\n";
     return order;
@@ -393,11 +410,11 @@ class PathChooser {
     std::optional<files::OrderOutcome> outcome;
     while (!(outcome = orders_.outcome_of(order.id))) {
       if (pause(deadline)) continue;
+      if (stop_signal() != 0) return withdraw(order);
       return {
           Code::kTimeout,
-          std::string(stop_signal() != 0 ? "interrupted" : "timed out") +
-              ": nothing is published yet, because this machine has not got the lock; 'dqlite-ctl status' has the "
-              "cause; the order counts for 15 minutes"};
+          "timed out: nothing is published yet, because this machine has not got the lock; 'dqlite-ctl status' has the "
+          "cause; the order counts for 15 minutes"};
     }
     if (!outcome->status.is_ok())
       return {Code::kRefused, "the chosen files were not published: " + outcome->status.message()};
@@ -407,6 +424,16 @@ class PathChooser {
       return {Code::kRefused, published + ", but the program " + problem + "; see its log on this machine"};
     report("published", count, published + ", and the program runs on this machine");
     return Status::ok();
+  }
+
+  [[nodiscard]] Status withdraw(const files::FilesOrder& order) const {
+    Status interrupted(
+        Code::kTimeout,
+        "interrupted: the order is canceled, unless this machine has already begun to publish it; "
+        "the launcher moves unpublished changes to " +
+            settings_.aside_directory);
+    orders_.end({order.id, interrupted});
+    return interrupted;
   }
 
   // Returns false if the wait must end.

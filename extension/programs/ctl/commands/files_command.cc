@@ -180,10 +180,12 @@ Status check_files_arguments(const std::string& action, size_t count) {
     return {Code::kInvalid, "DIRECTORY is missing, as in: dqlite-ctl files extract /tmp/files"};
   if (action == "accept-loss" && count < 2)
     return {Code::kInvalid, "PATH is missing; 'dqlite-ctl status' prints the whole command"};
-  if (action != "accept-loss" && action != "choose" &&
-      count > (action == "extract" ? 3
-               : action == "list"  ? 2
-                                   : 1))
+  if (action == "accept-loss" || action == "choose") return Status::ok();
+
+  size_t max_count = 1;
+  if (action == "list") max_count = 2;
+  if (action == "extract") max_count = 3;
+  if (count > max_count)
     return {Code::kInvalid, "too many arguments for 'files " + action + "'; see 'dqlite-ctl files --help'"};
   return Status::ok();
 }

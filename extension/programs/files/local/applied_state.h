@@ -48,6 +48,8 @@ class AppliedState {
   // Remembers the mount points. Fails if a selected directory was one before, and is none now.
   Status check_mounts(const Tree& tree);
   Result<bool> was_mount_point(const std::string& path);
+  // Lets the messages of a copy name the original file.
+  void set_shown_path(std::string path) { path_ = std::move(path); }
 
  private:
   AppliedState(SqlDatabase database, std::string path)

@@ -27,10 +27,11 @@ struct ChosenFile {
   // False if the takeover must first remove what has the key, and then put this version there.
   bool is_in_place = true;
   std::string
-      source{};  // of such a file or link; relative to the directory of the files that were moved aside
+      source{};       // of such a file or link; relative to the directory of the files that were moved aside
+  uint64_t boot = 0;  // `boot_identity` when it was chosen
 
   static void fields(auto& m, auto& each) {
-    each(m.key, m.digest, m.base, m.may_be_damaged, m.is_forced, m.is_in_place, m.source);
+    each(m.key, m.digest, m.base, m.may_be_damaged, m.is_forced, m.is_in_place, m.source, m.boot);
   }
   bool operator==(const ChosenFile&) const = default;
 };

@@ -83,9 +83,9 @@ Status RunRecord::set_last_publication(const Publication& publication) {
                        {publication.boot, publication.time_ns});
 }
 
-Result<bool> RunRecord::may_have_lost_writes(uint64_t boot) {
+Result<bool> RunRecord::may_have_lost_writes(uint64_t boot, bool was_killed) {
   DQLITE_TRY_VALUE(const std::optional<Publication> last, last_publication());
-  return last && (last->boot != boot || boot == 0);
+  return last && (last->boot != boot || boot == 0 || was_killed);
 }
 
 Result<HeldFiles> RunRecord::held_files() {

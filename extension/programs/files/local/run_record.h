@@ -11,6 +11,9 @@
 
 namespace dqlite::launcher::files {
 
+// The launcher's file with this ending exists from the start of a run. It is missing while the program stops, and after a kill.
+inline constexpr const char* kNotKilledEnding = ".not-killed";
+
 // A file, database or directory that was held back.
 struct HeldFile {
   Birth birth;
@@ -53,8 +56,9 @@ class RunRecord {
   Result<std::optional<Publication>> last_publication();
   // Must be called in the transaction that records the published versions, and is only as durable as those.
   Status set_last_publication(const Publication& publication);
-  // True if the machine has rebooted since a run without a clean stop. The files that the run has written may then be damaged.
-  Result<bool> may_have_lost_writes(uint64_t boot);
+  // True if the machine has rebooted or the program `was_killed`, and the run has had no clean stop. Any file that differs from its
+  // stored version may then be half written.
+  Result<bool> may_have_lost_writes(uint64_t boot, bool was_killed);
 
   Result<HeldFiles> held_files();
   // An unset value removes its key.

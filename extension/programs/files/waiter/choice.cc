@@ -156,7 +156,8 @@ class ChoiceFinder {
 
   Result<Choice> find() {
     DQLITE_TRY(applied_.check_mounts(tree_));
-    DQLITE_TRY_VALUE(may_have_lost_writes_, RunRecord(applied_).may_have_lost_writes(settings_.boot));
+    DQLITE_TRY_VALUE(may_have_lost_writes_,
+                     RunRecord(applied_).may_have_lost_writes(settings_.boot, settings_.was_killed));
     DQLITE_TRY_VALUE(has_unfinished_update_, applied_.has_unfinished_update());
     DQLITE_TRY(read_newer_keys());
 
@@ -169,6 +170,7 @@ class ChoiceFinder {
     for (const std::string& source : sources) DQLITE_TRY(maybe_add_aside(source));
 
     DQLITE_TRY_VALUE(choice_.conflicts, complete_choice(tree_, store_, stored_digest_, choice_.files));
+    for (auto& [key, file] : choice_.files) file.boot = settings_.boot;
     DQLITE_TRY(list_changes());
     return std::move(choice_);
   }
@@ -211,12 +213,16 @@ class ChoiceFinder {
   Result<ChosenFile> read_in_place(const std::string& key, const std::optional<Tree::Found>& found) {
     DQLITE_TRY_VALUE(const std::optional<AppliedVersion> version, applied_.find(key));
     DQLITE_TRY_VALUE(const uint64_t digest, digest_of_found(found));
-    if (!version) return ChosenFile{.key = key, .digest = digest, .is_forced = settings_.is_forced};
+    if (!version)
+      return ChosenFile{.key = key,
+                        .digest = digest,
+                        .may_be_damaged = may_have_lost_writes_,
+                        .is_forced = settings_.is_forced};
 
-    // A version without a signature was written by the program and not synced since, or was only about to be written by an update.
-    const bool is_uncertain = version->signature == 0 && (may_have_lost_writes_ || has_unfinished_update_);
+    // A version without a signature may only have been about to be written by an update.
     const bool is_vacant = !found || found->info.st_size == 0 || is_placeholder(found->place, found->info);
-    const bool may_be_damaged = is_uncertain || (has_unfinished_update_ && is_vacant);
+    const bool may_be_damaged =
+        may_have_lost_writes_ || (has_unfinished_update_ && (version->signature == 0 || is_vacant));
     return ChosenFile{key, digest, version->digest, may_be_damaged, settings_.is_forced};
   }
 
@@ -409,7 +415,13 @@ class ChoiceFinder {
     for (const std::string& below : keys_below(choice_.files, key + "/")) choice_.files.erase(below);
 
     DQLITE_TRY_VALUE(const uint64_t base, applied_.base_of_aside(key, digest));
-    choice_.files[key] = {key, digest, base, base == kUnknownBase, settings_.is_forced, false, source};
+    choice_.files[key] = {.key = key,
+                          .digest = digest,
+                          .base = base,
+                          .may_be_damaged = base == kUnknownBase,
+                          .is_forced = settings_.is_forced,
+                          .is_in_place = false,
+                          .source = source};
     return Status::ok();
   }
 
@@ -460,10 +472,11 @@ Status confirm_chosen_file(const Tree& tree, uint64_t stored, const ChoiceSettin
   DQLITE_TRY_VALUE(const uint64_t present, is_storable ? digest_of_found(found) : Result(kUnknownBase));
   file.is_in_place |= present == file.digest;
   if (file.is_in_place) {
-    // The administrator may have corrected a file once more.
+    // The administrator may have corrected a file once more. After a reboot, a power failure may have truncated it instead.
+    const bool is_same_boot = file.boot == settings.boot && file.boot != 0;
     const auto is_file = [](uint64_t digest) { return digest != 0 && digest != directory_digest(); };
-    const bool is_later_edit =
-        is_file(present) && is_file(file.digest) && is_own_change({present, file.base, stored});
+    const bool is_later_edit = is_same_boot && is_file(present) && is_file(file.digest) &&
+                               is_own_change({present, file.base, stored});
     if (present == file.digest || is_later_edit || is_wal_index(file.key)) return Status::ok();
     return refuse_chosen(
         path, "was restored or changed after it was chosen; look for it in " + settings.aside_directory);

@@ -67,11 +67,15 @@ bool has_applied_content(const Plan::Item& item) {
   return item.applied && item.local.digest == item.applied->digest;
 }
 
-// Returns ChoiceEvidence::base. A version without a signature was written by the program and not synced since, or was only about to be
-// written by an update.
-uint64_t base_of(const Plan::Item& item, bool follows_crash) {
+// Returns ChoiceEvidence::base. A version without a signature may only have been about to be written by an update.
+uint64_t base_of(const Plan::Item& item, bool follows_unfinished_update) {
   if (!item.applied) return 0;
-  return follows_crash && item.applied->signature == 0 ? kUnknownBase : item.applied->digest;
+  return follows_unfinished_update && item.applied->signature == 0 ? kUnknownBase : item.applied->digest;
+}
+
+Status refuse_unkept(const Status& failure) {
+  return {failure.code(), "cannot keep the replaced versions: " + failure.message() +
+                              "; remove the cause or, to replace them without a copy, add --force"};
 }
 
 // What is left in the directory is excluded, or a database.
@@ -112,6 +116,8 @@ Result<Plan> Mirror::update(Comparison comparison, const std::function<void(cons
 
 // The intended versions are recorded between the two passes, so that a file is known whenever a crash may leave it.
 Status Mirror::carry_out() {
+  DQLITE_TRY(keep_stored_versions());
+
   // After a crash, a half-done update would look like edits.
   RunRecord run(applied_);
   DQLITE_TRY_VALUE(follows_unfinished_update_, applied_.has_unfinished_update());
@@ -121,7 +127,6 @@ Status Mirror::carry_out() {
     DQLITE_TRY(applied_.set_unfinished_update(true));
   }
 
-  report_.why_not_kept = deleted_.keep_stored(plan_.deleted_files, store_).message();
   DQLITE_TRY(clear_places());
   deleted_.expire(::time(nullptr), Clock::now() + kExpiryTime, bytes_to_write(plan_, 0));
   DQLITE_TRY(record(false));
@@ -130,6 +135,22 @@ Status Mirror::carry_out() {
   DQLITE_TRY(sync_directories());
   DQLITE_TRY(record(true));
   return plan_.has_stale_record ? run.clear() : Status::ok();
+}
+
+// An order promises a copy of what it replaces, and no other machine keeps one.
+bool Mirror::must_keep(const std::string& key) const {
+  const auto chosen = settings_.plan.chosen.find(key);
+  return chosen != settings_.plan.chosen.end() && !chosen->second.is_forced;
+}
+
+Status Mirror::keep_stored_versions() {
+  std::map<std::string, Entry> promised;
+  std::map<std::string, Entry> others;
+  for (const auto& each : plan_.deleted_files) (must_keep(each.first) ? promised : others).insert(each);
+
+  if (const Status kept = deleted_.keep_stored(promised, store_); !kept.is_ok()) return refuse_unkept(kept);
+  report_.why_not_kept = deleted_.keep_stored(others, store_).message();
+  return Status::ok();
 }
 
 // --- the first pass removes ---
@@ -249,7 +270,7 @@ Status Mirror::move_aside(const std::string& key, const Item& item, const Place&
   if (!tree_.is_tracked(key)) return Status::ok();
 
   DQLITE_TRY_VALUE(const Place target, place_aside(key));
-  const uint64_t base = base_of(item, plan_.may_have_lost_writes || follows_unfinished_update_);
+  const uint64_t base = plan_.may_have_lost_writes ? kUnknownBase : base_of(item, follows_unfinished_update_);
   if (item.local.digest) DQLITE_TRY(applied_.set_base_of_aside(key, *item.local.digest, base));
   Status moved = move_place(place, target);
   if (moved.is_ok()) {
@@ -269,12 +290,15 @@ Status Mirror::move_aside(const std::string& key, const Item& item, const Place&
 
 // Takes a file with a known version. The file is kept unless a newer version replaces it.
 Status Mirror::discard(const std::string& key, const Item& item, const Tree::Found& found) {
+  // A main file that an order leaves in place has no item.
   const auto main = plan_.items.find(main_file_of(key));
+  const bool has_stored_main = main != plan_.items.end() && main->second.stored;
   const bool is_replaced = item.stored && (item.stored->mode & S_IFMT) == (found.info.st_mode & S_IFMT);
-  if (is_replaced || (item.is_redundant && main->second.stored)) return delete_file(found.place);
+  if (is_replaced || (item.is_redundant && has_stored_main)) return delete_file(found.place);
 
   const Status kept = deleted_.keep(key, found.place, found.info);
   if (kept.is_ok()) return Status::ok();
+  if (must_keep(key)) return refuse_unkept(kept);
 
   DQLITE_TRY(delete_file(found.place));
   report_.why_not_kept = kept.message();

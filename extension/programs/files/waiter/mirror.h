@@ -41,6 +41,8 @@ class Mirror {
   using Item = Plan::Item;
 
   Status carry_out();
+  Status keep_stored_versions();
+  [[nodiscard]] bool must_keep(const std::string& key) const;
   Status clear_places();
   Status maybe_begin_patch(const std::string& key, const Item& item);
   Status maybe_begin_replacement(const std::string& key, const Item& item);

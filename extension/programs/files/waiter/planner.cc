@@ -111,7 +111,8 @@ Status Planner::read_record() {
   plan_.is_last_holder = tenure == plan_.head.run.tenure;
   plan_.has_stale_record = !plan_.is_last_holder;
   DQLITE_TRY_VALUE(held_, record_.held_files());
-  DQLITE_TRY_VALUE(plan_.may_have_lost_writes, record_.may_have_lost_writes(settings_.boot));
+  DQLITE_TRY_VALUE(plan_.may_have_lost_writes,
+                   record_.may_have_lost_writes(settings_.boot, settings_.was_killed));
   return read_marker();
 }
 
@@ -120,8 +121,10 @@ Status Planner::read_marker() {
   has_crashed_ = !marker || !marker->is_clean();
   if (discards_marker_) return record_.remove_marker();
   if (!marker || !plan_.is_last_holder) return Status::ok();
-  if (!are_files_intact({marker->is_clean(), plan_.may_have_lost_writes, settings_.was_killed}))
-    return Status::ok();
+
+  DQLITE_TRY_VALUE(const bool has_rebooted,
+                   record_.may_have_lost_writes(settings_.boot, /*was_killed=*/false));
+  if (!are_files_intact({marker->is_clean(), has_rebooted, settings_.was_killed})) return Status::ok();
 
   if (!marker->is_clean()) {
     DQLITE_TRY_VALUE(const std::optional<Publication> last, record_.last_publication());

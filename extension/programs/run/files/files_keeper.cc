@@ -69,6 +69,7 @@ void FilesKeeper::keep_current() {
 void FilesKeeper::prepare(const codec::Fence& fence) {
   kill();
   lacks_last_changes_ = false;
+  has_killed_program_ = false;
   if (const Status locked = lock_directory(); !locked.is_ok())
     return fail(locked.message(), kFirstFailurePause);
 
@@ -107,9 +108,21 @@ void FilesKeeper::finish() {
   send_byte(socket_.get());
 }
 
-// The kill may have interrupted a save that SIGTERM had begun. A deletion also works on a full disk.
-void FilesKeeper::note_killed_program() const {
+// The kill may have interrupted a save that SIGTERM had begun.
+void FilesKeeper::note_killed_program() {
+  has_killed_program_ = true;
+  note_stopping_program();
+}
+
+// A deletion also works on a full disk.
+void FilesKeeper::note_stopping_program() const {
   if (task_.open_state_directory().is_ok()) ::unlink(task_.state_path(kNotKilledEnding).c_str());
+}
+
+// After a failure, the changes count only if `finish` stores them.
+void FilesKeeper::note_ended_program() const {
+  if (has_killed_program_ || !task_.open_state_directory().is_ok()) return;
+  (void)Descriptor(base::create_node_file(task_.state_path(kNotKilledEnding), O_WRONLY));
 }
 
 void FilesKeeper::kill() {

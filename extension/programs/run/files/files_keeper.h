@@ -44,7 +44,10 @@ class FilesKeeper {
   // True if an order needs a new run on this machine. It stays true until the launcher waits again.
   [[nodiscard]] bool wants_restart() const { return wants_restart_; }
   // Called when the launcher has killed the program. Its changes then count only if `finish` stores them.
-  void note_killed_program() const;
+  void note_killed_program();
+  // Between these two calls, the program counts as killed, because it would die with the launcher in the middle of a save.
+  void note_stopping_program() const;
+  void note_ended_program() const;
   void kill();
   // Called before the launcher exits.
   void close();
@@ -74,6 +77,7 @@ class FilesKeeper {
   bool is_source_ = false;
   bool lacks_last_changes_ = false;
   bool wants_restart_ = false;
+  bool has_killed_program_ = false;
   Deadline resume_at_{};
   Clock::duration failure_pause_{};
 };

@@ -223,7 +223,9 @@ Result<Plan> Session::update_files(Comparison comparison, const std::set<std::st
                               .chosen = chosen_};
   Mirror mirror(*tree_, store_, applied_,
                 {task_.directory + base::kFilesAsideDirectory, task_.deleted_files().path(), settings});
+  bool has_refused_deletions = false;
   Result<Plan> done = mirror.update(comparison, [&](const Plan& plan) {
+    has_refused_deletions = !plan.emptied_directory.empty();
     announce(plan);
     if (before_long_work && is_long_work(plan)) before_long_work();
   });
@@ -232,11 +234,14 @@ Result<Plan> Session::update_files(Comparison comparison, const std::set<std::st
 
   const MirrorReport& report = mirror.report();
   if (const size_t count = report.moved_aside.size(); count != 0) {
+    // This command would publish the new files without the deletions, and so mix two versions.
+    const std::string remedy = has_refused_deletions ? ""
+                                                     : "; to use them on all machines, run: " +
+                                                           choose_command({report.aside_directory});
     print_warning("moved " + std::to_string(count) + (count == 1 ? " file" : " files") + " to " +
                   report.aside_directory +
                   ": the cluster has not stored this machine's edits or last changes of " +
-                  paths_text(report.moved_aside) +
-                  "; to use them on all machines, run: " + choose_command({report.aside_directory}));
+                  paths_text(report.moved_aside) + remedy);
   }
   if (!report.why_not_kept.empty())
     warn_unless_repeated("deleted files are not kept: " + report.why_not_kept);

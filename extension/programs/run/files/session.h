@@ -43,9 +43,6 @@ struct FilesTask {
   }
 };
 
-// The launcher's file with this ending exists from the start of a run until the launcher kills the program.
-inline constexpr const char* kNotKilledEnding = ".not-killed";
-
 // One packet to the supervisor.
 struct FilesReport {
   bool is_ready =

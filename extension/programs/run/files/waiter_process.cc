@@ -65,6 +65,10 @@ class Waiter {
     if (!session_->has_order() || !followed_ || !reported_ || !reported_->is_ready || Clock::now() < ask_at_)
       return;
 
+    // A holder that has not published its run is still taking over, perhaps for an order of its own.
+    const Result<bool> has_ended = session_->has_ended(followed_->run);
+    if (!has_ended.is_ok() || *has_ended) return;
+
     (void)session_->ask_for_lock();  // a later poll retries
     ask_at_ = Clock::now() + kLockRequestInterval;
   }

@@ -74,7 +74,7 @@ class Claimant {
     comes_last_ = has_failed_ = true;
     return handle(Event::kLost, now);
   }
-  // Called when the launcher exits because of an error, which the cluster must not take for a requested stop.
+  // Called when the launcher exits or gives up a takeover because of an error, which the cluster must not take for a requested stop.
   void launcher_failed() { has_failed_ = true; }
   // Ends the run like a switchover, but this launcher should get the lock again.
   Action restart(Deadline now);

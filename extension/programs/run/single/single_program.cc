@@ -158,6 +158,7 @@ void SingleProgram::handle_files_reports() {
   const FilesPhase files = files_->phase();
   if (files == FilesPhase::kPrepared) handle(Event::kFilesCompared);
   if (files == FilesPhase::kSyncing) handle(Event::kFilesFlushed);
+  if (files == FilesPhase::kIdle && lifecycle_.phase() == Phase::kPreparing) claimant_->launcher_failed();
   if (files == FilesPhase::kIdle) handle(Event::kFilesStopped);
 
   // The Claimant orders no second kill, which would end the flush after a stop that has timed out.
@@ -176,6 +177,7 @@ void SingleProgram::handle_program_end() {
   watch_.reset();
   node_.set_program(0);
   forwarder_.end_run();
+  if (files_) files_->note_ended_program();
 
   const bool may_flush =
       files_ && files_->phase() == FilesPhase::kPrepared && claimant_->may_store(boot_time());
@@ -222,6 +224,7 @@ void SingleProgram::maybe_pass_stop_on() {
 
 void SingleProgram::pass_stop_on() {
   if (has_delayed_stop() && !stop_passed_at_) stop_passed_at_ = Clock::now();
+  if (has_delayed_stop() && files_) files_->note_stopping_program();
 
   if (const auto signal = std::exchange(delayed_signal_, std::nullopt)) child_->handle_signal(*signal);
   if (!std::exchange(is_termination_delayed_, false)) return;
@@ -335,6 +338,7 @@ void SingleProgram::handle(Event event) {
     case kAbandonRun:
       // This action repeats until the program has ended, but the Claimant orders only one kill.
       if (claimant_->abandon(boot_time()) != Claimant::Action::kKillProgram) return;
+      files_->note_killed_program();
       child_->kill();
       return print_problem(LOG_WARNING, "killed the program: its files can no longer be stored");
     case kFlush:

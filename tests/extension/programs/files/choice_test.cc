@@ -191,6 +191,67 @@ TEST(FilesChoice, what_a_power_failure_may_have_damaged_needs_force) {
   CHECK(choose_aside(first).conflicts.size() == 1);
 }
 
+TEST(FilesChoice, what_a_kill_or_a_power_failure_has_interrupted_needs_force) {
+  for (const bool is_kill : {true, false}) {
+    take_over();
+    second.was_killed = is_kill;
+    second.boot += is_kill ? 0 : 1;
+    write_file(second.files / "config", "ha");
+    CHECK(choose(".").conflicts == std::vector<std::string>{"./config"});
+
+    must_work(Process(second).update());
+    CHECK(choose_aside(second).conflicts == std::vector<std::string>{"./config"});
+    fs::remove_all(second.aside);
+  }
+}
+
+TEST(FilesChoice, a_further_edit_of_a_chosen_file_counts_only_in_the_same_boot) {
+  write_file(second.files / "config", "corrected");
+  choose(".");
+  second.boot++;
+  write_file(second.files / "config", "");
+  CHECK(take_over() == original);
+
+  write_file(second.files / "config", "corrected");
+  choose(".");
+  write_file(second.files / "config", "corrected again");
+  Process(first).hold();
+  CHECK(take_over().at("config") == "corrected again");
+}
+
+TEST(FilesChoice, a_version_that_cannot_be_kept_is_replaced_only_by_force) {
+  holder.reset();
+  write_file(second.deleted, "no directory");
+  write_file(second.files / "config", "corrected");
+  choose(".");
+  STRCMP_CONTAINS("cannot keep", Process(second).try_to_hold().message().c_str());
+
+  must_work(Process(second).update());
+  choose_aside(second);
+  STRCMP_CONTAINS("cannot keep", Process(second).try_to_hold().message().c_str());
+  CHECK(second.stored_files() == original);
+
+  choose_aside(second, true);
+  CHECK(take_over().at("config") == "corrected");
+}
+
+TEST(FilesChoice, a_chosen_main_file_that_is_already_in_place_loses_its_wal) {
+  holder.reset();
+  first.follow_databases("app.db", kLargeFileBytes);
+  SqliteProcess(first.files / "app.db", 1)
+      .run(
+          "PRAGMA journal_mode = WAL; CREATE TABLE t(x); PRAGMA wal_checkpoint(TRUNCATE); INSERT INTO t VALUES('in the WAL')");
+  Process(first).hold();
+  const std::string wal = content_at(first.files / "app.db-wal");
+  fs::create_directories(first.aside / "earlier");
+  fs::copy_file(first.files / "app.db", first.aside / "earlier/app.db");
+
+  choose_aside(first, true);
+  Process(first).hold();
+  CHECK(first.stored_files().at("app.db").find("in the WAL") == std::string::npos);
+  CHECK(first.contents_deleted().contains(wal));
+}
+
 TEST(FilesChoice, what_an_interrupted_update_has_left_is_never_chosen_without_force) {
   for (unsigned steps = 0;; steps++) {
     publish("config", std::to_string(steps));

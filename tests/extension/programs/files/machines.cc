@@ -171,6 +171,7 @@ void Machine::follow_databases(const std::string& program_database, uint64_t lar
 Choice Machine::choose(ChoiceSettings settings) {
   settings.aside_directory = aside;
   settings.boot = boot;
+  settings.was_killed = was_killed;
   settings.limits = limits;
 
   Process process(*this);
@@ -195,8 +196,9 @@ Status Process::update(Comparison comparison) {
       .lineage = machine.lineage, .limits = machine.limits, .shared_prefixes = machine.shared_prefixes};
   settings.boot = machine.boot;
   settings.was_killed = machine.was_killed;
-  const Result<ChosenFiles> confirmed = confirm_choice(
-      tree, store, machine.order, {.aside_directory = machine.aside, .limits = machine.limits});
+  const Result<ChosenFiles> confirmed =
+      confirm_choice(tree, store, machine.order,
+                     {.aside_directory = machine.aside, .boot = machine.boot, .limits = machine.limits});
   if (!confirmed.is_ok()) machine.order.clear();
   settings.chosen = chosen = confirmed.is_ok() ? *confirmed : ChosenFiles();
   if (machine.pages) settings.large_bytes = machine.pages->large_bytes;
