@@ -15,8 +15,8 @@ from controlling import CTL, ControllingTest, Terminal
 from processes import free_port, wait_until
 from sharing import TIMEOUT_S
 
-SUBCOMMANDS = ("status", "wait", "transfer", "switchover", "remove", "role", "found", "recover", "databases", "files", "import", "checkpoint", "backup",
-               "restore", "history", "archive", "drop", "verify", "key", "sql")
+SUBCOMMANDS = ("status", "wait", "transfer", "switchover", "forget", "remove", "role", "found", "recover", "databases", "files", "import", "checkpoint",
+               "backup", "restore", "history", "archive", "drop", "verify", "key", "sql")
 ENDLESS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n"
 
 

@@ -22,7 +22,7 @@ from s3_servers import MockServer
 # NEW stands for the name of a new file.
 ON_DATA = ["backup NEW", "sql 'SELECT count(*) FROM t'", "sql 'INSERT INTO t VALUES(1)'"]
 ON_CLUSTER = ["status", "wait", "transfer 99", "switchover", "remove 99 --yes", "role 99 spare", "databases", "checkpoint", "drop none.db --yes", "verify",
-              "files"]
+              "files", "forget"]
 ON_ARCHIVE = ["restore --at latest --to NEW", "history", "archive check", "archive list", "archive base", "archive prune", "archive choose"]
 RESTORE = "restore backup.db --yes"
 ONLY_LOCAL = [RESTORE, "recover", "found", "import", "backup --all NEW", "key NEW --client report", *ON_ARCHIVE]
