@@ -242,12 +242,13 @@ Status list_tree(const Directory& top, const std::string& prefix,
     const std::string current = std::move(pending.back());
     pending.pop_back();
 
-    const Result<Descriptor> directory = top.open_directory(prefix + current);
+    const std::string relative = prefix + current;
+    const Result<Descriptor> directory = top.open_directory(relative);
     if (directory.status().code() == Code::kNotFound) continue;
     DQLITE_TRY(directory);
 
     DQLITE_TRY_VALUE(const std::vector<ListedName> names,
-                     list_directory(*directory, top.path() + "/" + prefix + current));
+                     list_directory(*directory, top.path() + "/" + relative));
     for (const ListedName& each : names) {
       FileInfo info{};
       if (::fstatat(directory->get(), each.name.c_str(), &info, AT_SYMLINK_NOFOLLOW) != 0) continue;
