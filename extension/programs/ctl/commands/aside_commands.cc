@@ -32,6 +32,10 @@ Result<std::vector<AsideFile>> named_aside_files(const Invocation& invocation) {
   const auto is_below = [&directory](const AsideFile& file, const std::string& path) {
     return launcher::files::is_at_or_below(directory + "/" + file.relative, path);
   };
+  const auto not_kept = [&directory](const std::string& typed) {
+    return Status(Code::kNotFound, "no file that was moved aside is kept at '" + typed +
+                                       "'; name a path in " + directory + ", as 'files aside' lists them");
+  };
   for (const std::string& typed : std::span(invocation.arguments).subspan(1)) {
     // The last name may be a link that was moved aside.
     std::string path = codec::normal_path(codec::with_home(typed));
@@ -41,8 +45,7 @@ Result<std::vector<AsideFile>> named_aside_files(const Invocation& invocation) {
 
     const bool is_inside = !typed.empty() && launcher::files::is_at_or_below(path, directory);
     if (!is_inside || std::ranges::none_of(files, [&](const auto& file) { return is_below(file, path); }))
-      return Status(Code::kNotFound, "no file that was moved aside is kept at '" + typed +
-                                         "'; name a path in " + directory + ", as 'files aside' lists them");
+      return not_kept(typed);
     paths.push_back(std::move(path));
   }
 

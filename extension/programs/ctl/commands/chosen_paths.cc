@@ -233,7 +233,7 @@ class PathChooser {
     const std::string relative = key == "." ? "" : "/" + files::relative_path_of(key);
     std::string newest;
     for (const std::string& name : base::names_in(settings_.aside_directory)) {
-      const std::string path = settings_.aside_directory + "/" + name + relative;
+      const std::string path = (settings_.aside_directory + "/").append(name).append(relative);
       if (!name.starts_with('.') && signature_at(path) != 0) newest = std::max(newest, path);
     }
     return newest;

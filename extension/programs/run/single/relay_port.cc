@@ -285,13 +285,13 @@ std::string RelayPort::backlog_wait() {
   if (!backlog_since_) backlog_since_ = context_.now;
   if (context_.now < *backlog_since_ + kLongWait) return "";
 
-  const std::string text =
-      is_full ? "new connections wait, because the forwarder's limit of " +
-                    std::to_string(context_.descriptor_limit) + " descriptors allows only " +
-                    std::to_string(context_.max_connections) +
-                    " connections; raise LimitNOFILE= of the service, or ulimit -Hn"
-              : std::string("new connections wait, because the forwarder cannot accept them: ") +
-                    std::strerror(accept_error_);
+  std::string text = is_full
+                         ? "new connections wait, because the forwarder's limit of " +
+                               std::to_string(context_.descriptor_limit) + " descriptors allows only " +
+                               std::to_string(context_.max_connections) +
+                               " connections; raise LimitNOFILE= of the service, or ulimit -Hn"
+                         : std::string("new connections wait, because the forwarder cannot accept them: ") +
+                               std::strerror(accept_error_);
   if (!std::exchange(has_warned_of_backlog_, true)) print_warning(text);
   return text;
 }
