@@ -1,6 +1,6 @@
 // An administrator edits, deletes and copies files on any machine, as root and as the program's user, between and during runs. Machines
 // stop and crash in any order, containers are recreated, disks are restored, and the power fails. The administrator also chooses paths, with
-// and without --force. DQLITE_FILES_SEEDS sets the number of seeds.
+// and without --force. DQLITE_FILES_SEEDS sets the number of seeds, and DQLITE_FILES_FIRST_SEED the first.
 #include <CppUTest/TestHarness.h>
 #include <unistd.h>
 
@@ -479,7 +479,9 @@ TEST_GROUP(FilesAdministrator){};
 
 TEST(FilesAdministrator, nothing_is_lost_without_a_report_and_a_current_machine_can_take_over) {
   Totals totals;
-  for (unsigned seed = 1; seed <= seed_count(); seed++) AdministeredCluster(seed, totals).run();
+  for (const unsigned seed : seeds()) AdministeredCluster(seed, totals).run();
+  if (seeds().at(0) != 1) return;  // a repeated seed need not reach every case
+
   CHECK(totals.published_orders != 0 && totals.refused_orders != 0 && totals.forced_losses != 0);
   CHECK(totals.put_back_files != 0 && totals.counted_after_crash != 0);
   CHECK(totals.counted_edits != 0 && totals.undone_deletions != 0);

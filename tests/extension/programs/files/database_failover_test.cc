@@ -441,11 +441,10 @@ class DatabaseFailoverRun {
 TEST_GROUP(FilesDatabaseFailover){};
 
 TEST(FilesDatabaseFailover, each_successor_finds_intact_databases_of_one_moment_since_the_last_barrier) {
-  const char* given = std::getenv("DQLITE_FILES_FIRST_SEED");
-  const unsigned first = given != nullptr ? std::atoi(given) : 1;
   MarkTotals totals;
-  for (unsigned seed = first; seed < first + seed_count(); seed++) DatabaseFailoverRun(seed, totals).run();
-  if (given == nullptr) CHECK(totals.lifted != 0 && totals.refused_starts != 0 && totals.marked_starts != 0);
+  for (const unsigned seed : seeds()) DatabaseFailoverRun(seed, totals).run();
+  if (seeds().at(0) == 1)
+    CHECK(totals.lifted != 0 && totals.refused_starts != 0 && totals.marked_starts != 0);
 }
 
 }  // namespace dqlite::launcher::files::test

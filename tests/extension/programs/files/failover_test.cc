@@ -1,5 +1,5 @@
 // A program makes random changes, also between any two steps of the recorder, and holders and waiters crash at any step.
-// DQLITE_FILES_SEEDS sets the number of seeds.
+// DQLITE_FILES_SEEDS sets the number of seeds, and DQLITE_FILES_FIRST_SEED the first.
 #include <CppUTest/TestHarness.h>
 #include <fcntl.h>
 #include <unistd.h>
@@ -231,7 +231,7 @@ class FailoverRun {
 TEST_GROUP(FilesFailover){};
 
 TEST(FilesFailover, each_successor_finds_a_real_state_no_older_than_the_last_barrier) {
-  for (unsigned seed = 1; seed <= seed_count(); seed++) FailoverRun(seed).run();
+  for (const unsigned seed : seeds()) FailoverRun(seed).run();
 }
 
 }  // namespace dqlite::launcher::files::test

@@ -8,6 +8,7 @@
 
 #include <cstdlib>
 #include <fstream>
+#include <numeric>
 
 namespace {
 unsigned syncfs_calls = 0;
@@ -31,9 +32,15 @@ unsigned file_system_syncs() {
   return syncfs_calls;
 }
 
-unsigned seed_count() {
-  const char* given = std::getenv("DQLITE_FILES_SEEDS");
-  return given != nullptr ? static_cast<unsigned>(std::atoi(given)) : 20;
+std::vector<unsigned> seeds() {
+  const auto number_in = [](const char* variable, unsigned otherwise) {
+    const char* given = std::getenv(variable);
+    return given != nullptr ? static_cast<unsigned>(std::atoi(given)) : otherwise;
+  };
+
+  std::vector<unsigned> all(number_in("DQLITE_FILES_SEEDS", 20));
+  std::iota(all.begin(), all.end(), number_in("DQLITE_FILES_FIRST_SEED", 1));
+  return all;
 }
 
 void wait_for_file_clock() {

@@ -6,6 +6,7 @@
 #include <memory>
 #include <set>
 #include <string>
+#include <vector>
 
 #include "extension/programs/files/holder/recorder.h"
 #include "extension/programs/files/waiter/choice.h"
@@ -30,8 +31,8 @@ void wait_for_file_clock();
 unsigned file_system_syncs();
 // Called with the path before each fsync() of this process.
 inline std::function<void(const fs::path&)> before_sync;
-// Returns DQLITE_FILES_SEEDS, or 20.
-unsigned seed_count();
+// Returns DQLITE_FILES_SEEDS seeds, or 20. They begin at DQLITE_FILES_FIRST_SEED, or at 1.
+std::vector<unsigned> seeds();
 
 Snapshot snapshot_of(const fs::path& directory);
 std::string content_at(const fs::path& path);
