@@ -67,7 +67,7 @@ Result<Plan> Planner::make(Comparison comparison) {
   }
   plan_.items.merge(in_the_way);
   move_databases_whole();
-  list_undone_changes();
+  DQLITE_TRY(list_undone_changes());
   return std::move(plan_);
 }
 
@@ -449,17 +449,20 @@ void Planner::move_databases_whole() {
   }
 }
 
-void Planner::list_undone_changes() {
+Status Planner::list_undone_changes() {
+  DQLITE_TRY_VALUE(const bool was_interrupted, applied_.has_unfinished_update());
   for (const auto& [key, item] : plan_.items) {
     if (!item.stored || !item.applied) continue;
 
-    // An interrupted update has recorded the version that it was about to write.
-    const bool was_intended = item.is_new_in_store && *item.applied == AppliedVersion{item.stored->digest()};
+    // An interrupted update has recorded the version that it was about to write. A run records its files in the same form.
+    const bool was_intended =
+        was_interrupted && item.is_new_in_store && *item.applied == AppliedVersion{item.stored->digest()};
     const bool was_deleted = !item.exists() && !was_intended && !item.is_half_patched;
     const bool has_new_mode =
         item.disposal == Disposal::kKeep && item.has_other_mode && !item.is_new_in_store;
     if (was_deleted || has_new_mode) plan_.undone.push_back(key);
   }
+  return Status::ok();
 }
 
 }  // namespace dqlite::launcher::files

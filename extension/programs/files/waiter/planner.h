@@ -69,7 +69,7 @@ class Planner {
   Result<bool> must_stay(const std::string& key);
   Status leave_local_files();
   void move_databases_whole();
-  void list_undone_changes();
+  Status list_undone_changes();
 
   Tree& tree_;
   Store& store_;

@@ -101,6 +101,20 @@ TEST(FilesEdits, changes_after_a_crash_and_a_reboot_are_undone_and_reported) {
   expect_undone();
 }
 
+TEST(FilesEdits, a_deletion_on_a_former_holder_is_reported_if_its_successor_has_only_touched_the_file) {
+  run_and_stop();
+  fs::remove(first.files / "config");
+  Process successor(second);
+  successor.hold();
+  fs::last_write_time(second.files / "config", fs::file_time_type::clock::now() + std::chrono::hours(1));
+  must_work(successor.flush());
+
+  Process waiter(first);
+  must_work(waiter.update());
+  CHECK(files_in(first.files) == original);
+  CHECK(waiter.plan.undone == std::vector<std::string>{"./config"});
+}
+
 TEST(FilesEdits, edits_after_a_clean_stop_count_after_a_kill_and_a_reboot) {
   run_and_stop();
   first.was_killed = true;
