@@ -64,7 +64,12 @@ void delete_kept_tree(const Directory& top, const std::string& relative,
 
 Result<std::string> unique_time_name() {
   DQLITE_TRY_VALUE(const uint64_t number, base::random_number());
-  return time_name(::time(nullptr), "%Y%m%dT%H%M%SZ-") + std::to_string(number % 1000000000);
+  timespec now{};
+  ::clock_gettime(CLOCK_REALTIME, &now);
+
+  // The suffix has nine digits: the microsecond, and three random ones.
+  const std::string suffix = std::to_string(static_cast<uint64_t>(now.tv_nsec) / 1000 * 1000 + number % 1000);
+  return time_name(now.tv_sec, "%Y%m%dT%H%M%SZ-") + std::string(9 - suffix.size(), '0') + suffix;
 }
 
 // A file takes space only if it comes from another device.

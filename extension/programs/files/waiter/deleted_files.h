@@ -30,7 +30,7 @@ class DeletedFiles {
   const std::string path_;
 };
 
-// Returns a name such as 20270103T154426Z, with a random suffix.
+// Returns a name such as 20270103T154426Z-048211937. Names sort by their time, also within one second.
 Result<std::string> unique_time_name();
 
 }  // namespace dqlite::launcher::files

@@ -180,6 +180,16 @@ TEST(FilesChoice, a_file_that_was_moved_aside_does_not_replace_a_later_change) {
   CHECK_FALSE(fs::exists(second.aside));
 }
 
+TEST(FilesChoice, the_newest_of_the_versions_that_were_moved_aside_is_chosen) {
+  for (int attempt = 1; attempt <= 20; attempt++) {
+    const std::string content = "attempt " + std::to_string(attempt);
+    write_file(second.files / "config", content);
+    must_work(Process(second).update());
+    CHECK_EQUAL(content, content_at(second.aside / choose_aside(second).files.at("./config").source));
+    second.order.clear();
+  }
+}
+
 TEST(FilesChoice, what_a_power_failure_may_have_damaged_needs_force) {
   publish("uploads/2", "second");
   holder.reset();
