@@ -446,6 +446,9 @@ class AdministeredCluster {
 
     for (const std::string& key : plan.undone)
       totals_.undone_deletions += host.deleted_here.erase(relative_path_of(key));
+
+    // A deletion that the cluster has made too is not undone. If an order publishes that content again, it is a new file.
+    std::erase_if(host.deleted_here, [this](const auto& file) { return !stored_.contains(file.first); });
     for (const auto& [path, content] : host.deleted_here)
       expect(!after.contains(path) || after.at(path) != content, path + " is back without a report");
   }

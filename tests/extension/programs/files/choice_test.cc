@@ -190,6 +190,23 @@ TEST(FilesChoice, the_newest_of_the_versions_that_were_moved_aside_is_chosen) {
   }
 }
 
+TEST(FilesChoice, a_file_that_all_machines_have_deleted_returns_by_an_order_as_a_new_file) {
+  fs::remove(second.files / "config");
+  fs::remove(first.files / "config");
+  must_work(holder->flush());
+  must_work(Process(second).update());
+
+  holder.reset();
+  write_file(first.files / "config", "typo");
+  first.choose({.aside_directory = "", .keys = {"./config"}});
+  holder.emplace(first).hold();
+
+  Process waiter(second);
+  must_work(waiter.update());
+  CHECK(files_in(second.files) == original);
+  CHECK(waiter.plan.undone.empty());
+}
+
 TEST(FilesChoice, what_a_power_failure_may_have_damaged_needs_force) {
   publish("uploads/2", "second");
   holder.reset();
