@@ -73,7 +73,6 @@ class OrderFiles {
  private:
   [[nodiscard]] std::string path(const char* ending) const;
   [[nodiscard]] Bytes read(const char* ending) const;
-  Status write(const char* ending, const Bytes& content) const;
 
   std::string node_directory_;
   std::string lock_;

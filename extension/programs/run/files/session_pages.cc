@@ -1,18 +1,16 @@
 // The part of Session that concerns the databases which are stored page by page.
 #include <fcntl.h>
-#include <unistd.h>
 
 #include <algorithm>
-#include <cerrno>
 #include <utility>
 
 #include "codec/base/io/database_path.h"
 #include "codec/base/io/node_names.h"
-#include "codec/base/io/small_file.h"
 #include "codec/base/text/quoting.h"
 #include "codec/fields.h"
 #include "codec/node/paged_databases.h"
 #include "codec/options/path_values.h"
+#include "extension/programs/files/local/state_file.h"
 #include "extension/programs/run/files/session.h"
 #include "extension/programs/run/messages.h"
 
@@ -34,17 +32,8 @@ Status Session::list_as_paged(std::set<std::string> names) {
   std::string text;
   for (const std::string& name : names) text += name + '\0';
 
-  DQLITE_TRY(task_.open_state_directory());
-  const std::string path = task_.state_path(codec::kPagedListEnding);
-  const std::string temporary = path + "-new";
-  ::unlink(temporary.c_str());
-  const Descriptor file(base::create_node_file(temporary, O_WRONLY));
-  if (!file.is_open()) return failed_to("create", temporary);
-
-  const int write_error = base::write_durably(file.get(), Bytes(text.begin(), text.end()));
-  errno = base::rename_or_discard(write_error, AT_FDCWD, temporary, path);
-  if (errno != 0) return failed_to("write", path);
-
+  DQLITE_TRY(replace_state_file(task_.directory, task_.lock, codec::kPagedListEnding,
+                                Bytes(text.begin(), text.end())));
   paged_names_ = std::move(names);
   return Status::ok();
 }
