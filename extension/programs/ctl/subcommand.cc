@@ -177,10 +177,12 @@ constexpr Subcommand kSubcommands[] = {
      .summary = "list or extract the files of dqlite-run --files",
      .details =
          "  list (the default)        show the stored files, or those below PATH\n"
-         "  extract                   write them to the new DIRECTORY; needs a majority or --allow-stale\n"
+         "  extract                   write them to the new DIRECTORY; needs a majority or --allow-stale; needs --force\n"
+         "                            if a machine has changes of them that could not be stored\n"
          "  choose PATH...            publish what has changed on this machine below PATH, which may be in files-aside,\n"
          "                            and restart the program here; asks for confirmation; needs --force if the cluster\n"
-         "                            has changed such a file since; deletions count only while the service is stopped here\n"
+         "                            has changed such a file since, if a crash may have damaged it, or if its replaced\n"
+         "                            version cannot be kept; deletions count only while the service is stopped here\n"
          "  choose                    let the cluster store this machine's files, if it has none yet or has other --files\n"
          "                            options; asks for confirmation; needs --force if another machine has changes that\n"
          "                            could not be stored\n"
