@@ -1,5 +1,6 @@
 """dqlite-run --single --files keeps an administrator's repair, and what the program saves when it is stopped."""
 
+import concurrent.futures
 import json
 import os
 import re
@@ -133,6 +134,58 @@ class ChooseTest(RepairTest):
         self.assertEqual(1, done.returncode)
         self.assertIn("published 1 change, but the program has exited", done.stderr)
 
+    def test_a_takeover_that_fails_is_reported_and_publishes_nothing(self):
+        self.start_cluster()
+        self.wait_for_voters("n1")
+        write(self.directory / "n2/dqlite-node/files-deleted", "no directory, so the replaced version cannot be kept")
+        write(self.directory / "n2/settings.ini", "color=blue")
+
+        done = self.choose("n2", "n2/settings.ini")
+        self.assertEqual(1, done.returncode, done.stdout)
+        self.assertIn("were not published: cannot keep the replaced versions", done.stderr)
+        self.assertEqual("color=red\n", self.content(f"{self.run_number(2).launcher}/settings.ini"))
+        until(lambda: self.contents_aside("n2") == ["color=blue"], "the edit to be moved aside")
+
+    def choose_at_once(self, holder, paths):
+        """Returns the completed commands by machine. The holder keeps the lock until all orders are given."""
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            stop_process(self.launchers[holder].pid)
+            commands = {name: pool.submit(self.choose, name, f"{name}/{path}") for name, path in paths.items()}
+            for name, command in commands.items():
+                until(lambda: command.done() or (self.directory / name / "dqlite-node/files/default.order").exists(), f"the order on {name}")
+            os.kill(self.launchers[holder].pid, signal.SIGCONT)
+        return {name: command.result() for name, command in commands.items()}
+
+    def test_orders_on_two_machines_at_once_lose_nothing(self):
+        self.start_cluster()
+        self.wait_for_voters("n1")
+        paths = {"n2": "plugins/export.py", "n3": "uploads/photo.jpg"}
+        for name, path in paths.items():
+            write(self.directory / name / path, name)
+
+        # The second order may move the program before the first command has seen it run.
+        for done in self.choose_at_once("n1", paths).values():
+            self.assertRegex(done.stderr if done.returncode else done.stdout, "published 1 change, " + ("but" if done.returncode else "and"))
+        for name in NODES:
+            for author, path in paths.items():
+                self.expect_content(f"{name}/{path}", author)
+
+        # Only one of two orders for the same file is published.
+        holder = self.run_number(3).launcher
+        self.wait_for_waiters(holder, 2)
+        rivals = [name for name in NODES if name != holder]
+        for name in rivals:
+            write(self.directory / name / "settings.ini", name)
+        commands = self.choose_at_once(holder, dict.fromkeys(rivals, "settings.ini"))
+
+        winner, loser = sorted(rivals, key=lambda name: "were not published" in commands[name].stderr)
+        self.assertIn("published 1 change", commands[winner].stdout + commands[winner].stderr)
+        self.assertIn("were not published: the cluster has changed", commands[loser].stderr)
+        self.assertEqual(1, commands[loser].returncode)
+        for name in NODES:
+            self.expect_content(f"{name}/settings.ini", winner)
+        self.assertEqual([loser], self.contents_aside(loser))
+
     def test_while_all_machines_and_their_nodes_are_stopped(self):
         self.start_cluster()
         self.wait_for_voters("n1")
@@ -204,6 +257,22 @@ class LastChangesTest(FilesTest):
             node.send_signal(signal.SIGCONT)
             until(lambda: (self.directory / "started").stat().st_mtime_ns != started_ns, "the next run")
             self.assertEqual("saved", self.content("n1/state"), self.errors())
+        self.assertEqual(["half"], self.contents_aside("n1"))
+
+    def test_a_save_does_not_count_if_the_launcher_dies_while_the_program_stops(self):
+        write(self.directory / "n1/state", "old")
+        # The first launcher dies while its program runs, and the second after it has passed on SIGTERM.
+        for content in ("saved", "half"):
+            launcher = self.start_service("trap 'touch stopping' TERM", takeover="5s")
+            stop_process(self.files_process("n1"))
+            if content == "half":
+                launcher.process.terminate()
+                until((self.directory / "stopping").exists, "the program to get the signal")
+            write(self.directory / "n1/state", content)
+            self.kill_machine("n1")
+
+        self.start_service(":")
+        self.assertEqual("saved", self.content("n1/state"), self.errors())
         self.assertEqual(["half"], self.contents_aside("n1"))
 
     def test_a_stop_that_timed_out_is_clean(self):
