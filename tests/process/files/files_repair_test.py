@@ -6,10 +6,12 @@ import os
 import re
 import shlex
 import signal
+import subprocess
 import unittest
 
 from manual import console_commands
 from nodes import NODES
+from processes import EXTENSION
 from replicated_files import FilesTest, write
 from single import CTL
 from supervising import stop_process, until
@@ -185,6 +187,32 @@ class ChooseTest(RepairTest):
         for name in NODES:
             self.expect_content(f"{name}/settings.ini", winner)
         self.assertEqual([loser], self.contents_aside(loser))
+
+    def test_an_order_does_not_interrupt_the_takeover_of_another_machine(self):
+        self.start_cluster()
+        self.wait_for_voters("n1")
+        write(self.directory / "n2/settings.ini", "color=blue")
+        write(self.directory / "n3/plugins/export.py", "1.5")
+        waiter = self.files_process("n2")
+
+        # The takeover cannot publish while a client has the write lock of the store.
+        client = ["sqlite3", "-cmd", f".load {EXTENSION}", "-cmd", ".open 'file:n1/dqlite-files?vfs=dqlite&may_host=0'", "-cmd", ".timeout 60000"]
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            with subprocess.Popen(client, cwd=self.directory, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as shell:
+                print("BEGIN IMMEDIATE; SELECT 'locked';", file=shell.stdin, flush=True)
+                self.assertEqual("locked\n", shell.stdout.readline())
+                first = pool.submit(self.choose, "n2", "n2/settings.ini")
+                until(lambda: self.files_process("n2") != waiter, "the takeover")
+                holder = self.files_process("n2")
+                stop_process(holder)
+
+            second = self.execute(CTL, "files", "choose", "--yes", "n3/plugins", "--database", "n3", "--timeout", "2s")
+            os.kill(holder, signal.SIGCONT)
+
+        self.assertIn("nothing is published yet", second.stderr)
+        self.assertIn("published 1 change", first.result().stdout + first.result().stderr)
+        self.expect_content("n1/settings.ini", "color=blue")
+        self.expect_content("n1/plugins/export.py", "1.5")
 
     def test_while_all_machines_and_their_nodes_are_stopped(self):
         self.start_cluster()
