@@ -1,11 +1,14 @@
 """What the cluster remembers about a service after its launchers have exited, and dqlite-ctl forget."""
 
 import os
+import re
+import shlex
 import signal
 
 from launching import RUN
 from nodes import NODES
 from processes import wait_until
+from single import CTL
 from site_machines import SiteTest
 from supervising import until
 
@@ -60,6 +63,31 @@ class ServiceTest(SiteTest):
         self.expect_no_lock()
         self.change_leader()
         self.expect_no_lock()
+
+    def test_the_command_that_status_prints_retires_one_of_several_services(self):
+        for name, lock in (("n1", "default"), ("n2", "-mail")):
+            self.launch_site(name, "--files", "off", single=f"--single={lock}")
+            until(lambda: self.lock("n3", lock).get("service") == "serving", f"{lock} to serve")
+            self.stop_machines(name)
+
+        def status():
+            return self.execute(CTL, "status", "--node-directory", self.directory / "n3").stdout
+
+        hint = until(lambda: re.search("lock -mail: .* to retire it, run: (.*)", status()), "the hint")
+        self.assertIn("'-mail'", self.output(*shlex.split(hint[1])))
+        until(lambda: self.rows("n3", "SELECT name FROM dqlite_single") == [{"name": "default"}], "only the other service to remain")
+
+    def test_a_takeover_that_fails_counts_as_a_failed_run(self):
+        self.launch_site("n1", "--files", "n1")
+        until(lambda: self.ctl("n1", "files", "choose", "--yes").returncode == 0, "the choice of the first files")
+        self.wait_for_service("n1", "serving")
+        (self.directory / "n2/dqlite-node/files/default.socket").mkdir(parents=True)
+        self.launch_site("n2", "--files", "n2")
+        until(lambda: "failover: yes" in self.status("n1")[1], "a successor")
+
+        self.ctl("n1", "switchover")
+        self.assertEqual("n1", self.run_number(2).launcher)
+        until(lambda: re.search("failover: no.*last run", self.status("n1")[1]), "the failure to count")
 
     def test_a_service_stays_failing_under_a_new_leader_until_it_is_forgotten(self):
         self.start_service()

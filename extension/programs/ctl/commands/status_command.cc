@@ -77,15 +77,20 @@ Table lock_table(const Table& locks) {
   return table;
 }
 
-void print_locks(const Table& locks) {
+void print_locks(const Invocation& invocation, const Table& locks) {
+  const extension::CommandContext context{.options = own_options(invocation),
+                                          .program = shell_word(program_invocation_name)};
+
   std::cout << "\n" << aligned_text(lock_table(locks));
   for (size_t row = 0; row < locks.rows.size(); row++) {
     const std::string problem = locks.at(row, "forward_problem").text;
     const std::string lock = "lock " + locks.at(row, "name").text + ": ";
     if (!problem.empty()) std::cout << base::one_line(lock + problem) << "\n";
-    if (locks.at(row, "service").text == extension::kServiceStopped)
-      std::cout << lock
-                << "the service is stopped on all machines; start it, or retire it with dqlite-ctl forget\n";
+    if (locks.at(row, "service").text == extension::kServiceStopped) {
+      const std::string forget = "forget --single=" + shell_word(locks.at(row, "name").text);
+      std::cout << lock << "the service is stopped on all machines; start it or, to retire it, run: "
+                << one_line(extension::command_line(forget, context)) << "\n";
+    }
 
     const std::string failed_runs = locks.at(row, "failed_runs").text;
     if (locks.at(row, "service").text == "serving" && !failed_runs.empty() && failed_runs != "0")
@@ -229,7 +234,7 @@ std::string problems_json(const ServiceReport& report) {
 
 std::string own_options(const Invocation& invocation) {
   std::string options;
-  for (const char* name : {"database", "node", "tls"}) {
+  for (const char* name : {"database", "node_directory", "node", "tls"}) {
     if (invocation.line.values.contains(name))
       base::append_item(options, launcher::option_text(name) + " " + shell_word(invocation.option(name)),
                         " ");
@@ -259,7 +264,7 @@ Status show_status(const Invocation& invocation) {
               << (units.problems.empty() ? "" : ",\n\"service\":\n" + problems_json(units)) << "}\n";
   } else {
     std::cout << aligned_text(status_table(*health));
-    if (!locks.rows.empty()) print_locks(locks);
+    if (!locks.rows.empty()) print_locks(invocation, locks);
     print_files(*health);
     if (!failover.empty()) std::cout << "failover: " << base::one_line(failover) << "\n";
     print_feature_level(*health);
