@@ -7,9 +7,6 @@
 namespace dqlite::raft {
 namespace {
 
-// Ten years. A much longer time would overflow a Deadline.
-constexpr uint64_t kMaxWaitedMs = uint64_t{3650} * 24 * 3600 * 1000;
-
 std::string address_in(const Configuration& configuration, NodeId id) {
   const Member* member = configuration.find(id);
   return member == nullptr ? "" : member->address;
@@ -183,7 +180,7 @@ Status LockArbiter::claim(const codec::LockRequest& request, Deadline now) {
   }
   if (has_started) return Status::ok();  // the reply shows that the lock is lost
 
-  const Deadline waits_since = now - std::chrono::milliseconds(std::min(request.waited_ms, kMaxWaitedMs));
+  const Deadline waits_since = time_before(now, request.waited_ms);
   Waiter& waiter = lock.waiters.try_emplace(request.fence.claim, Waiter{{}, now, waits_since}).first->second;
   waiter.request = request;
   waiter.heard_at = now;

@@ -1,7 +1,5 @@
 #include "raft/locks/service_memory.h"
 
-#include <algorithm>
-
 #include "codec/base/text/lists.h"
 
 namespace dqlite::raft {
@@ -9,9 +7,6 @@ namespace {
 
 using ServiceState = codec::RunReport::Service;
 using LauncherEnding = codec::LauncherDetails::Ending;
-
-// Ten years. A much longer time would overflow a Deadline.
-constexpr uint64_t kMaxDownMs = uint64_t{3650} * 24 * 3600 * 1000;
 
 }  // namespace
 
@@ -23,7 +18,7 @@ void ServiceMemory::inherit(const std::vector<codec::LockView>& views, Deadline 
     if (view.report.service == ServiceState::kStopped && services_.contains(view.name)) continue;
 
     Service& service = services_[view.name];
-    service.served_at = now - std::chrono::milliseconds(std::min(view.down_ms, kMaxDownMs));
+    service.served_at = time_before(now, view.down_ms);
     service.has_crashed = view.has_crashed;
     service.failed_members.insert(view.failed_members.begin(), view.failed_members.end());
     if (view.report.service == ServiceState::kStopped) service.stopped_at = now - kDownTime;

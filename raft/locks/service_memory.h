@@ -4,6 +4,7 @@
 // stored: each view has all that a new leader needs. Pure; part of the LockArbiter.
 #pragma once
 
+#include <algorithm>
 #include <map>
 #include <optional>
 #include <set>
@@ -15,6 +16,12 @@
 #include "raft/core/configuration.h"
 
 namespace dqlite::raft {
+
+// Takes an age that another member has sent. It counts as at most ten years, because a much longer time would overflow a Deadline.
+inline Deadline time_before(Deadline now, uint64_t age_ms) {
+  constexpr uint64_t kMaxAgeMs = uint64_t{3650} * 24 * 3600 * 1000;
+  return now - std::chrono::milliseconds(std::min(age_ms, kMaxAgeMs));
+}
 
 class ServiceMemory {
  public:
