@@ -103,6 +103,14 @@ void LockClient::handle_reply(const net::LockReply& reply) {
   calls_.erase(found);
 }
 
+void LockClient::take_views(const std::vector<codec::LockView>& views) {
+  // The views of an earlier leader must first go to the server, with this node's next request.
+  if (viewed_term_ != core_.term()) return;
+
+  views_ = views;
+  viewed_at_ = loop_.now();
+}
+
 void LockClient::remember(const Call& call, const std::vector<codec::LockView>& locks) {
   views_ = locks;
   viewed_at_ = loop_.now();

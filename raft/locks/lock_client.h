@@ -39,6 +39,8 @@ class LockClient {
 
   void begin(codec::LockRequest request, Deadline deadline, LocksCompletion completion);
   void handle_reply(const net::LockReply& reply);
+  // Takes what this node, as the leader, has just answered to any member.
+  void take_views(const std::vector<codec::LockView>& views);
   void handle_link_lost(NodeId peer);
   void tick();
   // Asks the leader for its view, unless a request is open.

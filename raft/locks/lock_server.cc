@@ -67,10 +67,12 @@ bool LockServer::answer_confirmed() {
     if (each.second.is_confirmed) confirmed.push_back(each.second);
     return each.second.is_confirmed;
   });
-  for (const Pending& pending : confirmed) {
-    answer(pending.from, {pending.id, Status::ok(), arbiter_->views(core_.configuration(), loop_.now()),
-                          pending.has_details});
-  }
+  if (confirmed.empty()) return false;
+
+  const std::vector<codec::LockView> views = arbiter_->views(core_.configuration(), loop_.now());
+  show_here_(views);
+  for (const Pending& pending : confirmed)
+    answer(pending.from, {pending.id, Status::ok(), views, pending.has_details});
   return false;
 }
 

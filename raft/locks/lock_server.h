@@ -20,14 +20,17 @@ class LockServer {
   // Begins a ReadIndex round in the present term, and calls its argument once with the outcome.
   using Confirm = std::function<void(std::function<void(const Status&)>)>;
   using AnswerHere = std::function<void(const net::LockReply&)>;
+  // Takes the views of each answer, so that this node's status shows whatever any launcher has been told.
+  using ShowHere = std::function<void(const std::vector<codec::LockView>&)>;
 
   LockServer(Core& core, net::Network& network, const EventLoop& loop, Confirm confirm,
-             AnswerHere answer_here, LockArbiter::WeightOf weight_of)
+             AnswerHere answer_here, ShowHere show_here, LockArbiter::WeightOf weight_of)
       : core_(core),
         network_(network),
         loop_(loop),
         confirm_(std::move(confirm)),
         answer_here_(std::move(answer_here)),
+        show_here_(std::move(show_here)),
         weight_of_(std::move(weight_of)) {}
 
   // `from` is 0 for this node itself. The answer may come before this returns.
@@ -58,6 +61,7 @@ class LockServer {
   const EventLoop& loop_;
   const Confirm confirm_;
   const AnswerHere answer_here_;
+  const ShowHere show_here_;
   const LockArbiter::WeightOf weight_of_;
 
   Term term_ = 0;                        // of `arbiter_`

@@ -93,6 +93,7 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
           core_, services.network, services.loop,
           [this](std::function<void(const Status&)> done) { confirm_term(core_.term(), std::move(done)); },
           [this](const net::LockReply& reply) { lock_client_.handle_reply(reply); },
+          [this](const std::vector<codec::LockView>& views) { lock_client_.take_views(views); },
           [this](NodeId id) { return services_.handshake.placement_of(id).value_or(Placement{}).weight; }),
       lock_client_(
           core_, services.network, services.loop,

@@ -122,8 +122,9 @@ TEST(SimServices, a_stopped_service_stays_stopped_and_starts_without_an_alarm) {
   }
   expect(Service::kStopped);
 
+  // A new leader may first wait for the launcher of the last run.
   launchers[1]->start();
-  expect_no_alarm_for(5 * kSecond);
+  expect_no_alarm_for(kDownTime);
   expect(Service::kServing);
 }
 
@@ -158,6 +159,18 @@ TEST(SimServices, restarts_and_a_failover_raise_no_alarm) {
   replace_leader();
   expect_no_alarm_for(2 * kDownTime);
   expect(Service::kServing);
+}
+
+TEST(SimServices, the_status_of_the_leader_lacks_a_waiter_as_soon_as_its_release_is_answered) {
+  holder_on(leader, unit);
+  LockRequest request{LockRequest::Action::kClaim, unit.name, {0, 99}, 0, unit.takeover_ms};
+  for (const size_t waiters : {1, 0}) {
+    CHECK(ask(followers[0], request).status.is_ok());
+    NodeStatus status;
+    leader->process()->member()->fill(status);
+    LONGS_EQUAL(waiters, status.locks.at(0).view.waiters.size());
+    request.action = LockRequest::Action::kRelease;
+  }
 }
 
 TEST(SimServices, a_job_is_forgotten) {
