@@ -907,6 +907,7 @@ mutation("files: a stored path may lead upward", FILES + "tree/selection.cc", ' 
 mutation("files: edits after a clean stop are undone", FILES + "waiter/planner.cc", "!keep_edits(plan_, tree_, *stop_, held_, settings_.limits)", "true")
 mutation("files: changes count after a power failure", FILES + "store/decisions.cc", "!end.has_rebooted && ", "")
 mutation("files: changes count after a kill in an outage", FILES + "store/decisions.cc", " && !end.was_killed", "")
+mutation("files: half a transaction without a journal is published", FILES + "waiter/planner.cc", "may_be_torn || ", "")
 mutation("files: a kill in an outage is not noted", "extension/programs/run/single/single_program.cc", "if (files_) files_->note_killed_program();", "",
          process_test="test_a_save_during_an_outage_counts_unless_the_program_was_killed")
 mutation("files: only some differences count after a crash", FILES + "store/decisions.cc", "differences.are_all_edits && ", "")
@@ -1054,6 +1055,6 @@ mutation("fresh reads: a new host reports before it has raised the generation", 
 # --- the memory of services ---
 SERVICES = "raft/locks/service_memory.cc"
 mutation("services: a run counts at once after a crash", SERVICES, "now < *run.serves_since + kLastingTime", "false", sim_group="SimServices")
-mutation("services: a new leader starts the time anew", SERVICES, "std::min(view.down_ms, kMaxDownMs)", "0 * kMaxDownMs", sim_group="SimServices")
+mutation("services: a new leader starts the time anew", SERVICES, "time_before(now, view.down_ms)", "now", sim_group="SimServices")
 mutation("services: a restart hides a crashing program", SERVICES, "!service.has_crashed || now >=", "true || now >=", sim_group="SimServices")
 mutation("services: an unfit waiter keeps its place", ARBITER, "!returns && !obstacle_of(request).empty()", "!returns && false", sim_group="SimServices")

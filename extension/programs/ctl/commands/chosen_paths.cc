@@ -247,8 +247,8 @@ class PathChooser {
     // The active machine stores its changes by itself.
     files::ChoiceSettings settings = settings_;
     if (is_active_) settings.keys.clear();
-    settings.was_killed =
-        signature_at(codec::files_state_path(directory_, lock_, files::kNotKilledEnding)) == 0;
+    settings.program_end =
+        files::read_program_end(codec::files_state_path(directory_, lock_, files::kNotKilledEnding));
     if (!store_) return files::find_choice(*tree_, nullptr, record, settings);
 
     files::Choice choice;

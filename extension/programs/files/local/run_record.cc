@@ -1,9 +1,27 @@
 #include "extension/programs/files/local/run_record.h"
 
+#include <fcntl.h>
+#include <unistd.h>
+
+#include "codec/base/io/node_files.h"
 #include "codec/checksum.h"
 #include "codec/fields.h"
 
 namespace dqlite::launcher::files {
+
+ProgramEnd read_program_end(const std::string& path) {
+  FileInfo info{};
+  if (::lstat(path.c_str(), &info) != 0) return ProgramEnd::kKilled;
+  return info.st_size == 0 ? ProgramEnd::kUnseen : ProgramEnd::kExited;
+}
+
+void write_program_end(const std::string& path, ProgramEnd end) {
+  ::unlink(path.c_str());
+  if (end == ProgramEnd::kKilled) return;
+
+  const Descriptor file(base::create_node_file(path, O_WRONLY));
+  if (end == ProgramEnd::kExited) std::ignore = ::ftruncate(file.get(), 1);
+}
 
 Result<HeldFile> HeldFile::of(Store& store, const std::string& key, const Tree::Found& found) {
   HeldFile held{found.place.birth()};

@@ -11,8 +11,18 @@
 
 namespace dqlite::launcher::files {
 
-// The launcher's file with this ending exists from the start of a run. It is missing while the program stops, and after a kill.
+// How the program of this machine's last run has ended.
+enum class ProgramEnd : uint8_t {
+  kExited,
+  kKilled,  // by the launcher, or by the launcher's death while the program was stopping
+  kUnseen,  // the program still runs, or has died together with its launcher
+};
+
+// The launcher's file with this ending has the ProgramEnd. It is missing for kKilled, because a deletion also works on a full disk.
 inline constexpr const char* kNotKilledEnding = ".not-killed";
+ProgramEnd read_program_end(const std::string& path);
+// A failure leaves a value under which fewer changes count.
+void write_program_end(const std::string& path, ProgramEnd end);
 
 // A file, database or directory that was held back.
 struct HeldFile {

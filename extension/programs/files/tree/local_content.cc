@@ -38,6 +38,13 @@ SideFiles side_files_of(const Place& main) {
   return {!wal.is_ok() || WalFile(std::move(*wal)).recover().frames != 0, journal_of(main) == Journal::kHot};
 }
 
+bool may_have_half_transaction(const Place& main) {
+  FileInfo info{};
+  const Result<Descriptor> file = main.open_file(info);
+  const std::optional<MainHeader> header = file.is_ok() ? read_main_header(*file) : std::nullopt;
+  return header && !header->uses_wal && journal_of(main) != Journal::kHot;
+}
+
 std::optional<uint64_t> read_paged_digest(const Place& main, uint64_t max_bytes) {
   FileInfo info{};
   const Result<Descriptor> file = main.open_file(info);

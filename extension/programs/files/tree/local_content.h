@@ -19,6 +19,9 @@ struct SideFiles {
 // An unreadable WAL counts as having commits, and an unreadable journal as hot.
 SideFiles side_files_of(const Place& main);
 
+// True for a database that has neither a WAL nor a hot journal. Its files do not show whether a writer with `journal_mode` MEMORY or OFF was killed.
+bool may_have_half_transaction(const Place& main);
+
 // Returns the digest that the last commit of a database has page by page, and syncs its main file. Returns nothing if it is no database,
 // or cannot be read.
 std::optional<uint64_t> read_paged_digest(const Place& main, uint64_t max_bytes);

@@ -156,8 +156,12 @@ class ChoiceFinder {
 
   Result<Choice> find() {
     DQLITE_TRY(applied_.check_mounts(tree_));
+    RunRecord record(applied_);
+    const ProgramEnd end = settings_.program_end;
     DQLITE_TRY_VALUE(may_have_lost_writes_,
-                     RunRecord(applied_).may_have_lost_writes(settings_.boot, settings_.was_killed));
+                     record.may_have_lost_writes(settings_.boot, end == ProgramEnd::kKilled));
+    DQLITE_TRY_VALUE(was_interrupted_,
+                     record.may_have_lost_writes(settings_.boot, end != ProgramEnd::kExited));
     DQLITE_TRY_VALUE(has_unfinished_update_, applied_.has_unfinished_update());
     DQLITE_TRY(read_newer_keys());
 
@@ -213,16 +217,16 @@ class ChoiceFinder {
   Result<ChosenFile> read_in_place(const std::string& key, const std::optional<Tree::Found>& found) {
     DQLITE_TRY_VALUE(const std::optional<AppliedVersion> version, applied_.find(key));
     DQLITE_TRY_VALUE(const uint64_t digest, digest_of_found(found));
+    const bool may_be_torn =
+        may_have_lost_writes_ || (was_interrupted_ && found && may_have_half_transaction(found->place));
     if (!version)
-      return ChosenFile{.key = key,
-                        .digest = digest,
-                        .may_be_damaged = may_have_lost_writes_,
-                        .is_forced = settings_.is_forced};
+      return ChosenFile{
+          .key = key, .digest = digest, .may_be_damaged = may_be_torn, .is_forced = settings_.is_forced};
 
     // A version without a signature may only have been about to be written by an update.
     const bool is_vacant = !found || found->info.st_size == 0 || is_placeholder(found->place, found->info);
     const bool may_be_damaged =
-        may_have_lost_writes_ || (has_unfinished_update_ && (version->signature == 0 || is_vacant));
+        may_be_torn || (has_unfinished_update_ && (version->signature == 0 || is_vacant));
     return ChosenFile{key, digest, version->digest, may_be_damaged, settings_.is_forced};
   }
 
@@ -447,6 +451,7 @@ class ChoiceFinder {
   const StoredDigest stored_digest_ = std::bind_front(&ChoiceFinder::stored_digest, this);
 
   bool may_have_lost_writes_ = false;
+  bool was_interrupted_ = false;  // also true if the program has died together with its launcher
   bool has_unfinished_update_ = false;
   std::set<std::string> newer_keys_;      // those that the store has changed since this machine's last update
   std::map<std::string, bool> is_empty_;  // by prefix

@@ -21,7 +21,7 @@ struct ChoiceSettings {
   bool takes_deletions = false;
   bool is_forced = false;
   uint64_t boot = boot_identity();
-  bool was_killed = false;  // as in RunEnd
+  ProgramEnd program_end = ProgramEnd::kExited;
   Limits limits{};
 };
 

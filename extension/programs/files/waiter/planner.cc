@@ -60,10 +60,13 @@ Result<Plan> Planner::make(Comparison comparison) {
     in_the_way = keep_chosen_files(plan_, settings_.chosen);
   }
 
+  DQLITE_TRY_VALUE(const bool may_be_torn, may_have_torn_database());
+  plan_.may_have_lost_writes |= may_be_torn;
   if (stop_) {
     // After a run on another machine, the store may have newer files than those that were edited.
     DQLITE_TRY(DQLITE_CHECK_EVIDENCE(comparison == Comparison::kTakeover && plan_.is_last_holder));
-    if (!keep_edits(plan_, tree_, *stop_, held_, settings_.limits)) return make_without_edits();
+    if (may_be_torn || !keep_edits(plan_, tree_, *stop_, held_, settings_.limits))
+      return make_without_edits();
   }
   plan_.items.merge(in_the_way);
   move_databases_whole();
@@ -111,8 +114,9 @@ Status Planner::read_record() {
   plan_.is_last_holder = tenure == plan_.head.run.tenure;
   plan_.has_stale_record = !plan_.is_last_holder;
   DQLITE_TRY_VALUE(held_, record_.held_files());
-  DQLITE_TRY_VALUE(plan_.may_have_lost_writes,
-                   record_.may_have_lost_writes(settings_.boot, settings_.was_killed));
+  DQLITE_TRY_VALUE(
+      plan_.may_have_lost_writes,
+      record_.may_have_lost_writes(settings_.boot, settings_.program_end == ProgramEnd::kKilled));
   return read_marker();
 }
 
@@ -124,7 +128,8 @@ Status Planner::read_marker() {
 
   DQLITE_TRY_VALUE(const bool has_rebooted,
                    record_.may_have_lost_writes(settings_.boot, /*was_killed=*/false));
-  if (!are_files_intact({marker->is_clean(), has_rebooted, settings_.was_killed})) return Status::ok();
+  const bool was_killed = settings_.program_end == ProgramEnd::kKilled;
+  if (!are_files_intact({marker->is_clean(), has_rebooted, was_killed})) return Status::ok();
 
   if (!marker->is_clean()) {
     DQLITE_TRY_VALUE(const std::optional<Publication> last, record_.last_publication());
@@ -397,6 +402,18 @@ Status Planner::skip_unreadable_directory(const std::string& key) {
 }
 
 // --- deciding ---
+
+// True if the program may have died in a transaction that SQLite cannot roll back. The store then has the only intact copy.
+Result<bool> Planner::may_have_torn_database() {
+  DQLITE_TRY_VALUE(
+      const bool was_interrupted,
+      record_.may_have_lost_writes(settings_.boot, settings_.program_end != ProgramEnd::kExited));
+  return was_interrupted && std::ranges::any_of(plan_.items, [this](const auto& each) {
+           const std::optional<Tree::Found> found =
+               each.second.disposal == Disposal::kMoveAside ? tree_.find(each.first) : std::nullopt;
+           return found && may_have_half_transaction(found->place);
+         });
+}
 
 // True for a file that is not stored, but that this machine may need: one that cannot be stored, or a database that the node may still
 // import. A stale journal must not stay beside a stored database.

@@ -31,8 +31,8 @@ struct PlanSettings {
   std::set<std::string> shared_prefixes{};  // of the directories that a waiter shares with another machine
   std::string command_options{};            // for `stale_copy_text`
   uint64_t boot = boot_identity();
-  bool was_killed = false;  // as in RunEnd
-  ChosenFiles chosen{};     // from `confirm_choice`
+  ProgramEnd program_end = ProgramEnd::kExited;
+  ChosenFiles chosen{};  // from `confirm_choice`
 };
 
 // One object makes one plan, within a read transaction of the store.
@@ -66,6 +66,7 @@ class Planner {
   void dispose_of_side_files(const std::string& key, const Item& main);
   Status skip_unreadable_directory(const std::string& key);
 
+  Result<bool> may_have_torn_database();
   Result<bool> must_stay(const std::string& key);
   Status leave_local_files();
   void move_databases_whole();

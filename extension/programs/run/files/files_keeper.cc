@@ -114,15 +114,15 @@ void FilesKeeper::note_killed_program() {
   note_stopping_program();
 }
 
-// A deletion also works on a full disk.
 void FilesKeeper::note_stopping_program() const {
-  if (task_.open_state_directory().is_ok()) ::unlink(task_.state_path(kNotKilledEnding).c_str());
+  if (task_.open_state_directory().is_ok())
+    write_program_end(task_.state_path(kNotKilledEnding), ProgramEnd::kKilled);
 }
 
 // After a failure, the changes count only if `finish` stores them.
 void FilesKeeper::note_ended_program() const {
   if (has_killed_program_ || !task_.open_state_directory().is_ok()) return;
-  (void)Descriptor(base::create_node_file(task_.state_path(kNotKilledEnding), O_WRONLY));
+  write_program_end(task_.state_path(kNotKilledEnding), ProgramEnd::kExited);
 }
 
 void FilesKeeper::kill() {

@@ -7,7 +7,6 @@
 #include <algorithm>
 #include <array>
 
-#include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
 #include "codec/base/system/large_blocks.h"
 #include "codec/base/text/amount_text.h"
@@ -131,7 +130,7 @@ class Holder {
   // After a failure, only a clean stop makes later changes count. That stop warns if it fails for the same cause.
   void mark_start() {
     if (recorder_.mark_start(session_.details().lineage).is_ok())
-      (void)Descriptor(base::create_node_file(task_.state_path(kNotKilledEnding), O_WRONLY));
+      write_program_end(task_.state_path(kNotKilledEnding), ProgramEnd::kUnseen);
   }
 
   // Files are put back only while the program is stopped. After a failure, the next check retries.

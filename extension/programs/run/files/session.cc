@@ -219,7 +219,7 @@ Result<Plan> Session::update_files(Comparison comparison, const std::set<std::st
                               .named_database = [this] { return named_database(); },
                               .shared_prefixes = shared_prefixes,
                               .command_options = command_options(),
-                              .was_killed = base::inode_at(task_.state_path(kNotKilledEnding)) == 0,
+                              .program_end = read_program_end(task_.state_path(kNotKilledEnding)),
                               .chosen = chosen_};
   Mirror mirror(*tree_, store_, applied_,
                 {task_.directory + base::kFilesAsideDirectory, task_.deleted_files().path(), settings});

@@ -205,7 +205,7 @@ class AdministeredCluster {
 
     may_edits_count_ = false;
     if (one_in(2)) {
-      last_->was_killed = true;
+      last_->program_end = ProgramEnd::kKilled;
     } else {
       fail_power();
     }

@@ -221,7 +221,7 @@ TEST(FilesChoice, what_a_power_failure_may_have_damaged_needs_force) {
 TEST(FilesChoice, what_a_kill_or_a_power_failure_has_interrupted_needs_force) {
   for (const bool is_kill : {true, false}) {
     take_over();
-    second.was_killed = is_kill;
+    second.program_end = is_kill ? ProgramEnd::kKilled : ProgramEnd::kExited;
     second.boot += is_kill ? 0 : 1;
     write_file(second.files / "config", "ha");
     CHECK(choose(".").conflicts == std::vector<std::string>{"./config"});

@@ -139,10 +139,12 @@ class DatabaseFailoverRun {
 
     Machine& candidate = one_in(2) ? machine : *last_;
     Process process(candidate);
-    const Result<Plan> plan =
-        Planner(process.tree, process.store, process.applied,
-                {.lineage = candidate.lineage, .limits = candidate.limits, .boot = candidate.boot})
-            .make(Comparison::kTakeover);
+    const Result<Plan> plan = Planner(process.tree, process.store, process.applied,
+                                      {.lineage = candidate.lineage,
+                                       .limits = candidate.limits,
+                                       .boot = candidate.boot,
+                                       .program_end = candidate.program_end})
+                                  .make(Comparison::kTakeover);
     if (plan.is_ok()) {
       expect(&candidate == last_, "a stale copy starts without an order");
       totals_.marked_starts++;
@@ -391,6 +393,7 @@ class DatabaseFailoverRun {
     check_store();
     for (unsigned count = random_() % 4; count > 0; count--) program_->step();
     program_->kill();
+    machine.program_end = ProgramEnd::kUnseen;
     if (!one_in(4)) return;
 
     machine.boot++;

@@ -27,6 +27,42 @@ void commit_and_flush(int number) {
 }
 ;
 
+// --- rule 10 ---
+
+TEST(FilesDatabases, half_a_transaction_of_a_program_that_died_with_its_launcher_is_not_published) {
+  start("db", "MEMORY");
+  holder.reset();
+  program->run(large_transaction(2));
+  kill_within_transaction();
+  first.program_end = ProgramEnd::kUnseen;
+  CHECK(first.choose({.aside_directory = "", .keys = {"."}}).conflicts.size() == 1);
+
+  Process(first).hold();
+  LONGS_EQUAL(1, stored_transaction());
+  LONGS_EQUAL(1, transaction_in(first.files));
+}
+
+TEST(FilesDatabases, the_last_commit_of_a_program_that_has_exited_in_an_outage_is_published) {
+  start("db", "MEMORY");
+  holder.reset();
+  program->run(transaction(2));
+  program.reset();
+
+  Process(first).hold();
+  LONGS_EQUAL(2, stored_transaction());
+}
+
+TEST(FilesDatabases, the_last_commit_in_the_wal_of_a_program_that_died_with_its_launcher_is_published) {
+  start();
+  holder.reset();
+  program->run(transaction(2));
+  kill_within_transaction();
+  first.program_end = ProgramEnd::kUnseen;
+
+  Process(first).hold();
+  LONGS_EQUAL(2, stored_transaction());
+}
+
 // --- rule 15 ---
 
 TEST(FilesDatabases, the_programs_database_is_stored_at_any_size_and_without_its_side_files) {

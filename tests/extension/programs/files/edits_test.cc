@@ -117,7 +117,7 @@ TEST(FilesEdits, a_deletion_on_a_former_holder_is_reported_if_its_successor_has_
 
 TEST(FilesEdits, edits_after_a_clean_stop_count_after_a_kill_and_a_reboot) {
   run_and_stop();
-  first.was_killed = true;
+  first.program_end = ProgramEnd::kKilled;
   first.boot++;
   edit();
   Process(first).hold();
@@ -127,7 +127,7 @@ TEST(FilesEdits, edits_after_a_clean_stop_count_after_a_kill_and_a_reboot) {
 TEST(FilesEdits, no_change_counts_if_the_program_was_killed_in_an_outage) {
   Process(first).hold();
   edit();
-  first.was_killed = true;
+  first.program_end = ProgramEnd::kKilled;
   expect_undone();
 }
 

@@ -178,7 +178,7 @@ void Machine::follow_databases(const std::string& program_database, uint64_t lar
 Choice Machine::choose(ChoiceSettings settings) {
   settings.aside_directory = aside;
   settings.boot = boot;
-  settings.was_killed = was_killed;
+  settings.program_end = program_end;
   settings.limits = limits;
 
   Process process(*this);
@@ -202,7 +202,7 @@ Status Process::update(Comparison comparison) {
   PlanSettings settings{
       .lineage = machine.lineage, .limits = machine.limits, .shared_prefixes = machine.shared_prefixes};
   settings.boot = machine.boot;
-  settings.was_killed = machine.was_killed;
+  settings.program_end = machine.program_end;
   const Result<ChosenFiles> confirmed =
       confirm_choice(tree, store, machine.order,
                      {.aside_directory = machine.aside, .boot = machine.boot, .limits = machine.limits});
@@ -235,7 +235,7 @@ Status Process::try_to_hold(const std::function<void()>& after_update) {
   DQLITE_TRY(has_stored_state ? recorder->begin(plan.kept) : recorder->begin_with_own_files());
   DQLITE_TRY(flush());
 
-  machine.was_killed = false;
+  machine.program_end = ProgramEnd::kExited;
   return recorder->mark_start(machine.lineage);
 }
 

@@ -101,7 +101,7 @@ struct Machine {
   Limits limits{};
   uint64_t lineage = 1;
   uint64_t boot = 1;  // a power failure raises it
-  bool was_killed = false;
+  ProgramEnd program_end = ProgramEnd::kExited;
   std::vector<ChosenFile> order{};  // until it fails, or a takeover ends it
   std::vector<std::string> patterns{};
   std::vector<std::string> databases{};
