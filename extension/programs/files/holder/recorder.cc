@@ -182,7 +182,7 @@ void Recorder::poll() {
 }
 
 Status Recorder::mark_start(uint64_t lineage) {
-  DQLITE_TRY_VALUE(const StoreHistory history, StoreHistory::of(store_, writer_.head(), lineage));
+  DQLITE_TRY_VALUE(const StoreHistory history, StoreHistory::of_run(store_, writer_.head(), lineage));
   DQLITE_TRY_VALUE(const RunMarker marker, RunMarker::of_start(tree_, history));
   return RunRecord(applied_).set_marker(marker);
 }

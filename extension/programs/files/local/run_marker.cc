@@ -54,6 +54,13 @@ Result<StoreHistory> StoreHistory::of(Store& store, const Head& head, uint64_t l
   return StoreHistory{head.position, head.run, schema_version, lineage};
 }
 
+Result<StoreHistory> StoreHistory::of_run(Store& store, const Head& head, uint64_t lineage) {
+  DQLITE_TRY_VALUE(StoreHistory history, of(store, head, lineage));
+  DQLITE_TRY_VALUE(const int64_t tables, store.database().number("SELECT count(*) FROM sqlite_schema"));
+  history.schema_version -= tables;
+  return history;
+}
+
 uint64_t boot_identity() {
   const std::string id = base::read_note("/proc/sys/kernel/random/boot_id");
   return id.empty() ? 0 : codec::checksum(write_fields(id)) | 1;

@@ -19,6 +19,8 @@ struct StoreHistory {
   uint64_t lineage = 0;        // codec::FilesDetails::lineage
 
   static Result<StoreHistory> of(Store& store, const Head& head, uint64_t lineage);
+  // For the marker of a start. Leaves out the tables that a run creates when it first needs them, each of which raises the version by one.
+  static Result<StoreHistory> of_run(Store& store, const Head& head, uint64_t lineage);
 
   static void fields(auto& m, auto& each) { each(m.position, m.run, m.schema_version, m.lineage); }
   bool operator==(const StoreHistory&) const = default;

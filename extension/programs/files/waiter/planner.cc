@@ -138,7 +138,8 @@ Status Planner::read_marker() {
     marker->advance(published, last->time_ns, plan_.head.position);
   }
 
-  DQLITE_TRY_VALUE(const StoreHistory history, StoreHistory::of(store_, plan_.head, settings_.lineage));
+  const auto read_history = marker->is_clean() ? StoreHistory::of : StoreHistory::of_run;
+  DQLITE_TRY_VALUE(const StoreHistory history, read_history(store_, plan_.head, settings_.lineage));
   if (marker->applies_to(tree_, history)) stop_ = std::move(marker);
   return Status::ok();
 }
