@@ -106,7 +106,7 @@ std::string ServiceMemory::down_problem(const Service& service, const codec::Loc
   }
 
   const std::string down = "no run has served for " + std::to_string(kDownTime.count()) + " s or more";
-  const std::string retire = "; to retire the service, run dqlite-ctl forget";
+  const std::string retire = "; to retire the service, run dqlite-ctl forget --single=" + view.name;
   const bool has_launchers = view.fence.is_set() || !view.waiters.empty();
   if (service.has_crashed) {
     return down + ", and the program has " + (failed.empty() ? "exited" : "failed on " + failed) +
