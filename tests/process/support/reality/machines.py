@@ -154,8 +154,8 @@ class Machine:
         """Repeats commands until they succeed. A remount, for example, fails while a file is being written."""
         wait_until(lambda: self.attempt(script).returncode == 0, f"'{script}' to succeed on {self}", TIMEOUT_S)
 
-    def ctl(self, words: str) -> subprocess.CompletedProcess[str]:
-        return self.attempt(f"exec dqlite-ctl {words} --database {DATA}/app.db")
+    def ctl(self, words: str, database: str = "app.db") -> subprocess.CompletedProcess[str]:
+        return self.attempt(f"exec dqlite-ctl {words} --database {DATA}/{database}")
 
     def set_program_fault(self, fault: str) -> None:
         self.file("fault.new").write_text(fault)

@@ -48,7 +48,8 @@ def status_of(machine: Machine) -> Status:
 def disagreement(machine: Machine) -> str:
     """Returns an empty text if the exit status, the line, dqlite_single, the page and the metrics give one answer."""
     status = status_of(machine)
-    table = machine.ctl("sql --json 'SELECT service FROM dqlite_single'")
+    # The program may never have got far enough to create its database.
+    table = machine.ctl("sql --json 'SELECT service FROM dqlite_single'", "dqlite-files")
     page = request(machine.host, NODE_PORT, "GET", "/")
     metrics = request(machine.host, NODE_PORT, "GET", "/metrics")
     if table.returncode != 0 or not page or not metrics:
