@@ -373,7 +373,8 @@ Status Target::check_name(Database which, bool& is_new) {
   if (std::ranges::any_of(*names, codec::is_file_store)) advice.append(" ").append(kFileStoreAdvice);
   return {
       Code::kNotFound,
-      "the cluster has no database " + name + ": it was dropped, or the name is mistyped; " + advice +
+      "the cluster has no database " + name +
+          ": it was dropped or has not been created yet, or the name is mistyped; " + advice +
           " To create it from a backup, run on a member of a cluster that has a leader: dqlite-ctl restore FILE --database " +
           base::shell_word(location_.is_local() ? file : "DIRECTORY/" + name)};
 }
