@@ -100,7 +100,7 @@ mutation("a recovery truncates a file whose journal may come back", "vfs/file/da
 
 # --- the supervisor of dqlite-run ---
 SUPERVISOR = "extension/programs/run/supervisor/"
-mutation("workers survive a killed supervisor", SUPERVISOR + "node_child.cc", "::kill(-program.pid, SIGKILL);", "",
+mutation("workers survive a killed supervisor", SUPERVISOR + "node_child.cc", "send_signal(-program.pid, SIGKILL);", "Status::ok();",
          process_test="test_fatal_signal_to_the_group_ends_the_workers_and_loses_nothing")
 mutation("the node stops before the server of a script", SUPERVISOR + "leftovers.cc", "if (awaited.empty()) return true;", "return true;",
          process_test="test_server_of_a_script_shuts_down_before_the_node")

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "codec/base/io/file_error.h"
+#include "codec/base/io/file_use.h"
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/posix_io.h"
 #include "codec/base/threads/thread.h"
@@ -164,13 +165,8 @@ void PosixFile::mark_unfinished(bool is_unfinished) {
                             (info.st_mode & (S_IRWXU | S_IRWXG | S_IRWXO)) | (is_unfinished ? S_ISVTX : 0));
 }
 
-// Asks for a write lease, which the kernel grants only if nobody else has the file open. If somebody opens
-// it at this very moment, the kernel sends a signal: SIGURG, which is ignored by default.
 bool PosixFile::is_open_elsewhere() {
-  if (::fcntl(checked_descriptor(), F_SETSIG, SIGURG) != 0) return true;
-  if (::fcntl(descriptor(), F_SETLEASE, F_WRLCK) != 0) return true;
-  (void)::fcntl(descriptor(), F_SETLEASE, F_UNLCK);
-  return false;
+  return base::other_opens_of(checked_descriptor()) != base::FileUse::kUnused;
 }
 
 // Remembers a failure in `sync_error_`: the kernel reports it only once, so the next fsync would succeed.

@@ -6,7 +6,6 @@
 #include <linux/posix_acl.h>
 #include <linux/posix_acl_xattr.h>
 #include <sys/stat.h>
-#include <sys/syscall.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
@@ -16,6 +15,8 @@
 #include <cstdint>
 #include <iterator>
 #include <span>
+
+#include "codec/base/io/acting_user.h"
 
 namespace dqlite::base {
 namespace {
@@ -141,13 +142,7 @@ Writers common_writers(const Writers& one, const Writers& other) {
 }
 
 bool may_give_to(uid_t owner) {
-  if (::geteuid() != 0) return false;
-  if (owner == 0) return true;
-
-  __user_cap_header_struct header{_LINUX_CAPABILITY_VERSION_3, 0};
-  std::array<__user_cap_data_struct, _LINUX_CAPABILITY_U32S_3> sets{};
-  return ::syscall(SYS_capget, &header, sets.data()) != 0 ||
-         (sets[0].effective & (1U << CAP_DAC_OVERRIDE)) != 0;
+  return ::geteuid() == 0 && (owner == 0 || has_capability(CAP_DAC_OVERRIDE));
 }
 
 void grant(int descriptor, const Writers& writers, mode_t others_mode) {

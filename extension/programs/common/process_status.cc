@@ -34,7 +34,8 @@ std::optional<ProcessStatus> read_process_status(const std::string& pid) {
   const bool is_zombie = base::value_after(text, "State:").starts_with('Z');
   status.has_exited = is_zombie && base::number_after(text, "Threads:").value_or(0) <= 1;
 
-  // Of the four IDs in a line, the last one decides on access to files.
+  // Of the four IDs in a line, the first one is the real ID, and the last one decides on access to files.
+  status.real_user = static_cast<uid_t>(base::number_after(text, "Uid:").value_or(0));
   for (const uid_t user : ids_after<uid_t>(text, "Uid:")) status.credentials.user = user;
   for (const gid_t group : ids_after<gid_t>(text, "Gid:")) status.credentials.group = group;
   status.credentials.groups = ids_after<gid_t>(text, "Groups:");

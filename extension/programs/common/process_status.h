@@ -19,6 +19,7 @@ struct ProcessStatus {
   bool has_exited = false;  // true for a zombie that has no running thread
   uint64_t ignored_signals = 0;
   uint64_t caught_signals = 0;
+  uid_t real_user = 0;      // who may send it signals
   Credentials credentials;  // those that decide on access to files
 };
 

@@ -333,7 +333,7 @@ class MappedFileTest(FilesTest):
         self.assertEqual("answered", self.content("stored/index")[:8])
 
     def test_root_sees_the_mapping_of_another_user_without_the_capability_to_trace(self):
-        without_ptrace = ["setpriv", "--bounding-set=-sys_ptrace", "--inh-caps=-sys_ptrace"]
+        without_ptrace = ["setpriv", "--bounding-set=-all,+chown,+setuid,+setgid,+dac_override", "--inh-caps=-all"]  # CAP_PERFMON would do too
         if os.geteuid() != 0 or self.execute(*without_ptrace, "true").returncode != 0:
             self.skipTest("only root can run a program as another user")
 

@@ -1,12 +1,13 @@
 #include "extension/programs/files/holder/program_files.h"
 
 #include <fcntl.h>
-#include <sys/fsuid.h>
-#include <sys/prctl.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
+#include <functional>
 
+#include "codec/base/io/acting_user.h"
 #include "codec/base/io/posix_io.h"
 #include "codec/base/io/small_file.h"
 #include "codec/base/system/proc_files.h"
@@ -41,23 +42,17 @@ bool is_lock_table(const Tree& tree, const std::string& key) {
          (key.ends_with(kEnding) && tree.find(key.substr(0, key.size() - kEnding.size())));
 }
 
-// In a container, root usually lacks the capability to inspect the processes of other users, but may act as such a user.
-std::optional<std::string> read_mappings(const std::string& process) {
-  const std::string path = process + "/maps";
-  std::optional<std::string> maps = base::read_text_file(path);
-  FileInfo owner{};
-  if (maps || errno != EACCES || ::geteuid() != 0 || ::stat(process.c_str(), &owner) != 0) return maps;
+// Without CAP_SYS_PTRACE, which Docker does not grant by default, only a process's own user may inspect it. `inspect` returns false,
+// with errno, after a failure.
+bool inspect_process(const std::string& process, const std::function<bool()>& inspect) {
+  if (inspect()) return true;
 
-  // A change of the user clears the signal.
-  int parent_death_signal = 0;
-  ::prctl(PR_GET_PDEATHSIG, &parent_death_signal);
-  ::setfsgid(owner.st_gid);
-  ::setfsuid(owner.st_uid);
-  maps = base::read_text_file(path);
-  ::setfsuid(::geteuid());
-  ::setfsgid(::getegid());
-  ::prctl(PR_SET_PDEATHSIG, parent_death_signal);
-  return maps;
+  FileInfo owner{};
+  if (errno != EACCES || ::stat(process.c_str(), &owner) != 0) return false;
+
+  bool is_inspected = false;
+  base::access_files_as(owner.st_uid, owner.st_gid, [&] { is_inspected = inspect(); });
+  return is_inspected;
 }
 
 // Returns the flags of open(), or O_RDWR if they are unknown.
@@ -66,42 +61,57 @@ int flags_of(const std::string& process, const std::string& descriptor) {
   return static_cast<int>(base::number_after(text, "flags:", 8).value_or(O_RDWR));
 }
 
+// Adds the flags of each descriptor that the process has for `file`. Returns false, with errno, if its descriptors are hidden.
+bool find_descriptors(const std::string& process, const FileInfo& file, std::vector<int>& flags) {
+  const std::string directory = process + "/fd/";
+  int error = 0;
+  for (const std::string& descriptor : base::names_in(directory, error)) {
+    FileInfo open{};
+    if (::stat((directory + descriptor).c_str(), &open) != 0) {
+      if (errno == EACCES) return false;
+    } else if (open.st_ino == file.st_ino && open.st_dev == file.st_dev) {
+      flags.push_back(flags_of(process, descriptor));
+    }
+  }
+
+  errno = error;
+  return error == 0;
+}
+
 }  // namespace
 
 bool is_only_appended(const FileInfo& file, pid_t ancestor) {
-  bool has_writer = false;
-  for (const std::string& process : descendants_of(ancestor)) {
-    const std::string directory = process + "/fd/";
-    for (const std::string& descriptor : base::names_in(directory)) {
-      FileInfo open{};
-      if (::stat((directory + descriptor).c_str(), &open) != 0 || open.st_ino != file.st_ino ||
-          open.st_dev != file.st_dev)
-        continue;
+  std::vector<int> flags;
+  for (const std::string& process : descendants_of(ancestor))
+    inspect_process(process, [&] { return find_descriptors(process, file, flags); });
 
-      const int flags = flags_of(process, descriptor);
-      if ((flags & O_ACCMODE) == O_RDONLY) continue;
-      if ((flags & O_APPEND) == 0) return false;
-      has_writer = true;
-    }
-  }
-  return has_writer;
+  std::erase_if(flags, [](int each) { return (each & O_ACCMODE) == O_RDONLY; });
+  return !flags.empty() && std::ranges::all_of(flags, [](int each) { return (each & O_APPEND) != 0; });
 }
 
-std::set<std::string> mapped_files(const Tree& tree, pid_t ancestor) {
-  std::set<std::string> mapped;
+MappedFiles mapped_files(const Tree& tree, pid_t ancestor) {
+  MappedFiles found;
+  std::set<std::string> paths;
   for (const std::string& process : descendants_of(ancestor)) {
-    for (const std::string& line : base::parts_of(read_mappings(process).value_or(""), "\n")) {
+    std::optional<std::string> maps;
+    const auto read_maps = [&] {
+      maps = base::read_text_file(process + "/maps");
+      return maps || errno == ESRCH;  // a zombie has no mappings
+    };
+    if (!inspect_process(process, read_maps))
+      found.hidden_processes.insert(std::stoi(process.substr(process.rfind('/') + 1)));
+
+    for (const std::string& line : base::parts_of(maps.value_or(""), "\n")) {
       if (is_writable_mapping(line) && line.find('/') != std::string::npos)
-        mapped.insert(line.substr(line.find('/')));
+        paths.insert(line.substr(line.find('/')));
     }
   }
 
-  std::set<std::string> tracked;
-  for (const std::string& path : mapped) {
+  for (const std::string& path : paths) {
     const std::optional<std::string> key = tree.key_of(path);
-    if (key && tree.is_tracked_file(*key) && !is_lock_table(tree, *key)) tracked.insert(*key);
+    if (key && tree.is_tracked_file(*key) && !is_lock_table(tree, *key)) found.keys.insert(*key);
   }
-  return tracked;
+  return found;
 }
 
 }  // namespace dqlite::launcher::files

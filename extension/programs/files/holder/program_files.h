@@ -10,10 +10,15 @@
 
 namespace dqlite::launcher::files {
 
-// Returns the keys of the tracked files that descendants of `ancestor` have mapped for writing, as far as /proc shows them. Leaves out
-// the files that have only locks.
-std::set<std::string> mapped_files(const Tree& tree, pid_t ancestor);
-// True if those processes have the file open for writing, and only with O_APPEND.
+struct MappedFiles {
+  std::set<std::string>
+      keys;  // of the tracked files that are mapped for writing, except those that have only locks
+  std::set<pid_t> hidden_processes{};  // whose mappings the kernel does not show, even to their own user
+};
+
+// These two examine `ancestor` and its descendants. All IDs are those of /proc.
+MappedFiles mapped_files(const Tree& tree, pid_t ancestor);
+// True if the processes have the file open for writing, and only with O_APPEND. Hidden processes do not count.
 bool is_only_appended(const FileInfo& file, pid_t ancestor);
 
 }  // namespace dqlite::launcher::files

@@ -6,6 +6,7 @@
 
 #include <algorithm>
 
+#include "codec/base/io/file_use.h"
 #include "codec/base/io/node_files.h"
 #include "codec/checksum.h"
 
@@ -22,14 +23,11 @@ using Action = FileStates::Action;
 using Form = FollowedDatabases::Form;
 using Use = FollowedDatabases::Use;
 
-// truncate() and utimensat() cause the event of a write, but none of a close. The kernel refuses a lease if the file has a writer,
-// and also to other users than its owner.
+// truncate() and utimensat() cause the event of a write, but none of a close.
 bool may_have_writer(const Place& place) {
   FileInfo info{};
   const Result<Descriptor> file = place.open_file(info);
-  if (!file.is_ok() || ::fcntl(file->get(), F_SETLEASE, F_RDLCK) != 0) return true;
-  ::fcntl(file->get(), F_SETLEASE, F_UNLCK);
-  return false;
+  return !file.is_ok() || base::writing_opens_of(file->get()) != base::FileUse::kUnused;
 }
 
 }  // namespace

@@ -8,6 +8,7 @@
 #include <map>
 #include <set>
 
+#include "codec/base/io/file_use.h"
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/posix_io.h"
 #include "codec/fields.h"
@@ -48,12 +49,9 @@ struct AsideParent {
   }
 };
 
-// The kernel refuses a lease with EAGAIN if the file has a writer.
-bool is_open_for_writing(const Descriptor& file) {
-  if (::fcntl(file.get(), F_SETLEASE, F_RDLCK) != 0) return errno == EAGAIN;
-
-  ::fcntl(file.get(), F_SETLEASE, F_UNLCK);
-  return false;
+bool may_be_open_for_writing(const Descriptor& file) {
+  const base::FileUse use = base::writing_opens_of(file.get());
+  return use == base::FileUse::kInUse || use == base::FileUse::kRefused;
 }
 
 // Also syncs the newer file, because it is about to become the only copy.
@@ -61,7 +59,8 @@ bool has_durable_copy(const Place& older, const Place& newer) {
   FileInfo info{};
   const Result<Descriptor> copy = newer.open_file(info);
   const Result<Descriptor> original = older.open_file(info);
-  if (!copy.is_ok() || !original.is_ok() || is_open_for_writing(*copy) || is_open_for_writing(*original))
+  if (!copy.is_ok() || !original.is_ok() || may_be_open_for_writing(*copy) ||
+      may_be_open_for_writing(*original))
     return false;
 
   uint64_t offset = 0;

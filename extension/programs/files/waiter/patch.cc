@@ -5,8 +5,8 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <csignal>
 
+#include "codec/base/io/file_use.h"
 #include "codec/base/io/posix_io.h"
 #include "codec/checksum.h"
 #include "codec/fields.h"
@@ -144,13 +144,9 @@ Status write_differing_pages(const Descriptor& file, const std::string& path, co
 
 }  // namespace
 
-// The kernel refuses a lease if the file is open elsewhere, and to other users than its owner. Some file systems have no leases.
 bool is_sole_user(const Descriptor& file) {
-  ::fcntl(file.get(), F_SETSIG, SIGURG);  // unlike SIGIO, it is ignored
-  if (::fcntl(file.get(), F_SETLEASE, F_WRLCK) != 0) return errno == EINVAL;
-
-  ::fcntl(file.get(), F_SETLEASE, F_UNLCK);
-  return true;
+  const base::FileUse use = base::other_opens_of(file.get());
+  return use == base::FileUse::kUnused || use == base::FileUse::kUnsupported;
 }
 
 bool is_worth_patching(const Entry& stored) {

@@ -14,6 +14,7 @@
 #include "codec/base/text/quoting.h"
 #include "codec/fields.h"
 #include "codec/unprotected_path_text.h"
+#include "extension/programs/common/process_status.h"
 #include "extension/programs/files/holder/barrier_server.h"
 #include "extension/programs/files/holder/program_files.h"
 #include "extension/programs/files/holder/recorder.h"
@@ -49,6 +50,8 @@ constexpr int kMappingTimeShare = 100;
 constexpr milliseconds kExpirySlice{10};
 // A program gets this long to create a database that is to be stored page by page.
 constexpr std::chrono::seconds kCreationTime{10};
+// Each process is hidden for a moment between a change of its user and exec(), and another may have just exited.
+constexpr milliseconds kHiddenProcessTime{500};
 constexpr size_t kMaxNamedPaths = 3;
 
 bool is_temporary(const Status& failure) {
@@ -60,6 +63,18 @@ std::string rollback_journal_text(const std::string& path) {
          " has a rollback journal, so all of it is read at each commit, which delays responses by about half a second for each GB; " +
          "convert it once on the active machine, with: sqlite3 " + base::shell_word(path) +
          " 'PRAGMA journal_mode = WAL'";
+}
+
+std::string hidden_process_text(pid_t process) {
+  return "cannot see which files process " + std::to_string(process) +
+         " of the program has mapped or open, so a failover may lose its writes through mmap() or to an open file above 8 MiB: the "
+         "kernel hides that process; give dqlite-run CAP_SYS_PTRACE, or change the user before the program starts";
+}
+
+// /proc may belong to an outer PID namespace.
+pid_t parent_in_proc() {
+  const std::optional<ProcessStatus> self = read_process_status("self");
+  return self ? self->parent : ::getppid();
 }
 
 std::string long_flush_text(const Tree& tree, const std::string& key, Clock::duration time) {
@@ -86,7 +101,7 @@ class Holder {
         status_(task),
         aside_summary_(task.directory),
         deleted_(task.deleted_files()) {
-    recorder_.set_append_test([](const FileInfo& file) { return is_only_appended(file, ::getppid()); });
+    recorder_.set_append_test([this](const FileInfo& file) { return is_only_appended(file, launcher_); });
     recorder_.use_pages({.program_database = session.program_database_key(),
                          .enable = [&session] { return session.enable_pages(); },
                          .is_for_node = std::bind_front(&Session::is_for_node, &session)});
@@ -216,10 +231,24 @@ class Holder {
   }
 
   void find_mappings(Deadline began) {
-    recorder_.set_mapped(mapped_files(session_.tree(), ::getppid()));
+    MappedFiles found = mapped_files(session_.tree(), launcher_);
+    recorder_.set_mapped(std::move(found.keys));
+    note_hidden_processes(found.hidden_processes, began);
+
     may_find_mappings_at_ = next_scan_time(began, {});
     find_mappings_at_ =
         began + std::min<Clock::duration>(kMappingTimeShare * (Clock::now() - began), kReviewInterval);
+  }
+
+  void note_hidden_processes(const std::set<pid_t>& processes, Deadline now) {
+    std::erase_if(hidden_since_, [&](const auto& each) { return !processes.contains(each.first); });
+    hidden_notice_.clear();
+    for (const pid_t process : processes) {
+      const Deadline since = hidden_since_.emplace(process, now).first->second;
+      if (now >= since + kHiddenProcessTime) hidden_notice_ = hidden_process_text(process);
+    }
+
+    if (!hidden_notice_.empty() && !std::exchange(has_warned_of_hidden_, true)) print_warning(hidden_notice_);
   }
 
   Status flush_with_retries() {
@@ -352,7 +381,7 @@ class Holder {
       return "changes of large open files may not be stored yet: " + base::name_list(paths, kMaxNamedPaths);
 
     const std::vector<std::string> slow = recorder_.databases().with_rollback_journal();
-    return slow.empty() ? "" : rollback_journal_text(session_.tree().path_of(slow.front()));
+    return slow.empty() ? hidden_notice_ : rollback_journal_text(session_.tree().path_of(slow.front()));
   }
 
   [[nodiscard]] UnprotectedList unprotected() const {
@@ -367,6 +396,7 @@ class Holder {
 
   const FilesTask& task_;
   const int supervisor_;
+  const pid_t launcher_ = parent_in_proc();
   Session& session_;
   StoreWriter& writer_;
   ChangeWatch& watch_;
@@ -391,6 +421,9 @@ class Holder {
   bool had_marks_ = false;                // after the last flush; the status shows a change at once
   std::vector<Mount> mounts_of_tree_;     // any change ends the run
   std::set<std::string> slow_databases_;  // the keys of those that have had their warning
+  std::map<pid_t, Deadline> hidden_since_;
+  std::string hidden_notice_;
+  bool has_warned_of_hidden_ = false;
   size_t overflows_ = 0;
   Deadline database_due_at_ = Deadline::max();
 };

@@ -171,6 +171,9 @@ void SingleProgram::handle_files_reports() {
 }
 
 void SingleProgram::handle_program_end() {
+  // The exit ends a container or a service, and so the program. An orderly exit would release the lock before that.
+  if (child_->is_out_of_reach()) ::_exit(1);
+
   pass_stop_on();
   stop_passed_at_.reset();
   child_.reset();
@@ -334,12 +337,14 @@ void SingleProgram::handle(Event event) {
     case kKillProgram:
       child_->kill();
       if (files_) files_->note_killed_program();
+      if (child_->is_out_of_reach()) return;
       return report_.report_kill(claimant_->was_overdue());
     case kAbandonRun:
       // This action repeats until the program has ended, but the Claimant orders only one kill.
       if (claimant_->abandon(boot_time()) != Claimant::Action::kKillProgram) return;
       files_->note_killed_program();
       child_->kill();
+      if (child_->is_out_of_reach()) return;
       return print_problem(LOG_WARNING, "killed the program: its files can no longer be stored");
     case kFlush:
       return files_->finish();

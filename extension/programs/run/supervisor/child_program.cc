@@ -77,7 +77,7 @@ void ChildProgram::signal_program(int signal) {
 
   last_routes_[signal] = Route::kProgram;
   if (asks_to_end(signal)) end_request_ = signal;
-  ::kill(pid_, signal);
+  leftovers_.send(pid_, signal);
 }
 
 // The commands are listed first, so that the commands of a trap are not among them. Each shell is signaled before its commands,
@@ -110,7 +110,7 @@ void ChildProgram::signal_group(int signal) {
   if (signal == SIGCONT) terminal_.offer_to_program();
 
   last_routes_[signal] = Route::kProgramGroup;
-  ::kill(-pid_, signal);
+  leftovers_.send(-pid_, signal);
 }
 
 void ChildProgram::handle_child(pid_t child, int status) {
@@ -182,6 +182,7 @@ void ChildProgram::kill() {
 bool ChildProgram::has_ended_except(const LauncherProcesses& own) {
   send_delayed_signals();
   if (is_killed_) leftovers_.kill_all(own);
+  if (is_out_of_reach()) return true;
   if (exited_at_) return leftovers_.advance(describe_end(), Clock::now() - *exited_at_, own);
 
   if (kill_at_ && Clock::now() >= *kill_at_) signal_group(SIGKILL);
@@ -202,12 +203,13 @@ ProgramEnd ChildProgram::describe_end() const {
 }
 
 Program::Wait ChildProgram::next_wait() const {
-  if (exited_at_ || kill_at_ || is_killed_ || !delayed_signals_.empty()) return {.timeout_ms = kEndingPollMs};
+  if (exited_at_ || kill_at_ || is_killed_ || is_out_of_reach() || !delayed_signals_.empty())
+    return {.timeout_ms = kEndingPollMs};
   return {};
 }
 
 void ChildProgram::exit_like_program() const {
-  if (kill_at_) ::_exit(1);
+  if (kill_at_ || !exited_at_) ::_exit(1);
   exit_like(status_);
 }
 

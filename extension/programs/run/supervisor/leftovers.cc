@@ -1,16 +1,18 @@
 #include "extension/programs/run/supervisor/leftovers.h"
 
 #include <algorithm>
+#include <cerrno>
 #include <csignal>
 #include <cstdlib>
 #include <utility>
 
 #include "extension/programs/run/messages.h"
+#include "extension/programs/run/supervisor/program_signals.h"
 
 namespace dqlite::launcher {
 namespace {
 
-// A process of another user cannot be killed, and a process whose disk hangs does not exit.
+// A process whose disk hangs does not exit.
 constexpr std::chrono::seconds kKilledExitTimeout{1};
 
 void warn_of_leftover(pid_t process, bool is_killed) {
@@ -36,7 +38,11 @@ bool Leftovers::advance(const ProgramEnd& end, Clock::duration since_exit, const
     if (plan.is_awaited || was_signaled) awaited.push_back(process.pid);
 
     const bool is_due = plan.signal != 0 && since_exit >= plan.delay;
-    if (is_due && !was_signaled) send(process.pid, plan.signal);
+    if (!is_due || was_signaled) continue;
+
+    // After a refusal, the process may still exit by itself.
+    if (asks_to_end(plan.signal)) signaled_[process.pid] = plan.signal;
+    (void)send_signal(process.pid, plan.signal);
   }
   if (awaited.empty()) return true;
   if (since_exit < kLeftoverTimeout) return false;
@@ -45,17 +51,22 @@ bool Leftovers::advance(const ProgramEnd& end, Clock::duration since_exit, const
   if (!end.ends_container) return true;
 
   // They would die with the container anyway, and must not commit after the last upload.
-  for (const pid_t process : awaited) ::kill(process, SIGKILL);
+  for (const pid_t process : awaited) send(process, SIGKILL);
   return since_exit >= kLeftoverTimeout + kKilledExitTimeout;
 }
 
-void Leftovers::kill_all(const LauncherProcesses& own) const {
-  for (const ProcessInfo& process : find(own)) ::kill(process.pid, SIGKILL);
+void Leftovers::kill_all(const LauncherProcesses& own) {
+  for (const ProcessInfo& process : find(own)) send(process.pid, SIGKILL);
 }
 
 void Leftovers::send(pid_t process, int signal) {
   if (asks_to_end(signal)) signaled_[process] = signal;
-  ::kill(process, signal);
+  const Status sent = send_signal(process, signal);
+  if (sent.is_ok() || is_out_of_reach_) return;
+
+  is_out_of_reach_ = signal == SIGKILL || asks_to_end(signal);
+  if (!is_out_of_reach_) return print_warning(sent.message());
+  print_problem(LOG_ERR, "exiting, because the program cannot be stopped: " + sent.message());
 }
 
 bool Leftovers::has_sent(pid_t process, int signal) const {
@@ -66,7 +77,7 @@ bool Leftovers::has_sent(pid_t process, int signal) const {
 std::vector<ProcessInfo> Leftovers::find(const LauncherProcesses& own) const {
   std::optional<std::vector<ProcessInfo>> children = own_children();
   if (!children) {
-    if (::kill(-program_, 0) != 0) return {};
+    if (::kill(-program_, 0) != 0 && errno == ESRCH) return {};
     return {ProcessInfo{.pid = -program_, .group = program_}};
   }
 

@@ -26,11 +26,13 @@ class Leftovers {
 
   // Sends the signals that are due. Returns true if nothing is left to wait for.
   bool advance(const ProgramEnd& end, Clock::duration since_exit, const LauncherProcesses& own);
-  void kill_all(const LauncherProcesses& own) const;
+  void kill_all(const LauncherProcesses& own);
 
-  // Sends a signal to one of the program's processes. `advance` does not repeat it.
+  // Sends a signal to one of the program's processes, or to its group. `advance` does not repeat it.
   void send(pid_t process, int signal);
   [[nodiscard]] bool has_sent(pid_t process, int signal) const;
+  // True if the kernel has refused a signal that was to end a process, so that waiting is in vain. The cause has been printed.
+  [[nodiscard]] bool is_out_of_reach() const { return is_out_of_reach_; }
 
  private:
   [[nodiscard]] std::vector<ProcessInfo> find(const LauncherProcesses& own) const;
@@ -39,6 +41,7 @@ class Leftovers {
   const std::vector<ProcessInfo> inherited_;
   std::map<pid_t, int> signaled_;  // the last signal that has asked each process to end
   bool has_warned_ = false;
+  bool is_out_of_reach_ = false;
 };
 
 }  // namespace dqlite::launcher

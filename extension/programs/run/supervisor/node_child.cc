@@ -3,25 +3,37 @@
 #include <unistd.h>
 
 #include <cstdlib>
+#include <functional>
+#include <thread>
+#include <utility>
 
 #include "extension/programs/run/messages.h"
 #include "extension/programs/run/node_process.h"
 #include "extension/programs/run/supervisor/claim_relay.h"
 #include "extension/programs/run/supervisor/process_setup.h"
+#include "extension/programs/run/supervisor/program_signals.h"
 #include "extension/programs/run/supervisor/service_program.h"
 
 namespace dqlite::launcher {
 namespace {
 
-// Called when the supervisor has been killed.
-void outlast_program(WatchedProgram program) {
+// Called when the supervisor has been killed, or has given up. Calls `hold_lock` repeatedly while the program cannot be killed.
+void outlast_program(
+    WatchedProgram program, const std::function<void()>& hold_lock = [] {}) {
   if (program.pid == 0) return;
 
   ServiceProgram orphan(program);
-  if (program.dies_with_supervisor) {
-    ::kill(-program.pid, SIGKILL);
-  } else {
+  if (!program.dies_with_supervisor)
     print_warning("the node is no longer supervised: its supervisor was killed; restart the service");
+
+  for (bool has_warned = false; program.dies_with_supervisor;) {
+    const Status killed = send_signal(-program.pid, SIGKILL);
+    if (killed.is_ok()) break;
+
+    if (!std::exchange(has_warned, true))
+      print_warning("the node runs until you end the program: " + killed.message());
+    hold_lock();
+    std::this_thread::sleep_for(codec::kClaimInterval);
   }
 
   while (!orphan.has_ended(::getpid())) {
@@ -56,8 +68,17 @@ void relay_claims(const NodeTask& task, WatchedProgram program, int socket) {
     send_packet(socket, relay.ask(*last));
   }
 
-  outlast_program(program);
   if (!last) return;
+
+  // If the lock expired, another machine would start a second instance. Once it is lost, a further claim could win it back.
+  bool has_lock = true;
+  outlast_program(program, [&] {
+    if (!has_lock) return;
+
+    const codec::LockAnswer answer = decode_claim_answer(relay.ask(*last));
+    has_lock = !answer.status.is_ok() || answer.lock.fence == last->request.fence;
+  });
+
   last->request.action = codec::LockRequest::Action::kRelease;
   last->request.details.ending = codec::LauncherDetails::Ending::kKilled;
   (void)relay.ask(*last);

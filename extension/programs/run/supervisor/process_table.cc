@@ -8,7 +8,9 @@
 #include <csignal>
 #include <filesystem>
 
+#include "codec/base/io/acting_user.h"
 #include "codec/base/io/small_file.h"
+#include "codec/base/text/lists.h"
 #include "extension/programs/common/process_status.h"
 
 namespace dqlite::launcher {
@@ -29,7 +31,9 @@ ProcessInfo as_seen_by(const ProcessStatus& self, const ProcessStatus& entry) {
   return {.pid = pid,
           .group = ::getpgid(pid),
           .ignored_signals = entry.ignored_signals,
-          .caught_signals = entry.caught_signals};
+          .caught_signals = entry.caught_signals,
+          .real_user = entry.real_user,
+          .has_exited = entry.has_exited};
 }
 
 // The name in the status would be the name of a script, not of its interpreter.
@@ -44,10 +48,30 @@ std::string command_of_process(const ProcessStatus& entry) {
 bool has_null_input(const ProcessStatus& entry) {
   namespace fs = std::filesystem;
   const fs::path link = "/proc/" + std::to_string(entry.pids[0]) + "/fd/0";
-  std::error_code ignored;
-  const fs::perms access = fs::symlink_status(link, ignored).permissions();
-  return (access & fs::perms::owner_write) == fs::perms::none &&
-         fs::read_symlink(link, ignored) == "/dev/null";
+  std::error_code error;
+  bool is_null = false;
+  const auto examine = [&] {
+    const fs::perms access = fs::symlink_status(link, error).permissions();
+    is_null =
+        fs::read_symlink(link, error) == "/dev/null" && (access & fs::perms::owner_write) == fs::perms::none;
+  };
+
+  examine();
+  if (error == std::errc::permission_denied)
+    base::access_files_as(entry.credentials.user, entry.credentials.group, examine);
+  return is_null;
+}
+
+// With the mount option hidepid, /proc has no entries for the processes of other users, but still names them as children.
+void add_hidden_children(const ProcessStatus& self, std::vector<ProcessInfo>& children) {
+  if (self.pids.size() != 1) return;  // the list has the IDs of an outer namespace
+
+  const std::string path = "/proc/self/task/" + std::to_string(self.pids[0]) + "/children";
+  for (const std::string& word : base::parts_of(base::read_text_file(path).value_or(""), " \n")) {
+    const pid_t pid = std::stoi(word);
+    if (std::ranges::count(children, pid, &ProcessInfo::pid) == 0)
+      children.push_back({.pid = pid, .group = ::getpgid(pid)});
+  }
 }
 
 }  // namespace
@@ -77,6 +101,7 @@ std::optional<std::vector<ProcessInfo>> own_children() {
   for (const ProcessStatus& entry : read_proc_entries(*self)) {
     if (entry.parent == self->pids[0]) children.push_back(as_seen_by(*self, entry));
   }
+  add_hidden_children(*self, children);
   return children;
 }
 
@@ -111,15 +136,22 @@ std::vector<ProcessInfo> group_members(pid_t child) {
   return members;
 }
 
+std::vector<ProcessInfo> processes_addressed_by(pid_t target) {
+  const std::optional<ProcessStatus> self = read_process_status("self");
+  if (!self) return {};
+
+  std::vector<ProcessInfo> processes;
+  for (const ProcessStatus& entry : read_proc_entries(*self)) {
+    const ProcessInfo process = as_seen_by(*self, entry);
+    if (target > 0 ? process.pid == target : process.group == -target) processes.push_back(process);
+  }
+  return processes;
+}
+
 bool is_group_running(pid_t group) {
   if (::kill(-group, 0) != 0 && errno == ESRCH) return false;
 
-  const std::optional<ProcessStatus> self = read_process_status("self");
-  if (!self) return false;
-
-  return std::ranges::any_of(read_proc_entries(*self), [&](const ProcessStatus& entry) {
-    return !entry.has_exited && as_seen_by(*self, entry).group == group;
-  });
+  return !std::ranges::all_of(processes_addressed_by(-group), &ProcessInfo::has_exited);
 }
 
 }  // namespace dqlite::launcher

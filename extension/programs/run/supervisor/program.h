@@ -28,7 +28,7 @@ class Program {
   virtual void handle_child(pid_t, int) {}
   // Ends the program so that its service manager sees a failure.
   virtual void end_as_failed() = 0;
-  // True if the program and its remaining processes have ended. `node` is the node process.
+  // True if the program and its remaining processes have ended, or cannot be ended. `node` is the node process.
   virtual bool has_ended(pid_t node) = 0;
   [[nodiscard]] virtual Wait next_wait() const = 0;
 };

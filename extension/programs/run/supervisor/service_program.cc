@@ -10,8 +10,10 @@
 #include <cstdlib>
 #include <string>
 
+#include "extension/programs/run/messages.h"
 #include "extension/programs/run/supervisor/process_setup.h"
 #include "extension/programs/run/supervisor/process_table.h"
+#include "extension/programs/run/supervisor/program_signals.h"
 
 namespace dqlite::launcher {
 namespace {
@@ -62,7 +64,10 @@ ServiceProgram::ServiceProgram(WatchedProgram program)
 
 // systemd takes an exit after SIGTERM for a success, so Restart=on-failure would leave the service down.
 void ServiceProgram::end_as_failed() {
-  if (!has_exited()) ::kill(pid_, SIGKILL);
+  if (has_exited()) return;
+
+  const Status killed = send_signal(pid_, SIGKILL);
+  if (!killed.is_ok()) print_problem(LOG_ERR, killed.message());
 }
 
 bool ServiceProgram::has_ended(pid_t) {

@@ -54,7 +54,7 @@ struct MarkedCluster : Utest {
     STRCMP_CONTAINS("dqlite-ctl files accept-loss ", refused.message().c_str());
   }
   std::set<std::string> find_mappings() {
-    std::set<std::string> keys = mapped_files(holder->tree, ::getpid());
+    std::set<std::string> keys = mapped_files(holder->tree, ::getpid()).keys;
     holder->recorder->set_mapped(keys);
     return keys;
   }
