@@ -4,7 +4,7 @@
 #
 # Binaries from Debian 12 also run on newer systems.
 FROM debian:12-slim AS build
-RUN apt-get update && apt-get install -y --no-install-recommends g++ cmake ninja-build pkg-config \
+RUN apt-get update && apt-get install -y --no-install-recommends g++ cmake ninja-build patchelf pkg-config \
     libuv1-dev liblz4-dev libexpat1-dev libssl-dev libxxhash-dev libsqlite3-dev
 WORKDIR /source
 COPY CMakeLists.txt LICENSE ./
@@ -15,15 +15,14 @@ COPY vfs vfs
 COPY extension extension
 RUN cmake -B build -G Ninja -DBUILD_TESTING=OFF -DCMAKE_INSTALL_PREFIX=/usr/local \
     && cmake --build build --parallel "$(sh packaging/parallel_jobs.sh)" \
-    && cmake --install build --component binaries --prefix /image/lib \
+    && cmake --install build --component binaries --prefix /binaries \
     && rm -r build
-# The commands use this SQLite if the image has none.
-RUN cp /usr/lib/*/libsqlite3.so.0 /image/lib/dqlite-sqlite.so \
-    && mkdir /image/bin && mv /image/lib/dqlite-run /image/lib/dqlite-ctl /image/bin \
-    && install -D -m 644 -t /image/share/doc/sqlite-quorum LICENSE packaging/NOTICES
+RUN bash packaging/image/assemble.sh /binaries /image && mkdir /empty
 
 FROM scratch AS sqlite-quorum
 COPY --from=build /image /usr/local
+# With `COPY --chown`, this creates a user's directory in an image without a shell.
+COPY --from=build /empty /empty
 
 # The example application, with `--target notes`. It is in this file so that one command of any Compose version builds both.
 FROM debian:12-slim AS notes
