@@ -296,6 +296,8 @@ int run_single(const Options& options, const std::string& extension, const std::
   if (const Status placed = place_node(options, paging); !placed) return fail(1, placed.message());
   for (const std::string& line : launcher::paged_notices(options, paging))
     launcher::print_problem(LOG_INFO, line);
+  launcher::warn_if_paged_for_c_library(options, paging, *reach);
+  launcher::warn_of_files_without_volume(options);
 
   const launcher::NodeTask task{.database = launcher::export_node_database(options, paging),
                                 .directory = node_directory_of(options),

@@ -1,13 +1,16 @@
 #include "extension/programs/common/node_place.h"
 
-#include <sys/stat.h>
+#include <fcntl.h>
 #include <sys/vfs.h>
+#include <unistd.h>
 
 #include <filesystem>
+#include <optional>
 
 #include "codec/base/io/database_path.h"
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
+#include "codec/base/system/proc_files.h"
 #include "codec/base/text/quoting.h"
 #include "codec/file_store.h"
 #include "codec/options/path_values.h"
@@ -28,11 +31,18 @@ bool is_in_application_container() {
   return has_overlay || base::inode_at("/.dockerenv") != 0 || base::inode_at("/run/.containerenv") != 0;
 }
 
+std::optional<uint64_t> mount_at(const std::string& directory) {
+  const int descriptor = ::open(nearest_existing(directory).c_str(), O_PATH | O_CLOEXEC);
+  if (descriptor < 0) return std::nullopt;
+
+  const std::optional<uint64_t> mount = base::mount_id_of(descriptor);
+  ::close(descriptor);
+  return mount;
+}
+
+// Devices would not tell: with a storage driver other than overlayfs, a volume may have the device of the root.
 bool is_on_volume(const std::string& directory) {
-  struct stat root {};
-  struct stat found {};
-  return ::stat("/", &root) == 0 && ::stat(nearest_existing(directory).c_str(), &found) == 0 &&
-         found.st_dev != root.st_dev;
+  return mount_at(directory) != mount_at("/");
 }
 
 }  // namespace
@@ -88,6 +98,10 @@ Status check_volumes(const std::string& database_directory, const std::string& n
   return {Code::kRefused, "cannot use the node directory " + node_directory + ": " + kept +
                               " is on a volume, but " + lost +
                               " is lost with the container; put both directories on volumes"};
+}
+
+bool is_lost_with_container(const std::string& directory) {
+  return is_in_application_container() && !is_on_volume(directory);
 }
 
 std::string nearest_existing(const std::string& directory) {

@@ -18,6 +18,9 @@ Status check_node_has_moved(const std::string& database_directory, const std::st
 // Fails in a container in which only one of the two directories outlives the container.
 Status check_volumes(const std::string& database_directory, const std::string& node_directory);
 
+// True in a container, if `directory` is not on a volume.
+bool is_lost_with_container(const std::string& directory);
+
 // Returns `directory` if it exists, and otherwise its nearest ancestor that does.
 std::string nearest_existing(const std::string& directory);
 

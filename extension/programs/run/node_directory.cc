@@ -15,6 +15,7 @@
 #include "codec/node/separate_node.h"
 #include "codec/options/path_values.h"
 #include "extension/programs/common/node_place.h"
+#include "extension/programs/run/messages.h"
 
 namespace dqlite::launcher {
 namespace {
@@ -103,6 +104,18 @@ Status prepare_node_directory(const Options& options) {
       fill_standard_streams();  // otherwise the descriptor of the sign could take the number of a closed stream
   codec::announce_separate_node(database_directory_of(options));
   return Status::ok();
+}
+
+void warn_of_files_without_volume(const Options& options) {
+  if (!options.files) return;
+
+  for (const files::Root& root : options.files->roots()) {
+    if (!is_lost_with_container(root.path)) continue;
+    print_warning(
+        root.path +
+        " of --files is not on a volume: the stored files replace those that a newer image has there; "
+        "give --files only the program's data, and mount a volume on it");
+  }
 }
 
 }  // namespace dqlite::launcher

@@ -10,5 +10,7 @@ namespace dqlite::launcher {
 Status check_node_directory(const Options& options, bool is_paged);
 // Creates the directory of a separate node. A launcher then keeps other programs from creating a node beside the database.
 Status prepare_node_directory(const Options& options);
+// Warns of each directory of --files that belongs to a container's image.
+void warn_of_files_without_volume(const Options& options);
 
 }  // namespace dqlite::launcher

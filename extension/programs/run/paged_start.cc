@@ -12,6 +12,7 @@
 #include "extension/programs/common/rollback_journal.h"
 #include "extension/programs/run/files/unreached_database.h"
 #include "extension/programs/run/first_import.h"
+#include "extension/programs/run/messages.h"
 
 namespace dqlite::launcher {
 
@@ -34,6 +35,14 @@ std::vector<std::string> paged_notices(const Options& options, Paging paging) {
       ": a failover keeps every transaction before the last forwarded response, but COMMIT itself does not wait for the cluster"};
   if (has_rollback_journal(options.database)) lines.push_back(rollback_journal_notice(options.database));
   return lines;
+}
+
+void warn_if_paged_for_c_library(const Options& options, Paging paging, const Reachability& found) {
+  if (paging == Paging::kOff || options.is_paged || found.accepts_preload != 0) return;
+
+  print_warning(
+      explanation_of(found) +
+      ". If it only starts a static program, or to keep storing the database page by page, add --paged");
 }
 
 std::string paged_advice() {

@@ -14,6 +14,8 @@ namespace dqlite::launcher {
 files::Paging paging_of(const Options& options, Reach reach);
 // Returns the lines that say which promise applies, and what a rollback journal costs. Returns none for kOff.
 std::vector<std::string> paged_notices(const Options& options, files::Paging paging);
+// Warns if the database is stored page by page only because the program needs the build for another C library.
+void warn_if_paged_for_c_library(const Options& options, files::Paging paging, const Reachability& found);
 // Returns the sentence that names the options for an unreachable program.
 std::string paged_advice();
 // Fails if the file exists, and this user cannot read and write it. Another machine would then start with an empty one.

@@ -125,3 +125,13 @@ class NodeDirectoryTest(StaticMachinesTest):
             return self.execute(*container, RUN, "--check", *PAGED, "--paged", "--node-directory", place)
         self.assertIn("n1 is on a volume, but /no-volume is lost with the container", check("/no-volume").stderr)
         self.assertEqual(0, check("/run/node").returncode)
+
+    def test_in_a_container_the_start_warns_of_files_that_are_not_on_a_volume(self):
+        if self.execute(*OWN_MOUNTS, "true").returncode != 0:
+            self.skipTest("mount namespaces are not available")
+        container = [*OWN_MOUNTS, "sh", "-ec", 'mount -t tmpfs none /run; touch /run/.containerenv; mount --bind n1 n1; exec "$@"', "sh"]
+
+        # The start fails afterwards, at the invalid port.
+        done = self.execute(*container, RUN, "--single", "--database", "n1/app.db", "--files", "n1", "--files", "/no-volume", "--forward", "off",
+                            "--listen", "127.0.0.1:x", "--", "true")
+        self.assertEqual(["/no-volume"], re.findall(r"warning: (\S+) of --files is not on a volume", done.stderr), done.stderr)

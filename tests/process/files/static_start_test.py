@@ -63,7 +63,7 @@ class OptionsTest(StartTest):
         self.stock("n1/app.db", "CREATE TABLE t(x); INSERT INTO t VALUES('old')")
         self.assertEqual(["old"], self.start_alone("--import").ask(VALUES))
         self.assertEqual(1, self.errors().count(PROMISE), self.errors())
-        self.assertNotIn("warning", self.errors())
+        self.assertNotRegex(self.errors(), "warning(?!.*is not on a volume)")  # the tests may run in a container
         self.assertEqual((["dqlite-files"], 6), (self.databases("n1"), self.feature_level("n1")))
 
         variables = self.content(f"/proc/{self.program_process()}/environ").split("\0")

@@ -391,7 +391,7 @@ class UnreachableTest(OwnSqliteTest):
         self.assertIn("only the first can be reached", errors)
 
     def test_a_program_for_musl_is_refused(self):
-        self.assert_not_started(self.program("-Wl,--dynamic-linker=/lib/ld-musl-x86_64.so.1"), "built for musl")
+        self.assert_not_started(self.program("-Wl,--dynamic-linker=/lib/ld-musl-x86_64.so.1"), "built for musl.*packaging/musl/Dockerfile")
         (self.directory / "ld-musl").symlink_to(re.search(r"interpreter: (.*)\]", self.output("readelf", "-l", RUN))[1])
         (self.directory / "preloads.c").write_text('#include <stdlib.h>\nint main(void) { return getenv("LD_PRELOAD") ? 1 : 7; }')
         self.output("cc", "-o", "preloads", "preloads.c", "-Wl,--dynamic-linker=./ld-musl")

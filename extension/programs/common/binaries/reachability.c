@@ -27,9 +27,11 @@ __attribute__((format(printf, 3, 4))) static void conclude(struct Reachability* 
 #ifdef __GLIBC__
 #define OWN_C_LIBRARY "glibc"
 #define OTHER_C_LIBRARY "musl"
+#define OTHER_DOCKERFILE "packaging/musl/Dockerfile"
 #else
 #define OWN_C_LIBRARY "musl"
 #define OTHER_C_LIBRARY "glibc"
+#define OTHER_DOCKERFILE "packaging/Dockerfile"
 #endif
 
 static int is_for_other_c_library(const struct ElfFile* elf) {
@@ -146,7 +148,7 @@ static void examine_file(struct Reachability* found, struct ElfFile* elf) {
   } else if (!found->accepts_preload) {
     conclude(found, kUnreachable,
              UNREACHABLE "it was built for " OTHER_C_LIBRARY ", but this dqlite-run for " OWN_C_LIBRARY
-             "; install the package for " OTHER_C_LIBRARY);
+             "; install the package for " OTHER_C_LIBRARY ", or in a container the image of " OTHER_DOCKERFILE);
   } else if (contains_sqlite(&elf->image)) {
     with_own_sqlite(found, elf);
   } else {
