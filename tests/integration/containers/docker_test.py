@@ -5,7 +5,7 @@ import platform
 import re
 import unittest
 
-from engines import CLONE, STATE, attempt, build_image, remove_containers, shell, start_docker, until, until_success
+from engines import CLONE, STATE, DockerTest, attempt, build_image, shell, start_docker, until, until_success
 from load import Load, warnings_in
 from manual import blocks, section
 from processes import IS_LONG
@@ -38,14 +38,6 @@ wait
 
 def setUpModule():
     start_docker()
-
-
-class DockerTest(unittest.TestCase):
-    maxDiff = None
-
-    def setUp(self):
-        self.addCleanup(remove_containers)
-        self.addCleanup(shell, "docker ps -aq | xargs -rn1 docker logs >>/run/work/logs/containers.log 2>&1")
 
 
 class ComposeTest(DockerTest):
@@ -123,9 +115,10 @@ class ImageTest(DockerTest):
     def test_image_is_small_and_stripped(self):
         size = json.loads(shell("docker inspect sqlite-quorum"))[0]["Size"]
         print(f"\nthe image has {size / 1e6:.1f} MB")
-        self.assertLess(size, 20e6)
+        self.assertLess(size, 32e6)
         shell("docker cp $(docker create sqlite-quorum none):/usr/local ../image")
-        self.assertNotIn(".symtab", shell("readelf -S ../image/bin/dqlite-{run,ctl} ../image/lib/*.so"))
+        self.assertNotIn(".symtab", shell("readelf -S ../image/{bin,lib,libexec}/dqlite-{run,ctl} ../image/lib/*.so"))
+        self.assertRegex(shell("cd ../image/share/doc/sqlite-quorum; cat NOTICES LGPL-2.1 glibc-copyright"), r"Debian's package glibc 2\.36-")
 
     def test_image_without_sqlite(self):
         self.check_replicates("own")

@@ -32,6 +32,19 @@ get_base_image() {
   rm -r "$WORK/debian"
 }
 
+# The C library and SQLite of an older and of a newer Debian, with a shell.
+get_other_debians() {
+  local release
+  for release in bullseye trixie; do
+    [ ! -e "$WORK/$release.tar" ] || continue
+    rm -rf "${WORK:?}/$release"
+    unpack_packages "$WORK/$release" $release "$(dpkg --print-architecture)" base-files dash libsqlite3-0 || fail "apt reaches no archive of $release"
+    tar -C "$WORK/$release" --transform "flags=s;s|^$WORK/$release||" -cf "$WORK/$release.new" .  # restores the absolute links
+    mv "$WORK/$release.new" "$WORK/$release.tar"
+    rm -r "${WORK:?}/$release"
+  done
+}
+
 # An archive for apt with the packages that the Dockerfile installs, and with gosu for the tests.
 get_packages() {
   local folder=$WORK/packages packages
@@ -49,7 +62,7 @@ get_packages() {
 build_musl_images() {
   local buildah=(buildah --root "$WORK/buildah" --runroot "$WORK/buildah-run" --storage-driver vfs) context=$WORK/musl-context
   local build=(unshare --mount --pid --fork --kill-child --mount-proc "${buildah[@]}" build --isolation chroot --pull-never)
-  install_missing buildah musl-tools
+  install_missing buildah
   rm -rf "$context" "$WORK"/{buildah,buildah-run,musl.tar}
   git clone -q "$ROOT" "$context/clone"
   cp "$WORK/debian.tar" "$(command -v micromamba)" "$context"

@@ -1,11 +1,13 @@
 """containerd and Docker in the sandbox, and a shell in a fresh clone."""
 
+import functools
 import os
 import pathlib
 import shutil
 import subprocess
 import sys
 import time
+import unittest
 
 from cluster import REPOSITORY
 
@@ -53,6 +55,7 @@ def build_image(name, dockerfile):
     shell(f"docker build -t {name} -f - context", dockerfile)
 
 
+@functools.cache
 def start_docker():
     assert not subprocess.check_output(["ip", "route"]), "these tests need the sandbox; start them with the script `run`"
     for directory in STATE, LOGS:
@@ -78,3 +81,11 @@ def start_docker():
 
 def remove_containers():
     shell("docker ps -aq | xargs -r docker rm -f; docker volume prune -af; docker network prune -f")
+
+
+class DockerTest(unittest.TestCase):
+    maxDiff = None
+
+    def setUp(self):
+        self.addCleanup(remove_containers)
+        self.addCleanup(shell, "docker ps -aq | xargs -rn1 docker logs >>/run/work/logs/containers.log 2>&1")
