@@ -79,6 +79,8 @@ Status run_setup(const std::vector<std::string>& arguments) {
   DQLITE_TRY_VALUE(const SetupRequest request, read_setup_request(arguments));
   if (request.wants_help) return std::cout << help_of(**find_subcommand("setup")), Status::ok();
 
+  if (request.follows_node) return follow_setup_node(request);
+
   catch_stop_signals();
   if (request.compares) return compare_setup(request);
   return request.undoes ? undo_setup(request) : set_up_service(request);

@@ -54,6 +54,7 @@ constexpr Subcommand kSubcommands[] = {
          "  --timeout TIME            how long the service's writes wait for the cluster, such as 30s\n"
          "  --unset OPTION            remove an option, such as single; may be repeated\n"
          "  --compare                 only warn if the service's unit has changed; the drop-in runs this at each start\n"
+         "  --follow-node             only stop or start the service with its node; a unit of the setup runs this\n"
          "  --print-token             print the secret token again, to add or replace a machine\n"
          "  --json                    print the token as JSON\n"
          "  --token                   read the first machine's token from the terminal or from standard input\n"

@@ -15,6 +15,7 @@
 #include "extension/programs/ctl/setup/node_unit.h"
 #include "extension/programs/ctl/setup/service_check.h"
 #include "extension/programs/ctl/setup/setup_plan.h"
+#include "extension/programs/ctl/setup/stop_order.h"
 #include "extension/programs/ctl/setup/systemd.h"
 #include "extension/programs/ctl/setup/token_input.h"
 #include "extension/programs/ctl/subcommand.h"
@@ -345,6 +346,14 @@ Status compare_setup(const SetupRequest& request) {
     if (!warning.empty()) std::cerr << "dqlite-ctl: warning: " << one_line(warning) << "\n";
   }
   return Status::ok();
+}
+
+// It runs while `setup` starts or stops the node, so it takes no lock either.
+Status follow_setup_node(const SetupRequest& request) {
+  const std::optional<Setup> setup = installed_setup(request.units.empty() ? "" : request.units.front());
+  if (!setup)
+    return {Code::kNotFound, "--follow-node needs a service that is set up on this machine; name one"};
+  return follow_node(*setup);
 }
 
 }  // namespace dqlite::ctl

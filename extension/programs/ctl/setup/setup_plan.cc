@@ -501,6 +501,7 @@ Status Planner::plan_files(const ServiceData& data) {
   if (setup_.options.is_on("files")) changes.push_back({setup_.sysctl_path(), inotify_limits_text(setup_)});
   for (const Service& each : plan_.services)
     changes.push_back({drop_in_path(each.name), drop_in_text(setup_, each, machine)});
+  changes.push_back({setup_.order_unit_path(), order_unit_text(setup_, machine)});
   changes.push_back({setup_.node_unit_path(), node_unit_text(setup_, service(), machine)});
   std::erase_if(changes, is_installed);
   if (changes.empty()) return Status::ok();

@@ -53,24 +53,6 @@ std::string read_until_end(int descriptor) {
   }
 }
 
-Result<std::string> output_of_command(const std::vector<std::string>& command) {
-  std::array<int, 2> ends{};
-  if (::pipe2(ends.data(), O_CLOEXEC) != 0)
-    return Status(Code::kFull, "cannot run " + command[0] + ": " + std::strerror(errno));
-
-  pid_t child = 0;
-  const int error = spawn_in_own_group(command, ends[1], child);
-  ::close(ends[1]);
-  const std::string output = read_until_end(ends[0]);
-  ::close(ends[0]);
-  if (error != 0) return Status(Code::kRefused, "cannot run " + command[0] + ": " + std::strerror(error));
-
-  // The outcome is unknown if this process has inherited an ignored SIGCHLD, and every command would then seem to fail.
-  const int outcome = launcher::await_child(child);
-  if (outcome == 0 || outcome == launcher::kUnknownOutcome) return output;
-  return Status(Code::kRefused, command[0] + " " + command[1] + " has failed" + as_error_lines(output));
-}
-
 Status add_unit_file(const std::string& path, Service& service) {
   const std::string file_name = std::filesystem::path(path).filename();
   if (file_name == kDropInName) return Status::ok();
@@ -100,6 +82,7 @@ std::vector<std::string> companions_of(const Service& service) {
   std::vector<std::string> units;
   for (const char* relation : {"TriggeredBy", "RequiredBy", "BoundBy", "ConsistsOf"}) {
     for (const std::string& unit : split_unit_words(service.property(relation))) {
+      if (unit == stop_note_unit(service.name)) continue;  // it could not be started again
       if (std::ranges::count(units, unit) == 0 && !Service{unit, unit_properties(unit)}.is_stopped())
         units.push_back(unit);
     }
@@ -139,6 +122,24 @@ Status begin_managing_units() {
   return {Code::kRefused, std::string("cannot lock /run/dqlite-setup.lock: ") + std::strerror(errno)};
 }
 
+Result<std::string> output_of_command(const std::vector<std::string>& command) {
+  std::array<int, 2> ends{};
+  if (::pipe2(ends.data(), O_CLOEXEC) != 0)
+    return Status(Code::kFull, "cannot run " + command[0] + ": " + std::strerror(errno));
+
+  pid_t child = 0;
+  const int error = spawn_in_own_group(command, ends[1], child);
+  ::close(ends[1]);
+  const std::string output = read_until_end(ends[0]);
+  ::close(ends[0]);
+  if (error != 0) return Status(Code::kRefused, "cannot run " + command[0] + ": " + std::strerror(error));
+
+  // The outcome is unknown if this process has inherited an ignored SIGCHLD, and every command would then seem to fail.
+  const int outcome = launcher::await_child(child);
+  if (outcome == 0 || outcome == launcher::kUnknownOutcome) return output;
+  return Status(Code::kRefused, command[0] + " " + command[1] + " has failed" + as_error_lines(output));
+}
+
 Result<std::string> systemctl(std::vector<std::string> arguments, const std::vector<std::string>& units) {
   arguments.insert(arguments.begin(), "systemctl");
   arguments.emplace_back("--");
@@ -148,6 +149,19 @@ Result<std::string> systemctl(std::vector<std::string> arguments, const std::vec
 
 std::map<std::string, std::string> unit_properties(const std::string& unit) {
   return shown_properties(systemctl({"show", "--all"}, {unit}));
+}
+
+std::map<std::string, std::string> queued_jobs() {
+  const Result<std::string> lines = systemctl({"list-jobs", "--no-legend", "--full"});
+  std::map<std::string, std::string> jobs;
+  if (!lines.is_ok()) return jobs;
+
+  // Each line has the job's number, its unit, its type and its state.
+  for (const std::string& line : base::parts_of(*lines, "\n")) {
+    const std::vector<std::string> words = base::parts_of(line, " ");
+    if (words.size() > 2) jobs.emplace(words[1], words[2]);
+  }
+  return jobs;
 }
 
 bool is_unit_started(const std::string& unit) {

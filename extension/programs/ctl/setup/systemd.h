@@ -13,9 +13,12 @@ namespace dqlite::ctl {
 Status begin_managing_units();
 
 // Returns the output, which is the message of a failure. Ctrl-C does not reach the command.
+Result<std::string> output_of_command(const std::vector<std::string>& command);
 Result<std::string> systemctl(std::vector<std::string> arguments, const std::vector<std::string>& units = {});
 // Returns what `systemctl show` prints, which is nothing after a failure.
 std::map<std::string, std::string> unit_properties(const std::string& unit);
+// Returns the type of each unit's job, such as "stop" or "restart".
+std::map<std::string, std::string> queued_jobs();
 // True if the unit is running, or is waiting to become ready.
 bool is_unit_started(const std::string& unit);
 // Returns the unit's last lines in the journal, as further lines of an error message.

@@ -170,7 +170,8 @@ void Undo::show_plan() const {
   std::cerr << "These files will be removed:\n";
   std::vector<std::string> paths;
   std::ranges::transform(setup_.units(), std::back_inserter(paths), drop_in_path);
-  paths.insert(paths.end(), {setup_.key_path(), setup_.sysctl_path(), setup_.node_unit_path()});
+  paths.insert(paths.end(),
+               {setup_.key_path(), setup_.sysctl_path(), setup_.order_unit_path(), setup_.node_unit_path()});
   for (const std::string& path : paths) {
     if (::access(path.c_str(), F_OK) == 0) std::cerr << "  " << path << "\n";
   }
@@ -247,6 +248,7 @@ Status Undo::remove_files() {
 
   DQLITE_TRY(uninstall_file(setup_.key_path()));
   DQLITE_TRY(uninstall_file(setup_.sysctl_path()));
+  DQLITE_TRY(uninstall_file(setup_.order_unit_path()));
   if (!setup_.options.empty()) DQLITE_TRY(uninstall_file(setup_.node_unit_path()));
   return systemctl({"daemon-reload"}).status();
 }

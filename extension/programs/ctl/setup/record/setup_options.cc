@@ -21,8 +21,8 @@ namespace {
 
 using launcher::option_text;
 
-constexpr std::string_view kSetupFlags[] = {"undo",    "token",        "yes",        "json",
-                                            "compare", "keep_journal", "print_token"};
+constexpr std::string_view kSetupFlags[] = {"undo",    "token",        "yes",         "json",
+                                            "compare", "keep_journal", "print_token", "follow_node"};
 constexpr std::string_view kRunFlags[] = {"serve", "single", "subdirectories", "import",
                                           "allow_unreplicated"};
 // Each process needs these options to find its databases, besides the parameters of its connections.
@@ -337,6 +337,7 @@ Result<SetupRequest> read_setup_request(const RunOptions::Words& arguments) {
     DQLITE_TRY_VALUE(request.units.emplace_back(), unit_named(word));
   }
   request.compares = line.flags.contains("compare");
+  request.follows_node = line.flags.contains("follow_node");
   request.undoes = line.flags.contains("undo");
   request.reads_token = line.flags.contains("token");
   request.prints_token = line.flags.contains("print_token");

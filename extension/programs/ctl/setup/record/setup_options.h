@@ -69,6 +69,7 @@ struct SetupRequest {
   bool wants_json = false;
   bool undoes = false;
   bool compares = false;
+  bool follows_node = false;
   bool reads_token = false;
   bool prints_token = false;
   bool is_confirmed = false;

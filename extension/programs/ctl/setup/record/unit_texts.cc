@@ -73,6 +73,14 @@ std::string Setup::node_unit_path() const {
   return std::string(kUnitDirectory) + "/" + node_unit();
 }
 
+std::string Setup::order_unit() const {
+  return "dqlite-" + short_name_of(service) + ".order.service";
+}
+
+std::string Setup::order_unit_path() const {
+  return std::string(kUnitDirectory) + "/" + order_unit();
+}
+
 std::vector<std::string> Setup::units() const {
   std::vector<std::string> all = further_units;
   all.insert(all.begin(), service);
@@ -81,6 +89,10 @@ std::vector<std::string> Setup::units() const {
 
 std::string drop_in_path(const std::string& unit) {
   return std::string(kUnitDirectory) + "/" + unit + ".d/" + kDropInName;
+}
+
+std::string stop_note_unit(const std::string& unit) {
+  return "dqlite-" + short_name_of(unit) + ".stopped.service";
 }
 
 std::string Setup::key_path() const {
@@ -124,7 +136,7 @@ UnitSettings node_settings(const Setup& setup, const Service& service, const Mac
 std::string node_unit_text(const Setup& setup, const Service& service, const Machine& machine) {
   std::string text = file_heading(setup) + "[Unit]\n";
   text += settings_text({{"Description", "Database node of " + setup.service},
-                         {"Wants", "network-online.target"},
+                         {"Wants", "network-online.target " + setup.order_unit()},
                          {"After", units_before_node(setup)},
                          {"RequiresMountsFor", quote_unit_word(with_doubled(machine.directory, '%'))},
                          {"StartLimitIntervalSec", "0"}});
@@ -138,6 +150,20 @@ std::string node_unit_text(const Setup& setup, const Service& service, const Mac
   text += settings_text(node_settings(setup, service, machine));
 
   return text + "\n[Install]\nWantedBy=multi-user.target\n" + record_text(setup);
+}
+
+// The commands need root, so they cannot be in the node's unit, which may have the service's variables. With Type=oneshot, a stop
+// during the start would skip ExecStop=. Their failure must not leave a failed unit behind, as it would after a downgrade.
+std::string order_unit_text(const Setup& setup, const Machine& machine) {
+  const std::string command =
+      "-" + command_value({machine.ctl_path(), "setup", "--follow-node", setup.service});
+  return file_heading(setup) + "[Unit]\n" +
+         settings_text({{"Description", "Order of " + setup.service + " and its node"},
+                        {"PartOf", setup.node_unit()},
+                        {"After", setup.node_unit()},
+                        {"StartLimitIntervalSec", "0"}}) +
+         "\n[Service]\n" +
+         settings_text({{"RemainAfterExit", "yes"}, {"ExecStart", command}, {"ExecStop", command}});
 }
 
 std::string record_text(const Setup& setup) {

@@ -34,6 +34,9 @@ struct Setup {
   // Returns "dqlite-wiki.service" for "wiki.service".
   [[nodiscard]] std::string node_unit() const;
   [[nodiscard]] std::string node_unit_path() const;
+  // See stop_order.h.
+  [[nodiscard]] std::string order_unit() const;
+  [[nodiscard]] std::string order_unit_path() const;
   [[nodiscard]] std::string key_path() const;
   [[nodiscard]] std::string sysctl_path() const;
   // Returns the place for the node of a database that is stored page by page.
@@ -41,6 +44,8 @@ struct Setup {
 };
 
 std::string drop_in_path(const std::string& unit);
+// Returns the name of the transient unit which notes that `unit` was stopped with its node.
+std::string stop_note_unit(const std::string& unit);
 
 // The account under which the node runs.
 struct Account {
@@ -65,6 +70,7 @@ UnitSettings node_access_settings(const Setup& setup);
 // Returns the settings that the node's unit shares with its trial.
 UnitSettings node_settings(const Setup& setup, const Service& service, const Machine& machine);
 std::string node_unit_text(const Setup& setup, const Service& service, const Machine& machine);
+std::string order_unit_text(const Setup& setup, const Machine& machine);
 // Returns the last section of the node's unit.
 std::string record_text(const Setup& setup);
 // Returns nothing if `text` is not a result of `node_unit_text`.
