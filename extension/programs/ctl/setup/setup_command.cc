@@ -9,7 +9,9 @@
 #include "codec/base/text/quoting.h"
 #include "codec/base/text/url_secrets.h"
 #include "codec/file_store.h"
+#include "extension/programs/common/installed_files.h"
 #include "extension/programs/common/rollback_journal.h"
+#include "extension/programs/ctl/setup/cron_jobs.h"
 #include "extension/programs/ctl/setup/final_check.h"
 #include "extension/programs/ctl/setup/inotify_limits.h"
 #include "extension/programs/ctl/setup/node_unit.h"
@@ -70,6 +72,7 @@ class ServiceSetup {
   void retire_former_service(Target& node) const;
   [[nodiscard]] Status with_remedy(const Status& failure) const;
   void show_next_steps() const;
+  void show_cron_jobs() const;
   void show_token() const;
 
   const SetupRequest& request_;
@@ -289,7 +292,30 @@ void ServiceSetup::show_next_steps() const {
   std::cerr << "Run command-line tools that use the database like this"
             << (options.is_on("files") ? ", on the active machine" : "") << ":\n  "
             << one_line(tool_command(setup_)) << " PROGRAM\n";
+  show_cron_jobs();
   show_token();
+}
+
+// Only the places are shown, because a job's command may contain a password.
+void ServiceSetup::show_cron_jobs() const {
+  const std::vector<std::string> places = cron_jobs_of(setup_, package_files_of(plan_.services.front()));
+  if (places.empty()) return;
+
+  std::cerr << "These cron jobs seem to belong to " << setup_.service << ":\n";
+  for (const std::string& place : places) std::cerr << "  " << one_line(place) << "\n";
+
+  // The PATH of cron lacks /usr/local/bin.
+  const Result<std::string> ctl = launcher::find_library("dqlite-ctl");
+  const std::string command = base::shell_word(ctl.is_ok() ? *ctl : "dqlite-ctl") + " run --service " +
+                              base::shell_word(setup_.service);
+  const bool is_single = setup_.options.has("single");
+  std::cerr
+      << "If such a job uses the database" << (setup_.options.is_on("files") ? " or the files" : "")
+      << ", put this before its program, on every machine:\n  " << one_line(command)
+      << (is_single ? " --if-active --\n" : " --\n")
+      << (is_single
+              ? "The job then runs only on the active machine. On a waiting machine, it does nothing and succeeds.\n"
+              : "The job runs on every machine that has it, so keep it on only one if it must run once.\n");
 }
 
 // The token contains the key, and the output of an upgrade often goes into a log. So only a new cluster prints it without a request.
