@@ -219,8 +219,9 @@ class OpenPlan {
         codec::is_file_store(path_.name) && base::inode_at(path_.directory) == 0;
     if (!is_directory_missing && !base::has_node(path_.directory) &&
         ::access(path_.directory.c_str(), W_OK | X_OK) != 0) {
-      return {Code::kRefused, base::file_failure_text("create", node_directory_, errno,
-                                                      "give this user write permission on the directory")};
+      return {Code::kRefused,
+              base::file_failure_text("create", node_directory_, errno,
+                                      "use a directory to which this user may write, or run as its owner")};
     }
     const bool uses_own_file = plan.action != Action::kResume && plan.action != Action::kJoin;
     if (uses_own_file) DQLITE_TRY(vfs::check_wal_has_database(vfs::posix_files(), file_));

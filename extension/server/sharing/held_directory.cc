@@ -46,7 +46,7 @@ Status HeldDirectory::check() const {
         Code::kRefused,
         "permission denied: this process cannot reconnect to its node, because user " +
             std::to_string(::geteuid()) + " cannot access " + path_ +
-            "; give that user or its group write permission on all of the node's databases, or restart the program"};
+            "; restart the program, or if that user may read and change all the data, give it write permission on all of the node's databases"};
   }
 
   if (has_identity && identity_at(directory.base, directory.path) == identity_) return Status::ok();

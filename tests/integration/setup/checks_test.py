@@ -99,11 +99,19 @@ class ChecksTest(AppTest):
         machine, = self.boot(1)
         machine.run(f"mkdir /var/lib/app; sqlite3 {DATABASE} 'CREATE TABLE t(x)'")
         self.install(machine, *DROPS_PRIVILEGES[:3], "ExecStart=setpriv --reuid 33 --regid 33 --clear-groups sleep infinity", start=False)
-        self.assertIn("www-data, who may not write", machine.attempt(ALONE).stderr)
+        said = machine.said(f"{ALONE}; dqlite-ctl status")
+        self.assertRegex(said, "\nNot checked: the database belongs to root, .* the user www-data")
+        self.assertNotIn("chown", said)
 
-        remedy, = (line.split("; run: ")[1] for line in self.failure(machine).splitlines() if "may not write" in line)
-        self.assertIn("www-data may write", machine.said(f"{remedy} --yes"))
+        # The database was meant for that user after all.
+        self.assertIn("www-data may write", machine.said(f"chown -R www-data: /var/lib/app; {ALONE}"))
         self.assertEqual("www-data", machine.show("dqlite-app", "User"))
+
+        machine.write("/etc/systemd/system/worker.service", "[Service]\nUser=www-data\nExecStart=sleep infinity\n")
+        machine.run(f"systemctl daemon-reload; dqlite-ctl setup app worker --yes; chown root: {DATABASE}")
+        said = self.failure(machine)
+        self.assertIn("the user www-data, who may not write", said)
+        self.assertNotIn("chown", said)
 
     def test_a_static_program_behind_a_script(self):
         machine, = self.boot(1)

@@ -103,7 +103,7 @@ class ConfinedGuestTest(SharingTest):
         host.end()
         self.enter().insert(2)
         for statement in ("SELECT x FROM t", "INSERT INTO t VALUES(3)"):
-            self.assertRegex(guest.fails(statement)[1], f"user {NOBODY} cannot access .*write permission")
+            self.assertRegex(guest.fails(statement)[1], f"user {NOBODY} cannot access .*; restart the program, or if .*write permission")
 
         self.share_with_nobody()
         wait_until(lambda: guest.attempt("SELECT x FROM t") == (0, [1, 2]), "a read", TIMEOUT_S)

@@ -212,19 +212,27 @@ void UnitsCheck::check_write_access(const Service& service) {
       return report_.confirmed.push_back("its user " + user_name(worker.user) + " may write the database");
   }
 
-  // If the data has an owner, the workers of that user may be idle, as in a pool of PHP-FPM that starts them on demand.
   struct stat node {};
   if (workers.empty() || ::stat(paths.front().c_str(), &node) != 0) return;
-  if (node.st_uid != 0 && !has_own_user(service))
+
+  // No command is offered, because the database may have passwords that this user must not read.
+  if (has_own_user(service))
+    return add_problem(
+        unit + " works as the user " + service.property("User") + ", who may not write " +
+        listed(paths, "or") +
+        "; set User= to their owner, or give that user write permission if it may read and change all "
+        "the data; then run: sudo dqlite-ctl setup " +
+        shell_word(setup_.service));
+
+  // If the data has an owner, the workers of that user may be idle, as in a pool of PHP-FPM that starts them on demand.
+  if (node.st_uid != 0)
     return report_.unchecked.push_back("no process of " + unit + " works as " + user_name(node.st_uid) +
                                        " now");
 
-  const std::string user = user_name(workers.begin()->user);
-  std::string directories = shell_word(data_.directory());
-  if (data_.node_directory() != data_.directory()) directories += " " + shell_word(data_.node_directory());
-  add_problem(unit + " works as the user " + user + ", who may not write the database; run: sudo chown -R " +
-              shell_word(user + ":") + " " + directories + " && sudo dqlite-ctl setup " +
-              shell_word(setup_.service));
+  // Postfix and Dovecot keep a database from their workers on purpose, and open it before they drop root.
+  report_.unchecked.push_back("the database belongs to root, so " + unit +
+                              " can use it only if it opens it before it changes to the user " +
+                              user_name(workers.begin()->user));
 }
 
 // The program may have been given other ports since the setup, so any port counts. The launcher reports on those of --forward itself.

@@ -210,7 +210,7 @@ Status try_placing_file(const Service& service, const Machine& machine, const Sc
 
   if (!succeeds_as(owner, create))
     return {Code::kRefused, "the user " + machine.account.user + " cannot write to " + machine.directory +
-                                "; correct its owner"};
+                                "; move the database into a directory that belongs to that user"};
   DQLITE_TRY(run_as_service(service, {command_value(words)}));
   const bool is_removed = succeeds_as(owner, remove);
   DQLITE_TRY_VALUE(const std::string output, run_as_service(service, {command_value(words)}));
