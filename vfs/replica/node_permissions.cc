@@ -126,6 +126,15 @@ std::optional<CopyModes::Modes> exchange_modes(Replicator* replicator, const std
 
 }  // namespace
 
+void NodePermissions::start(bool has_databases) {
+  {
+    MutexLock lock(mutex_);
+    directory_owner_.load(has_databases);
+    if (!has_databases && !directory_owner_.successor()) return;
+  }
+  refresh();
+}
+
 void NodePermissions::remember(const std::string& name) {
   MutexLock lock(mutex_);
   if (codec::is_file_store(name)) {
@@ -140,7 +149,11 @@ void NodePermissions::follow(const std::string& name, bool is_new) {
   MutexLock lock(mutex_);
   if (codec::is_file_store(name)) return follow_store(name, is_new);
 
-  names_.insert(name);
+  if (names_.insert(name).second) {
+    // A file that is being adopted may have left its name already.
+    directory_owner_.note_foreign(path + base::kCandidateSuffix);
+    if (!is_new) directory_owner_.note_foreign(path);
+  }
   if (is_new && of_databases_ && base::writers_of(path) != of_databases_)
     give_writers(path, *of_databases_, S_IRGRP | S_IROTH);
   const std::optional<base::Writers> writers = base::writers_of(path);
@@ -163,6 +176,11 @@ void NodePermissions::restore(const std::string& name) const {
 
 void NodePermissions::refresh(size_t count) {
   MutexLock lock(mutex_);
+  if (const std::optional<base::Writers> successor = directory_owner_.successor()) {
+    hand_over(*successor);
+    count = SIZE_MAX;  // the program is waiting for its access
+  }
+
   auto next = names_.upper_bound(last_examined_);
   for (; next != names_.end() && count > 0; ++next, count--) {
     if (const std::optional<base::Writers> writers = base::writers_of(directory_ + "/" + *next))
@@ -177,6 +195,22 @@ void NodePermissions::refresh(size_t count) {
     narrow(of_databases_, *of_examined_);
   }
   if (const std::optional<base::Writers> writers = users()) apply(*writers);
+}
+
+// The node's directory follows its databases, unless it has none.
+void NodePermissions::hand_over(const base::Writers& successor) {
+  std::set<std::string> names = names_;
+  for (const auto& [name, known] : stores_) names.insert(name);
+  for (const std::string& name : names) {
+    directory_owner_.hand_over(name, successor);
+    for (const char* suffix : kSideFiles) directory_owner_.hand_over(name + suffix, successor);
+  }
+  directory_owner_.record(successor);
+
+  of_databases_.reset();
+  of_examined_.reset();
+  last_examined_.clear();
+  if (names.empty()) apply(successor);
 }
 
 std::optional<base::Writers> NodePermissions::users() const {
@@ -255,6 +289,12 @@ Status check_permissions(const std::string& database_path, const std::string& no
               ", which is restricted to the users who had write permission on all of the node's databases "
               "when the node last ran; run chown -R and chmod -R on it to match the databases, or open a "
               "database once as root"};
+}
+
+bool may_get_node(const std::string& directory, const std::string& node_directory) {
+  const std::optional<base::Writers> outer = base::writers_of(directory);
+  const std::optional<base::Writers> node = base::writers_of(node_directory);
+  return outer && node && outer->owner == ::geteuid() && node->owner != ::geteuid();
 }
 
 void restore_access(const std::string& node_directory) {

@@ -15,6 +15,7 @@
 #include <set>
 #include <string>
 
+#include "codec/base/io/directory_owner.h"
 #include "codec/base/io/file_access.h"
 #include "codec/base/status.h"
 #include "codec/base/threads/mutex.h"
@@ -30,6 +31,8 @@ class NodePermissions {
   NodePermissions(std::string directory, std::string node_directory)
       : directory_(std::move(directory)), node_directory_(std::move(node_directory)) {}
 
+  // Called at the start of the node. From then on, `refresh` also follows the owner of the databases' directory.
+  void start(bool has_databases);
   // Counts a database from the next `refresh` on.
   void remember(const std::string& name);
   // Counts a database at once. If the node has just created its file, that file gets the writers of the
@@ -48,6 +51,7 @@ class NodePermissions {
  private:
   // Returns nothing if no file and no shared directory tells who the node's users are.
   [[nodiscard]] std::optional<base::Writers> users() const DQLITE_REQUIRES(mutex_);
+  void hand_over(const base::Writers& successor) DQLITE_REQUIRES(mutex_);
   void follow_store(const std::string& name, bool is_new) DQLITE_REQUIRES(mutex_);
   // Returns a warning if a store stays readable by other users.
   std::string protect_stores(const base::Writers& writers) DQLITE_REQUIRES(mutex_);
@@ -63,6 +67,7 @@ class NodePermissions {
   std::string last_examined_ DQLITE_GUARDED_BY(mutex_);  // empty between two passes over `names_`
   std::optional<base::Writers> of_examined_ DQLITE_GUARDED_BY(mutex_);
   std::optional<base::Writers> applied_ DQLITE_GUARDED_BY(mutex_);
+  base::DirectoryOwner directory_owner_ DQLITE_GUARDED_BY(mutex_){directory_};
   Mutex warning_mutex_;
   std::string warning_ DQLITE_GUARDED_BY(warning_mutex_);
 };
@@ -70,6 +75,9 @@ class NodePermissions {
 // Returns kRefused, with the remedy, if this process may not write the database, and kBusy if it may not use
 // the node's directory: the process that has just created that directory is about to open it to others.
 Status check_permissions(const std::string& database_path, const std::string& node_directory);
+
+// True if this user owns the databases' directory but not the node's, which a running node may be about to change.
+bool may_get_node(const std::string& directory, const std::string& node_directory);
 
 // Gives the permissions of `node_directory` to those of its files that this process cannot read or write. Best effort:
 // only the owner of a file can do that. A read-only directory is left as it is.

@@ -55,7 +55,7 @@ Result<std::unique_ptr<NodeStorage>> NodeStorage::open(Files& files, NodePaths p
   (void)databases.catalog().save();
   if (databases.has_subdirectories())
     (void)mark_subdirectories(files, databases.paths().directory, true);  // replaces a lost marker
-  if (!expected.empty()) set.permissions().refresh();
+  set.permissions().start(/*has_databases=*/!expected.empty());
 
   DQLITE_TRY(finish_installation(*storage));
   set.withheld().withhold_newer_files(databases.all());

@@ -8,12 +8,14 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
+#include <cstring>
 #include <list>
 #include <optional>
 #include <string_view>
 
 #include "codec/base/io/descriptor_table.h"
 #include "codec/base/io/file_access.h"
+#include "codec/base/io/node_names.h"
 #include "codec/base/io/posix_io.h"
 #include "codec/base/threads/mutex.h"
 
@@ -141,6 +143,17 @@ bool grant_entries(int directory, const std::string& path, const Writers& writer
   return is_complete;
 }
 
+// The files come before the directory, so that whoever gets in can use them, and again after it, for those that
+// were created in between.
+void grant_with_entries(int directory, const std::string& path, const Writers& writers) {
+  constexpr int kMostPasses = 5;
+  (void)grant_entries(directory, path, writers);
+  grant(directory, writers);
+  for (int pass = 0; pass < kMostPasses; pass++) {
+    if (grant_entries(directory, path, writers)) break;
+  }
+}
+
 }  // namespace
 
 int open_file(const std::string& path, int flags) {
@@ -225,18 +238,19 @@ int make_directory(const std::string& path, mode_t mode, bool is_exact) {
   return 0;
 }
 
-// The files come before the directory, so that whoever gets in can use them, and again after it, for those that
-// were created in between.
+// The state of --files has the socket through which the program's COMMITs wait for its files. It comes first, so that whoever
+// gets in can use it.
 void grant_directory(const std::string& path, const Writers& writers) {
-  constexpr int kMostPasses = 5;
-  const int directory = open_file(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW);
+  constexpr int kFlags = O_RDONLY | O_DIRECTORY | O_NOFOLLOW;
+  const int directory = open_file(path, kFlags);
   if (directory < 0) return;
   close_unless_owned(directory, [&] {
-    (void)grant_entries(directory, path, writers);
-    grant(directory, writers);
-    for (int pass = 0; pass < kMostPasses; pass++) {
-      if (grant_entries(directory, path, writers)) break;
+    const std::string state = std::strrchr(kFilesStateDirectory, '/') + 1;
+    if (const int inner = open_file_at(directory, state, kFlags); inner >= 0) {
+      close_unless_owned(inner, [&] { grant_with_entries(inner, path + "/" + state, writers); });
+      close_file(inner);
     }
+    grant_with_entries(directory, path, writers);
   });
   close_file(directory);
 }

@@ -51,7 +51,7 @@ ino_t inode_at(const std::string& path);
 bool is_empty_directory(int descriptor);
 // Returns 0 or -1. `is_exact`: the umask does not apply.
 int make_directory(const std::string& path, mode_t mode, bool is_exact = false);
-// Gives a directory and the files in it to `writers` (see `grant`). Follows no link. Best effort.
+// Gives a node's directory, the state of --files in it, and their files to `writers` (see `grant`). Follows no link. Best effort.
 void grant_directory(const std::string& path, const Writers& writers);
 // Lets those who may write the directory, and nobody else, connect to a socket that was just bound. Best effort.
 void settle_socket(const std::string& path);

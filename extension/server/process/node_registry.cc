@@ -81,12 +81,14 @@ Status holder_does_not_listen(const std::string& node_directory, pid_t holder) {
                            "file system)"};
 }
 
-// A running node follows a change of its databases' permissions within a second.
+// A running node follows a change of its databases' permissions, or of their directory's owner, within a second.
 Status await_permissions(const vfs::NodePaths& paths, const std::string& name) {
-  const Deadline deadline = Clock::now() + std::chrono::seconds(2);
+  // An entry point starts the program right after its chown, and a failure would end the container.
+  const bool may_get_node = vfs::may_get_node(paths.directory, paths.node_directory);
+  const Deadline deadline = Clock::now() + std::chrono::seconds(may_get_node ? 4 : 2);
   for (Backoff backoff;;) {
     Status permitted = vfs::check_permissions(paths.directory + "/" + name, paths.node_directory);
-    if (permitted.code() != Code::kBusy) return permitted;
+    if (permitted.is_ok() || (permitted.code() != Code::kBusy && !may_get_node)) return permitted;
     if (!backoff.pause(deadline)) return {Code::kRefused, permitted.message()};
   }
 }
