@@ -30,18 +30,24 @@ for library in "$loader" libc.so.6 libm.so.6 libdl.so.2 libpthread.so.0 libnss_c
   install "$(system_library "$library")" "$image/$GLIBC/$library"
 done
 ln -s ../dqlite-sqlite.so "$image/$GLIBC/libsqlite3.so.0"
+compile -shared -fPIC "$here/restore_preload.c" -o "$image/$GLIBC/restore-preload.so"
 
 for command in dqlite-run dqlite-ctl; do
   compile -static-pie -DCOMMAND="\"$command\"" "$here/start.c" -o "$image/bin/$command"
 
-  # The image's libraries may be for musl, so these copies must find none of them. Unlike RUNPATH, RPATH precedes LD_LIBRARY_PATH,
+  # The image's libraries may be for musl, so this copy must find none of them. Unlike RUNPATH, RPATH precedes LD_LIBRARY_PATH,
   # and also applies to the libraries that the command loads.
-  install "$image/lib/$command" "$image/libexec"
-  patchelf --set-interpreter "/usr/local/$GLIBC/$loader" "$image/libexec/$command"
-  patchelf --force-rpath --set-rpath "/usr/local/$GLIBC" "$image/libexec/$command"
-  patchelf --no-default-lib "$image/libexec/$command"
+  copy=$image/libexec/$command/$command
+  install -D "$image/lib/$command" "$copy"
+  patchelf --set-interpreter "/usr/local/$GLIBC/$loader" "$copy"
+  patchelf --force-rpath --set-rpath "/usr/local/$GLIBC" "$copy"
+  patchelf --no-default-lib "$copy"
+  patchelf --add-needed restore-preload.so "$copy"
+  ln -s ../../lib/{dqlite.so,dqlite-preload.so} "$image/libexec/$command"
 done
-ln -s ../lib/{dqlite.so,dqlite-preload.so} "$image/libexec"
+
+# dqlite-ctl starts the dqlite-run that is beside it, and LD_PRELOAD must then be hidden again.
+ln -s ../../bin/dqlite-run "$image/libexec/dqlite-ctl"
 compile "$here/check_glibc.c" -Wl,--no-as-needed -l:libm.so.6 -l:libdl.so.2 -l:libpthread.so.0 -o "$image/libexec/dqlite-check-glibc"
 
 install -m 644 -t "$image/$DOCUMENTS" "$here"/../{../LICENSE,NOTICES} /usr/share/common-licenses/LGPL-2.1

@@ -1,8 +1,8 @@
 /* The static program that the container image has as bin/dqlite-run and bin/dqlite-ctl. It becomes the command of the same name:
    the one in lib if the image has a suitable glibc, and otherwise the one in libexec, which uses the glibc in lib/dqlite-glibc.
 
-   The image's glibc is preferred, because the image's SQLite, name services and preloaded libraries may need it. The arguments,
-   the environment, the descriptors and the process ID stay as they are. One thread. */
+   The image's glibc is preferred, because the image's SQLite, name services and preloaded libraries may need it. The command
+   gets the same arguments, environment, descriptors and process ID. One thread. */
 #define _GNU_SOURCE
 #include <errno.h>
 #include <limits.h>
@@ -13,6 +13,8 @@
 #include <sys/auxv.h>
 #include <sys/wait.h>
 #include <unistd.h>
+
+#include "hidden_preload.h"
 
 enum { kCannotRun = 126 };
 
@@ -43,6 +45,11 @@ static int has_suitable_glibc(const char* prefix) {
   return has_passed;
 }
 
+static void hide_preload(void) {
+  const char* libraries = getenv("LD_PRELOAD");
+  if (libraries && setenv(HIDDEN_PRELOAD, libraries, 1) == 0) unsetenv("LD_PRELOAD");
+}
+
 int main(int count, char** arguments) {
   (void)count;
 
@@ -55,8 +62,14 @@ int main(int count, char** arguments) {
   /* Removes /bin/COMMAND. */
   for (int i = 0; i < 2 && strchr(prefix, '/'); i++) *strrchr(prefix, '/') = 0;
 
-  char command[PATH_MAX + sizeof "/libexec/" COMMAND];
-  snprintf(command, sizeof command, "%s/%s/" COMMAND, prefix, has_suitable_glibc(prefix) ? "lib" : "libexec");
+  const char* folder = "lib";
+  if (!has_suitable_glibc(prefix)) {
+    folder = "libexec/" COMMAND;
+    hide_preload();
+  }
+
+  char command[PATH_MAX + sizeof "/libexec/" COMMAND "/" COMMAND];
+  snprintf(command, sizeof command, "%s/%s/" COMMAND, prefix, folder);
   execv(command, arguments);
 
   fprintf(stderr, COMMAND ": cannot run %s: %s; copy all of /usr/local from the image sqlite-quorum to /usr/local\n", command,

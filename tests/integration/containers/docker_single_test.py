@@ -77,6 +77,7 @@ class SingleTest(DockerTest):
 
     def check_moves(self):
         """A row and a file follow the program, which can change both there. Returns the active container."""
+        warnings_of_start = self.warnings()  # as of a machine with data, which has waited for the others
         write = "INSERT INTO t VALUES(1); SELECT append_file('/var/lib/app/upload', 'x'); SELECT count(*) FROM t"
         self.assertEqual(["1"], self.ask(write))
         active = self.move()
@@ -85,8 +86,11 @@ class SingleTest(DockerTest):
 
         self.assertEqual([active], self.containers_with_program())
         self.assertNotIn("dqlite-glibc", self.process_file(active, "environ") + self.process_file(active, "maps"))
-        self.assertEqual([], [line for name in NAMES for line in warnings_in(self.logs(name)) if "waiting for voters" not in line])
+        self.assertEqual(warnings_of_start, self.warnings())
         return active
+
+    def warnings(self):
+        return [line for name in NAMES for line in warnings_in(self.logs(name))]
 
     def containers_with_program(self):
         return [name for name in NAMES if "wiki" in shell(f"docker top {name} -o pid,comm")]
@@ -120,18 +124,21 @@ class StaticTest(SingleTest):
         self.check_static(LOCKED_DOWN)
 
     def build_alpine(self, options):
-        """Like libc6-compat, it has musl under the names of glibc. Its SQLite ends any process that loads it."""
+        """Like libc6-compat, it has musl under the names of glibc. Its SQLite, which is also preloaded, ends any process with glibc."""
         shell(f"""mkdir -p context/alpine/{{bin,lib,lib64,usr/lib}} && cd context/alpine
             cp /lib/{MUSL} lib
             for name in $(ldd ../dynamic | grep -o '/.*/ld-[^ ]*') /lib/lib{{c.so.6,m.so.6,pthread.so.0,dl.so.2}}; do ln -sf /lib/{MUSL} .$name; done
-            echo '__attribute__((constructor)) void end(void) {{ __builtin_trap(); }}' | musl-gcc -shared -xc - -o usr/lib/libsqlite3.so.0
+            echo '#include <unistd.h>
+                __attribute__((constructor)) void end(void) {{ if (confstr(_CS_GNU_LIBC_VERSION, 0, 0)) _exit(9); }}' |
+                gcc -shared -nostdlib -xc - -o usr/lib/libsqlite3.so.0
             musl-gcc ../../tests/integration/containers/become_user.c -o bin/become_user""")
-        self.build("FROM scratch\nCOPY alpine /\nCOPY static /bin/wiki", ["become_user"], options)
+        self.build("FROM scratch\nCOPY alpine /\nCOPY static /bin/wiki\nENV LD_PRELOAD=/usr/lib/libsqlite3.so.0", ["become_user"], options)
 
     def test_alpine_with_an_entry_point_that_changes_its_user(self):
         self.build_alpine(["--paged"])
         self.check_static(MAY_CHANGE_USER)
         self.assertRegex(self.process_file(self.active(), "status"), r"Uid:\s+1000")
+        self.assertEqual(["LD_PRELOAD=/usr/lib/libsqlite3.so.0"], re.findall(r"\w*LD_[^\0]*", self.process_file(self.active(), "environ")))
 
     def test_a_program_for_musl_is_told_of_the_other_build(self):
         self.build_alpine([])
@@ -149,6 +156,13 @@ class DynamicTest(SingleTest):
         version, = self.ask("SELECT sqlite_version()")
         self.assertRegex(version, r"^3\.46\.")
         self.assertIn(version, shell("docker exec db1 dqlite-ctl sql 'SELECT sqlite_version()'"))
+
+    def test_an_older_image_keeps_its_own_glibc(self):
+        shell("""gcc -O1 -DDQLITE_PROGRAM tests/process/support/c/sql_server.c packaging/static/old_glibc.c -l:libsqlite3.a -lm \\
+            -Wl,--no-as-needed -l:libpthread.so.0 -l:libdl.so.2 -o context/old""")
+        self.build("FROM bullseye\nCOPY old /bin/wiki")
+        self.start_cluster(LOCKED_DOWN)
+        self.assertRegex(self.process_file(self.check_moves(), "maps"), r"(?s)(?=.*/libc-2\.31\.so).*/dqlite\.so")
 
     def test_files_without_a_volume_cause_a_warning(self):
         self.build("FROM trixie\nCOPY dynamic /bin/wiki\nWORKDIR /var/lib/app")
