@@ -48,6 +48,7 @@ python3-django        python:django          python3-django            python-dj
 gunicorn              command:gunicorn       python3-gunicorn          gunicorn                    py3-gunicorn
 curl                  command:curl           curl                      curl                        curl
 tini                  command:tini           tini                      -                           tini
+patchelf              command:patchelf       patchelf                  patchelf                    patchelf
 '
 
 # is_provided PROBE: true if this machine has what the probe looks for.
