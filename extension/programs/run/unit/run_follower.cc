@@ -6,11 +6,19 @@
 
 #include <cstdlib>
 
+#include "codec/base/io/small_file.h"
+#include "codec/checksum.h"
+#include "codec/fields.h"
 #include "extension/programs/common/active_run.h"
+#include "extension/programs/files/tree/output_files.h"
 #include "extension/programs/run/messages.h"
 #include "extension/programs/run/supervisor/child_program.h"
 #include "extension/programs/run/supervisor/process_setup.h"
 #include "extension/programs/run/supervisor/service_program.h"
+#include "extension/programs/run/unit/notify_socket.h"
+#include "extension/programs/run/unit/runtime_directories.h"
+#include "extension/programs/run/unit/service_tree.h"
+#include "extension/programs/run/unit/unit_inputs.h"
 
 namespace dqlite::launcher {
 namespace {
@@ -37,7 +45,11 @@ class RunFollower {
   void finish_within(const ActiveRun& run);
   // The command must have been started.
   ChildProgram& command() { return child_.value(); }  // NOLINT(bugprone-unchecked-optional-access)
+  // Kills all that the command has left, and waits a few seconds at most for that.
+  void kill_leftovers();
   void forget_command() { child_.reset(); }
+  // Returns the command's result of waitpid(), once it has ended.
+  [[nodiscard]] int status() const { return status_; }
   // Returns the last signal that has asked this process to exit, or 0.
   [[nodiscard]] int end_request() const { return end_request_; }
 
@@ -46,6 +58,7 @@ class RunFollower {
   const BlockedSignals signals_;
   std::optional<ChildProgram> child_;
   int end_request_ = 0;
+  int status_ = 0;
 };
 
 void RunFollower::start(const ActiveRun& run, bool ends_all_processes) {
@@ -75,6 +88,7 @@ bool RunFollower::advance() {
 
   int status = 0;
   for (pid_t child = 0; (child = ::waitpid(-1, &status, WNOHANG)) > 0;) {
+    if (child_ && child == child_->pid()) status_ = status;
     if (child_) child_->handle_child(child, status);
   }
   return !child_ || child_->has_ended_except({});
@@ -85,6 +99,74 @@ void RunFollower::finish_within(const ActiveRun& run) {
     if (!run.is_active()) command().terminate();
     if (run.has_expired()) command().kill();
   }
+}
+
+bool has_children() {
+  siginfo_t ignored{};
+  return ::waitid(P_ALL, 0, &ignored, WEXITED | WNOHANG | WNOWAIT) == 0;
+}
+
+void RunFollower::kill_leftovers() {
+  command().kill();
+  const Deadline deadline = Clock::now() + kLeftoverTimeout;
+  while (has_children() && Clock::now() < deadline) advance();
+}
+
+// Returns the main process of the unit if this process is its ExecReload=, and otherwise 0.
+pid_t reloaded_launcher() {
+  const char* const main = std::getenv("MAINPID");
+  if (main == nullptr || std::getenv("SERVICE_RESULT") != nullptr) return 0;
+  return static_cast<pid_t>(std::strtol(main, nullptr, 10));
+}
+
+// Returns in the keeper, with a socket. The calling process exits with the status that arrives there. The keeper notices if systemd
+// ends the calling process after a timeout, because the socket is then closed.
+int fork_keeper(pid_t launcher) {
+  take_reload_role(ReloadRole::kCommand, launcher);
+  const Result<Forked> forked = fork_with_socket();
+  if (!forked.is_ok()) exit_without_process();
+
+  if (forked->child == 0) {
+    take_reload_role(ReloadRole::kKeeper, launcher);
+    return forked->socket;
+  }
+
+  int32_t status = 0;
+  if (!read_fields(receive_packet(forked->socket), status)) ::_exit(1);
+  exit_like(status);
+}
+
+// A daemon that the command has started may be the program's successor, so it lives as long as the run, and no longer.
+[[noreturn]] void run_reload(const FollowerTask& task, const ActiveRun& run, pid_t launcher) {
+  // systemd would make a process that MAINPID= names the unit's main process, in place of the launcher.
+  const std::string address = NotifySocket::find(task.directory, launcher);
+  ::unsetenv("NOTIFY_SOCKET");
+  if (!address.empty()) ::setenv("NOTIFY_SOCKET", address.c_str(), 1);
+
+  const int caller = fork_keeper(launcher);
+  RunFollower keeper(task);
+  run.follow();
+  keeper.start(run, /*ends_all_processes=*/false);
+  while (!keeper.advance()) {
+    if (!run.is_active()) keeper.command().terminate();
+    if (run.has_expired() || is_readable(caller)) keeper.command().kill();
+  }
+
+  // A reload may start the server if it finds none, and the stop may have missed that server.
+  if (!run.is_active()) keeper.kill_leftovers();
+  send_packet(caller, write_fields(int32_t{keeper.status()}));
+
+  while (has_children() && !run.has_expired()) keeper.advance();
+  if (has_children()) keeper.kill_leftovers();
+  ::_exit(0);
+}
+
+// Returns a name that stays if the unit's command changes. Only the control group names the unit.
+std::string follower_name(const FollowerTask& task) {
+  const std::string groups = base::read_text_file("/proc/self/cgroup").value_or("");
+  const std::string until_unit = groups.substr(0, groups.rfind(".service"));
+  const std::string unit = until_unit.substr(until_unit.rfind('/') + 1);
+  return task.lock + "@" + std::to_string(codec::checksum(write_fields(unit)));
 }
 
 // Exits if this process is asked to.
@@ -110,6 +192,8 @@ void run_if_active(const FollowerTask& task) {
     ::_exit(0);
   }
 
+  if (const pid_t launcher = reloaded_launcher(); launcher > 0) run_reload(task, *run, launcher);
+
   RunFollower follower(task);
   // systemd sets this variable only for the commands of a stop, which are meant to outlast the run.
   const bool is_stop_command = std::getenv("SERVICE_RESULT") != nullptr;
@@ -118,26 +202,30 @@ void run_if_active(const FollowerTask& task) {
   if (!is_stop_command) follower.finish_within(*run);
   while (is_stop_command && !follower.advance()) continue;
 
-  // A reload may start the server if it finds none, and nothing else would stop that server.
-  if (!run->is_active()) {
-    follower.command().kill();
-    const Deadline deadline = Clock::now() + kLeftoverTimeout;
-    while (!own_children().value_or(std::vector<ProcessInfo>()).empty() && Clock::now() < deadline)
-      follower.advance();
-  }
+  if (!run->is_active()) follower.kill_leftovers();
   follower.command().exit_like_program();
 }
 
 void run_while_active(const FollowerTask& task) {
+  files::record_output_files(task.directory, follower_name(task));
+
   RunFollower follower(task);
   notify_service_manager("READY=1");
   ::unsetenv("NOTIFY_SOCKET");
 
+  const UnitDescription unit = task.unit.value_or(UnitDescription());
+  const UnitInputs inputs(unit, "");
+  RuntimeDirectories runtime_directories(unit.preserves_runtime_directory);
+
   for (;;) {
     const ActiveRun run = await_run(task, follower);
+    if (inputs.announce_restart()) inputs.exit_for_restart();
+
     run.follow();
+    runtime_directories.begin_run();
     follower.start(run, /*ends_all_processes=*/true);
     follower.finish_within(run);
+    runtime_directories.end_run();
 
     // After the end of the run, the command may also have exited because it was fenced.
     if (run.is_active() || follower.end_request() != 0) follower.command().exit_like_program();

@@ -26,6 +26,15 @@ bool read_unit_setting(const std::string& word, UnitDescription& unit) {
     unit.type = UnitDescription::Type::kNotify;
   } else if (word == "KillMode=mixed") {
     unit.signals_all_processes = false;
+  } else if (word == "NotifyAccess=all") {
+    unit.has_notify_access = true;
+  } else if (word == "RuntimeDirectoryPreserve=no") {
+    unit.preserves_runtime_directory = false;
+  } else if (name == "Input") {
+    const bool is_optional = value.starts_with('-');
+    unit.inputs.push_back({value.substr(is_optional ? 1 : 0), is_optional});
+  } else if (name == "Files" && value.starts_with('/')) {
+    unit.replicated_directories.push_back(value);
   } else if (name == "PIDFile") {
     unit.pid_file = value;
   } else if (name == "KillSignal" && number != 0 && number < NSIG) {

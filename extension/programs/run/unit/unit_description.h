@@ -26,7 +26,17 @@ struct UnitDescription {
     bool may_fail = false;
   };
 
+  // From `Input=PATTERN` or `Input=-PATTERN`: files that systemd reads when it starts the unit.
+  struct Input {
+    std::string pattern;
+    bool is_optional = false;
+  };
+
   Type type = Type::kSimple;
+  bool has_notify_access = false;  // true if the program gets NOTIFY_SOCKET whatever its type is
+  bool preserves_runtime_directory = true;
+  std::vector<Input> inputs{};
+  std::vector<std::string> replicated_directories{};  // from `Files=DIR`; other inputs are ignored
   std::string pid_file{};
   int kill_signal = SIGTERM;
   bool signals_all_processes = true;  // true with KillMode=control-group

@@ -3,8 +3,6 @@
 #include <poll.h>
 #include <sys/prctl.h>
 #include <sys/signalfd.h>
-#include <sys/socket.h>
-#include <sys/un.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -12,12 +10,13 @@
 #include <array>
 #include <cerrno>
 #include <cstdlib>
-#include <cstring>
 #include <utility>
 
 #include "codec/base/io/small_file.h"
 #include "extension/programs/run/messages.h"
 #include "extension/programs/run/supervisor/child_program.h"
+#include "extension/programs/run/supervisor/program_signals.h"
+#include "extension/programs/run/unit/service_tree.h"
 
 namespace dqlite::launcher {
 namespace {
@@ -25,14 +24,18 @@ namespace {
 // The interval at which a wait with a deadline checks what no descriptor reports.
 constexpr int kUnitPollMs = 50;
 
-// Reads all notifications, because a full socket would block the program. Returns true if one says READY=1.
-bool receive_readiness(int socket) {
-  bool is_ready = false;
-  std::array<char, 4096> text{};
-  for (ssize_t size = 0; (size = ::recv(socket, text.data(), text.size(), MSG_DONTWAIT)) >= 0;)
-    is_ready |= ("\n" + std::string(text.data(), static_cast<size_t>(size)) + "\n").find("\nREADY=1\n") !=
-                std::string::npos;
-  return is_ready;
+pid_t process_id_in(const std::string& text) {
+  return static_cast<pid_t>(std::strtol(text.c_str(), nullptr, 10));
+}
+
+// True for a zombie too.
+bool process_exists(pid_t process) {
+  return ::kill(process, 0) == 0 || errno != ESRCH;
+}
+
+bool is_own_child(pid_t process) {
+  siginfo_t ignored{};
+  return ::waitid(P_PID, static_cast<id_t>(process), &ignored, WEXITED | WNOHANG | WNOWAIT) == 0;
 }
 
 }  // namespace
@@ -44,14 +47,12 @@ UnitProcesses::UnitProcesses(const UnitDescription& unit, Launch launch)
 
 // --- starting ---
 
-Status UnitProcesses::start_main() {
+Status UnitProcesses::start_main(const std::string& directory) {
   if (signals_.descriptor() < 0) return cannot_supervise();
 
-  std::string socket;
-  if (unit_.type == UnitDescription::Type::kNotify) {
-    DQLITE_TRY_VALUE(socket, open_notify_socket());
-  }
-  DQLITE_TRY_VALUE(main_, spawn(unit_.start.words, "NOTIFY_SOCKET", socket));
+  if (unit_.type == UnitDescription::Type::kNotify || unit_.has_notify_access)
+    DQLITE_TRY(notify_socket_.open(directory, supervisor_));
+  DQLITE_TRY_VALUE(main_, spawn(unit_.start.words, "NOTIFY_SOCKET", notify_socket_.address()));
   has_started_ = unit_.type == UnitDescription::Type::kSimple;
   return Status::ok();
 }
@@ -79,33 +80,25 @@ Result<pid_t> UnitProcesses::spawn(const std::vector<std::string>& words, const 
   ::_exit(launch_(words));
 }
 
-// Returns the value of NOTIFY_SOCKET. Linux chooses a free abstract name for an address without a path.
-Result<std::string> UnitProcesses::open_notify_socket() {
-  sockaddr_un address{.sun_family = AF_UNIX, .sun_path = {}};
-  auto* const generic = reinterpret_cast<sockaddr*>(&address);
-  socklen_t size = sizeof address;
-  notify_socket_ = ::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-  if (::bind(notify_socket_, generic, sizeof address.sun_family) != 0 ||
-      ::getsockname(notify_socket_, generic, &size) != 0)
-    return Status(Code::kFull,
-                  std::string("cannot create the socket for Type=notify: ") + std::strerror(errno));
-  return "@" + std::string(&address.sun_path[1]);
-}
-
 // --- events ---
 
 bool UnitProcesses::wait_until(const std::function<bool()>& is_done, Deadline deadline) {
   while (!is_done()) {
     if (Clock::now() >= deadline) return false;
-    handle_events(deadline == Deadline::max() ? -1 : kUnitPollMs);
+
+    // The processes of a reload are no children of this one, so their exits cause no signal.
+    const bool must_poll =
+        deadline != Deadline::max() || may_be_reloading_ || is_signaled_ || is_main_out_of_sight();
+    handle_events(must_poll ? kUnitPollMs : -1);
   }
   return true;
 }
 
 void UnitProcesses::handle_events(int timeout_ms) {
-  std::array<pollfd, 2> watched{{{signals_.descriptor(), POLLIN, 0}, {notify_socket_, POLLIN, 0}}};
+  std::array<pollfd, 2> watched{
+      {{signals_.descriptor(), POLLIN, 0}, {notify_socket_.descriptor(), POLLIN, 0}}};
   ::poll(watched.data(), watched.size(), timeout_ms);
-  if (notify_socket_ >= 0) has_started_ |= receive_readiness(notify_socket_);
+  read_notifications();
 
   // The daemon may have written its PID file since the last event.
   find_daemon();
@@ -117,11 +110,31 @@ void UnitProcesses::handle_events(int timeout_ms) {
       stop_request_ = number;
     } else if (number != SIGTERM) {
       signal_main(number);
+      may_be_reloading_ = true;
     }
   }
 
   int status = 0;
   for (pid_t child = 0; (child = ::waitpid(-1, &status, WNOHANG)) > 0;) handle_exit(child, status);
+  check_main();
+  if (may_be_reloading_ && (stop_request_ != 0 || !is_reloading(supervisor_))) finish_reload();
+}
+
+// Reads all of them, because a full socket would block the program.
+void UnitProcesses::read_notifications() {
+  constexpr std::string_view kMainProcess = "MAINPID=";
+  while (const std::optional<NotifySocket::Notification> notification = notify_socket_.receive()) {
+    // The sender may have exited already, and only its user is known then.
+    const ucred& sender = notification->sender;
+    if (sender.uid != 0 && sender.uid != ::geteuid() && sender.pid != main_ &&
+        !is_service_process(sender.pid))
+      continue;
+
+    for (const std::string& line : notification->lines) {
+      if (line == "READY=1" && unit_.type == UnitDescription::Type::kNotify) has_started_ = true;
+      if (line.starts_with(kMainProcess)) follow(process_id_in(line.substr(kMainProcess.size())));
+    }
+  }
 }
 
 void UnitProcesses::handle_exit(pid_t child, int status) {
@@ -130,20 +143,90 @@ void UnitProcesses::handle_exit(pid_t child, int status) {
     command_status_ = status;
     return;
   }
-  if (main_status_ || (main_ != 0 && child != main_)) return;
+
+  // The process may have named its successor just before its exit.
+  read_notifications();
+  if (child == predecessor_) {
+    predecessor_ = 0;
+    // A script reports how the server has ended that it has waited for.
+    if (!process_exists(main_)) main_ = child;
+  }
+  if (main_status_ || postponed_status_ || (main_ != 0 && child != main_)) return;
+
+  handle_main_exit(status);
+}
+
+void UnitProcesses::handle_main_exit(int status) {
+  const bool was_main = std::exchange(main_, 0) != 0;
+  if (has_started_ && !is_signaled_ && follow(process_in_pid_file())) return;
 
   // A daemon may fork several times, and also when it replaces its executable.
-  const bool was_main = std::exchange(main_, 0) != 0;
   const bool may_continue = !was_main || (status == 0 && !is_signaled_);
-  if (unit_.type != UnitDescription::Type::kForking || !may_continue || service_children().empty()) {
-    main_status_ = status;
+  if (unit_.type == UnitDescription::Type::kForking && may_continue && !service_children().empty()) {
+    has_started_ = true;
+    return find_daemon();
+  }
+
+  // A reload may stop the server first, and then start and name its successor.
+  const bool can_name_successor = !unit_.pid_file.empty() || notify_socket_.descriptor() >= 0;
+  if (can_name_successor && stop_request_ == 0 && is_reloading(supervisor_)) {
+    postponed_status_ = status;
+    may_be_reloading_ = true;
     return;
   }
-  has_started_ = true;
-  find_daemon();
+  main_status_ = status;
+}
+
+// As under systemd, $MAINPID means the same process throughout a reload, and the PID file is read afterwards.
+void UnitProcesses::finish_reload() {
+  may_be_reloading_ = false;
+  read_notifications();
+  if (has_started_ && !is_signaled_) follow(process_in_pid_file());
+  if (postponed_status_) main_status_ = std::exchange(postponed_status_, std::nullopt);
 }
 
 // --- the main process ---
+
+// True if the exit of the main process would be reported to another parent.
+bool UnitProcesses::is_main_out_of_sight() const {
+  return main_ != 0 && !is_own_child(main_);
+}
+
+// The exit status of such a process is unknown. Unless a stop was requested, the exit counts as a failure, so that Restart= applies.
+void UnitProcesses::check_main() {
+  if (main_ == 0 || process_exists(main_)) return;
+
+  read_notifications();
+  if (process_exists(main_)) return;
+  if (predecessor_ == 0) return handle_main_exit(stop_request_ != 0 ? 0 : W_EXITCODE(1, 0));
+
+  // The predecessor is a script that is about to report the status, or a server whose upgrade has failed.
+  main_ = std::exchange(predecessor_, 0);
+}
+
+bool UnitProcesses::is_service_process(pid_t process) const {
+  return process > 0 && std::ranges::count(service_processes(supervisor_), process) != 0;
+}
+
+pid_t UnitProcesses::process_in_pid_file() const {
+  return process_id_in(base::read_note(unit_.pid_file));
+}
+
+// Returns true if the main process has changed. An unprivileged daemon may name any process, so only those of the service count.
+bool UnitProcesses::follow(pid_t successor) {
+  if (main_status_ || successor == main_ || successor == command_ || !is_service_process(successor))
+    return false;
+
+  if (predecessor_ == 0 && main_ != 0 && is_own_child(main_)) predecessor_ = main_;
+  if (predecessor_ == successor) predecessor_ = 0;
+  main_ = successor;
+  postponed_status_.reset();
+  return true;
+}
+
+bool UnitProcesses::has_processes() const {
+  return !service_children().empty() || !service_processes(supervisor_).empty();
+}
 
 std::vector<pid_t> UnitProcesses::service_children() const {
   std::vector<pid_t> children;
@@ -155,31 +238,42 @@ std::vector<pid_t> UnitProcesses::service_children() const {
 
 // Only a child counts, because an unprivileged daemon may write any number into its PID file.
 void UnitProcesses::find_daemon() {
-  if (main_ != 0 || main_status_) return;
+  if (main_ != 0 || main_status_ || postponed_status_) return;
 
   const std::vector<pid_t> children = service_children();
-  const auto named = static_cast<pid_t>(std::strtol(base::read_note(unit_.pid_file).c_str(), nullptr, 10));
+  const auto named = process_in_pid_file();
   if (children.size() == 1) main_ = children.front();
   if (std::ranges::count(children, named) != 0) main_ = named;
 }
 
+// If a signal is refused, the supervisor's kill meets the same refusal, and reports it.
 void UnitProcesses::signal_main(int signal) {
-  if (main_status_) return;
-  for (const pid_t process : main_ != 0 ? std::vector{main_} : service_children()) ::kill(process, signal);
+  if (main_status_ || postponed_status_) return;
+  for (const pid_t process : main_ != 0 ? std::vector{main_} : service_children())
+    (void)send_signal(process, signal);
 }
 
 void UnitProcesses::signal_service(int signal) {
   is_signaled_ = true;
-  if (!unit_.signals_all_processes) return signal_main(signal);
+  if (unit_.signals_all_processes) return signal_all(signal);
+  signal_main(signal);
+}
+
+// Groups are signaled as a whole, so that a process that is being forked is not missed.
+void UnitProcesses::signal_all(int signal) {
+  is_signaled_ = true;
+
+  std::vector<pid_t> processes = service_children();
+  std::ranges::copy(service_processes(supervisor_), std::back_inserter(processes));
 
   std::vector<pid_t> targets;
-  for (const pid_t child : service_children()) {
-    // A child that was just forked is still in this process's group.
-    const pid_t group = ::getpgid(child);
-    const pid_t target = group <= 1 || group == ::getpgrp() ? child : -group;
+  for (const pid_t process : processes) {
+    // A process that was just forked is still in the group of its parent.
+    const pid_t group = ::getpgid(process);
+    const pid_t target = group <= 1 || group == ::getpgrp() ? process : -group;
     if (std::ranges::count(targets, target) == 0) targets.push_back(target);
   }
-  for (const pid_t target : targets) ::kill(target, signal);
+  for (const pid_t target : targets) (void)send_signal(target, signal);
 }
 
 void UnitProcesses::kill_command() const {

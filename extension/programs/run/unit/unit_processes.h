@@ -10,6 +10,7 @@
 
 #include "codec/base/clock.h"
 #include "extension/programs/run/supervisor/process_setup.h"
+#include "extension/programs/run/unit/notify_socket.h"
 #include "extension/programs/run/unit/unit_description.h"
 
 namespace dqlite::launcher {
@@ -21,7 +22,8 @@ class UnitProcesses {
  public:
   UnitProcesses(const UnitDescription& unit, Launch launch);
 
-  Status start_main();
+  // `directory` is the node's.
+  Status start_main(const std::string& directory);
   // Starts ExecStartPost= or ExecStop=. The previous command must have ended.
   Status start_command(const std::vector<std::string>& words);
   // Handles events until `is_done` is true, which is returned, or until the deadline.
@@ -35,15 +37,28 @@ class UnitProcesses {
   // Returns the first signal with which the supervisor has asked for a stop, or 0.
   [[nodiscard]] int stop_request() const { return stop_request_; }
 
+  // True if any process of the run is left.
+  [[nodiscard]] bool has_processes() const;
+
   // Signals the processes that KillMode= names.
   void signal_service(int signal);
+  void signal_all(int signal);
   void kill_command() const;
+  // Must be called before this process exits.
+  void close() const { notify_socket_.remove(); }
 
  private:
   Result<pid_t> spawn(const std::vector<std::string>& words, const char* variable, const std::string& value);
-  Result<std::string> open_notify_socket();
   void handle_events(int timeout_ms);
+  void read_notifications();
   void handle_exit(pid_t child, int status);
+  void handle_main_exit(int status);
+  void finish_reload();
+  [[nodiscard]] bool is_main_out_of_sight() const;
+  void check_main();
+  [[nodiscard]] bool is_service_process(pid_t process) const;
+  [[nodiscard]] pid_t process_in_pid_file() const;
+  bool follow(pid_t successor);
   [[nodiscard]] std::vector<pid_t> service_children() const;
   void find_daemon();
   void signal_main(int signal);
@@ -52,10 +67,13 @@ class UnitProcesses {
   const Launch launch_;
   const pid_t supervisor_;
   const BlockedSignals signals_;
-  int notify_socket_ = -1;
+  NotifySocket notify_socket_;
 
-  pid_t main_ = 0;  // 0 after its exit, or if it is unclear which process of a daemon is the main one
+  pid_t main_ = 0;         // 0 after its exit, or if it is unclear which process of a daemon is the main one
+  pid_t predecessor_ = 0;  // an earlier main process that is a child of this one, and has not exited
   pid_t command_ = 0;
+  bool may_be_reloading_ = false;
+  std::optional<int> postponed_status_;  // of a main process that has exited during a reload
   bool has_started_ = false;
   bool is_signaled_ = false;
   int stop_request_ = 0;

@@ -1,7 +1,9 @@
 #include "extension/programs/run/unit/unit_program.h"
 
+#include <sys/wait.h>
 #include <unistd.h>
 
+#include "extension/programs/common/unit_restart.h"
 #include "extension/programs/run/messages.h"
 #include "extension/programs/run/supervisor/child_program.h"
 
@@ -12,7 +14,7 @@ class UnitProgram {
  public:
   UnitProgram(const UnitDescription& unit, const Launch& launch) : unit_(unit), processes_(unit, launch) {}
 
-  [[noreturn]] void run(const std::optional<RunDetails>& announced);
+  [[noreturn]] void run(const std::string& directory, const std::optional<RunDetails>& announced);
 
  private:
   [[nodiscard]] bool has_exited() const { return processes_.main_status().has_value(); }
@@ -26,7 +28,7 @@ class UnitProgram {
   Status run_command(const UnitDescription::Command& command, const std::function<bool()>& is_cancelled,
                      Deadline deadline);
   void run_stop_commands();
-  void end_main_process();
+  void end_processes();
   void await_followers(const ActiveRun& run);
   void remove_pid_file() const;
 
@@ -35,10 +37,10 @@ class UnitProgram {
   std::optional<ActiveRun> run_;
 };
 
-void UnitProgram::run(const std::optional<RunDetails>& announced) {
+void UnitProgram::run(const std::string& directory, const std::optional<RunDetails>& announced) {
   remove_pid_file();
   ::lseek(STDIN_FILENO, 0, SEEK_SET);  // an earlier run may have read a file of StandardInput=
-  if (const Status spawned = processes_.start_main(); !spawned.is_ok()) {
+  if (const Status spawned = processes_.start_main(directory); !spawned.is_ok()) {
     print_problem(LOG_ERR, spawned.message());
     ::_exit(1);
   }
@@ -47,11 +49,16 @@ void UnitProgram::run(const std::optional<RunDetails>& announced) {
   if (!started.is_ok()) print_problem(LOG_ERR, started.in("the service has failed to start").message());
   if (started.is_ok() && !must_stop()) serve(announced);
 
-  end_main_process();
+  end_processes();
+  processes_.close();
   remove_pid_file();
   if (run_) await_followers(*run_);
   if (!started.is_ok()) ::_exit(1);
-  exit_like(processes_.main_status().value_or(0));
+
+  // systemd would take this status of the program for the launcher's request, and so for a success.
+  const int status = processes_.main_status().value_or(0);
+  if (!unit_.inputs.empty() && status == W_EXITCODE(kUnitRestartStatus, 0)) ::_exit(1);
+  exit_like(status);
 }
 
 Status UnitProgram::start() {
@@ -101,14 +108,24 @@ void UnitProgram::run_stop_commands() {
 }
 
 // SIGINT and SIGQUIT come from RestartKillSignal=, or from an operator.
-void UnitProgram::end_main_process() {
+void UnitProgram::end_processes() {
+  // After a crash, the next run is more urgent than the remaining processes, to which the supervisor gives only a few seconds.
   const int request = processes_.stop_request();
-  if (has_exited()) return;
+  if (has_exited() && request == 0) return;
 
+  const Deadline deadline = stop_deadline();
   processes_.signal_service(request == 0 || request == SIGTERM ? unit_.kill_signal : request);
   processes_.signal_service(SIGCONT);
-  while (!processes_.wait_until([this] { return has_exited(); }, stop_deadline()))
-    processes_.signal_service(SIGKILL);
+  processes_.wait_until([this] { return has_exited(); }, deadline);
+
+  // A script that has started the server without exec exits first.
+  if (has_exited() && !unit_.signals_all_processes) processes_.signal_all(SIGTERM);
+  const auto have_ended = [&] { return has_exited() && (request == 0 || !processes_.has_processes()); };
+  if (processes_.wait_until(have_ended, deadline)) return;
+
+  do {
+    processes_.signal_all(SIGKILL);
+  } while (!processes_.wait_until([this] { return has_exited(); }, stop_deadline()));
 }
 
 // Their last changes must precede the release of the lock.
@@ -129,7 +146,7 @@ void UnitProgram::remove_pid_file() const {
 void run_unit_program(const UnitDescription& unit, const Launch& launch,
                       const std::optional<RunDetails>& announced) {
   close_descriptors_as_exec_would();
-  UnitProgram(unit, launch).run(announced);
+  UnitProgram(unit, launch).run(announced ? announced->directory : "", announced);
 }
 
 }  // namespace dqlite::launcher

@@ -8,8 +8,8 @@
 
 namespace dqlite::launcher {
 
-// Called in the process that a supervisor has forked as its program. Exits like the service's main process, and leaves the remaining
-// processes to the supervisor. With `announced`, other units can follow the run.
+// Called in the process that a supervisor has forked as its program. Exits like the service's main process. After a crash, it leaves the
+// remaining processes to the supervisor. With `announced`, other units can follow the run.
 [[noreturn]] void run_unit_program(const UnitDescription& unit, const Launch& launch,
                                    const std::optional<RunDetails>& announced);
 
