@@ -14,10 +14,11 @@ Service service_with(const std::string& lines) {
   return service;
 }
 
-std::string single_drop_in(const Service& service) {
+std::string single_drop_in(const Service& service, const char* files = "") {
   Setup setup{"app.service"};
   setup.options.add("database", "/data/app.db");
   setup.options.add("single");
+  if (*files != 0) setup.options.add("files", files);
   return drop_in_text(setup, service, {"/bin/dqlite-run", "/data", {}});
 }
 
@@ -57,6 +58,47 @@ TEST(DropIn, a_changed_setting_is_named) {
   STRCMP_EQUAL("", changed_setting(drop_in, service_with(unit + "Restart=always")).c_str());
   for (const std::string name : {"ExecStart", "ExecStartPre", "User", "Type", "PIDFile"})
     STRCMP_EQUAL(name.c_str(), changed_setting(drop_in, service_with((unit + name).append("=x"))).c_str());
+}
+
+TEST(DropIn, with_files_the_launcher_may_ask_for_a_restart_that_the_start_limit_allows) {
+  const std::string unit =
+      "ExecStart=/a\nEnvironmentFile=/reset\nEnvironmentFile=\nEnvironmentFile=-%S/a b/*.env\nLoadCredential=key:/data/$key\n"
+      "LoadCredential=stored\nSetCredential=other:x\nLoadCredentialEncrypted=other:/other\nStartLimitBurst=3\n";
+  const std::string drop_in = single_drop_in(service_with(unit + "StartLimitIntervalSec=1min"), "/data");
+  STRCMP_CONTAINS(R"( Files=/data "Input=-%S/a b/*.env" Input=/data/$$key Input=-/other ExecStart= /a)",
+                  drop_in.c_str());
+  STRCMP_CONTAINS("RestartForceExitStatus=251\nSuccessExitStatus=251\n", drop_in.c_str());
+  STRCMP_CONTAINS("\nStartLimitBurst=34\n\n[Service]", drop_in.c_str());
+
+  const std::string unlimited =
+      single_drop_in(service_with(unit + "StartLimitIntervalSec=infinity"), "/data");
+  STRCMP_CONTAINS("\nStartLimitIntervalSec=0\n", unlimited.c_str());
+  CHECK(single_drop_in(service_with(unit)).find("251") == std::string::npos);
+}
+
+TEST(DropIn, a_new_input_is_a_change) {
+  const std::string drop_in = single_drop_in(service_with("ExecStart=/a"), "/data");
+  STRCMP_EQUAL("", changed_setting(drop_in, service_with("ExecStart=/a")).c_str());
+  STRCMP_CONTAINS("EnvironmentFile",
+                  changed_setting(drop_in, service_with("ExecStart=/a\nEnvironmentFile=/b")).c_str());
+}
+
+TEST(DropIn, a_timers_job_runs_if_the_service_is_active_and_a_migration_runs_everywhere) {
+  Service job = service_with("ExecStart=/job");
+  job.name = "job.service";
+  const std::string as_worker = single_drop_in(job);
+  job.has_timer = true;
+  STRCMP_CONTAINS("--if-active=default --may-host=0 -- /job\n", single_drop_in(job).c_str());
+  STRCMP_EQUAL("TriggeredBy", changed_setting(as_worker, job).c_str());
+
+  job.settings.push_back({"Type", "forking"});
+  STRCMP_CONTAINS("--if-active=default --may-host=0 --unit -- Type=forking ExecStart= /job\n",
+                  single_drop_in(job).c_str());
+
+  job.settings.push_back({"Type", "oneshot"});
+  job.precedes_service = true;
+  STRCMP_CONTAINS("--may-host=0 --single=pre-start -- /job\n", single_drop_in(job).c_str());
+  STRCMP_EQUAL("", changed_setting(single_drop_in(job), job).c_str());
 }
 
 TEST(DropIn, an_old_drop_in_has_no_record) {

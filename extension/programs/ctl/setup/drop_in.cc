@@ -6,6 +6,7 @@
 #include <filesystem>
 
 #include "codec/base/text/lists.h"
+#include "extension/programs/common/unit_restart.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -60,18 +61,86 @@ std::string raised_descriptor_limit(const Service& service) {
   return soft + ":" + std::to_string(kWantedLimit);
 }
 
+// Returns the values of a setting that takes a list. An empty assignment resets it.
+std::vector<std::string> list_setting(const Service& service, std::string_view name) {
+  std::vector<std::string> values;
+  for (const UnitSetting& setting : service.settings) {
+    if (setting.name != name) continue;
+
+    values.push_back(setting.value);
+    if (setting.value.empty()) values.clear();
+  }
+  return values;
+}
+
+// True if SetCredential= provides a value for a credential whose file is missing.
+bool has_default_credential(const Service& service, const std::string& id) {
+  return std::ranges::any_of(service.settings, [&id](const UnitSetting& setting) {
+    return setting.name.starts_with("SetCredential") && setting.value.starts_with(id + ":");
+  });
+}
+
+// Returns the files that systemd reads when it starts the unit, with their specifiers and wildcards. `-` precedes an optional one.
+std::vector<std::string> inputs_of(const Service& service) {
+  std::vector<std::string> paths = list_setting(service, "EnvironmentFile");
+  for (const char* name : {"LoadCredential", "LoadCredentialEncrypted"}) {
+    for (const std::string& value : list_setting(service, name)) {
+      const size_t colon = value.find(':');
+      const std::string path = colon == std::string::npos ? "" : value.substr(colon + 1);
+      if (!path.starts_with('/') && !path.starts_with('%')) continue;
+
+      paths.push_back((has_default_credential(service, value.substr(0, colon)) ? "-" : "") + path);
+    }
+  }
+
+  constexpr std::string_view kFile = "file:";
+  if (const std::string input = service.setting("StandardInput"); input.starts_with(kFile))
+    paths.push_back(input.substr(kFile.size()));
+  return paths;
+}
+
+// systemd counts a restart that the launcher has asked for like one after a crash, so the limit gets room for all that can occur.
+UnitSettings raised_start_limit(const Service& service) {
+  std::string interval = service.property("DefaultStartLimitIntervalUSec");
+  std::string burst = service.property("DefaultStartLimitBurst");
+  for (const UnitSetting& setting : service.settings) {
+    if (setting.name.starts_with("StartLimitInterval")) interval = setting.value;
+    if (setting.name == "StartLimitBurst") burst = setting.value;
+  }
+
+  const int64_t starts = std::strtoll(burst.c_str(), nullptr, 10);
+  const std::optional<std::chrono::seconds> span = parse_time_span(interval);
+  if (starts <= 0) return {};
+  if (!span) return {{"StartLimitIntervalSec", "0"}};
+
+  const int64_t restarts = *span / launcher::kUnitRestartInterval + 1;
+  return {{"StartLimitBurst", std::to_string(starts + restarts)}};
+}
+
+// Returns how the setup treats a unit, if its type does not say so.
+std::string role_of(const Service& service) {
+  if (service.precedes_service) return "pre-start";
+  return service.is_job() && service.type() != "oneshot" ? "job" : "";
+}
+
 class DropIn {
  public:
   DropIn(const Setup& setup, const Service& service, const Machine& machine)
       : setup_(setup), service_(service), machine_(machine) {}
 
+  [[nodiscard]] UnitSettings unit_settings() const;
   [[nodiscard]] UnitSettings service_settings() const;
   [[nodiscard]] UnitSettings record() const;
 
  private:
   [[nodiscard]] bool is_single() const { return setup_.options.has("single"); }
   // True if a launcher is the unit's main process, and runs the program only at times.
-  [[nodiscard]] bool has_launcher() const { return is_single() && !service_.is_job(); }
+  [[nodiscard]] bool has_launcher() const { return is_single() && service_.needs_launcher(); }
+  // True if --files may replace a file that systemd has read while the launcher waits.
+  [[nodiscard]] bool follows_inputs() const {
+    return has_launcher() && !service_.is_job() && setup_.options.is_on("files");
+  }
+  [[nodiscard]] bool has_inputs() const { return follows_inputs() && !inputs_of(service_).empty(); }
   [[nodiscard]] bool is_run_by_launcher(const std::string& setting) const {
     return has_launcher() && (setting == "ExecStartPost" || setting == "ExecStop") &&
            service_.shares_privileges(setting);
@@ -92,6 +161,7 @@ class DropIn {
   [[nodiscard]] std::vector<std::string> wrapper(const RunOptions& extra) const;
   [[nodiscard]] std::vector<std::string> commands(const std::string& setting) const;
   [[nodiscard]] RunOptions launcher_options() const;
+  [[nodiscard]] std::string input_words() const;
   [[nodiscard]] std::string launcher_command() const;
   [[nodiscard]] UnitSettings launcher_settings() const;
 
@@ -102,6 +172,9 @@ class DropIn {
 
 // systemd kills whatever the other commands of a server leave running.
 bool DropIn::needs_lock(const std::string& setting) const {
+  // No run is active before the service has started, so such a job would always be skipped.
+  if (service_.precedes_service) return false;
+
   const bool surrounds_run =
       setting == "ExecCondition" || setting == "ExecStartPre" || setting == "ExecStopPost";
   return is_single() && (service_.is_job() || !surrounds_run);
@@ -128,7 +201,7 @@ std::vector<std::string> DropIn::commands(const std::string& setting) const {
   if (is_paged) options.add("paged");
   if (needs_lock(setting)) {
     options.add("if_active", setup_.options.lock_name());
-  } else if (setting == "ExecStartPre") {
+  } else if (setting == "ExecStartPre" || (setting == "ExecStart" && service_.precedes_service)) {
     options.add("single", kMigrationLock);
   }
 
@@ -146,11 +219,20 @@ RunOptions DropIn::launcher_options() const {
     if (timeout && !options.has("stop_timeout"))
       options.add("stop_timeout", std::to_string(timeout->count()) + "s");
   } else {
-    options.add("while_active", setup_.options.lock_name());
+    options.add(service_.is_job() ? "if_active" : "while_active", setup_.options.lock_name());
     if (setup_.options.has("paged")) options.add("paged");
   }
   options.add("unit");
   return options;
+}
+
+// Only the launcher can tell which inputs are replicated, because of specifiers, wildcards and links.
+std::string DropIn::input_words() const {
+  std::vector<std::string> words;
+  for (const std::string& directory : setup_.options.file_directories())
+    words.push_back("Files=" + with_doubled(with_doubled(directory, '%'), '$'));
+  for (const std::string& path : inputs_of(service_)) words.push_back("Input=" + with_doubled(path, '$'));
+  return joined_unit_words(words);
 }
 
 // extension/programs/run/unit/unit_description.h reads these words.
@@ -158,8 +240,14 @@ std::string DropIn::launcher_command() const {
   std::vector<std::string> words = wrapper(launcher_options());
   const std::string type = service_.type();
   const std::string kill_mode = service_.setting("KillMode");
+  const std::string notify_access = service_.setting("NotifyAccess");
   if (type == "forking" || type == "notify") words.push_back("Type=" + type);
   if (!kill_mode.empty() && kill_mode != "control-group") words.emplace_back("KillMode=mixed");
+  if (type != "notify" && !notify_access.empty() && notify_access != "none")
+    words.emplace_back("NotifyAccess=all");
+  if (!list_setting(service_, "RuntimeDirectory").empty() &&
+      service_.property("RuntimeDirectoryPreserve") == "no")
+    words.emplace_back("RuntimeDirectoryPreserve=no");
   if (service_.kill_signal() != SIGTERM)
     words.push_back("KillSignal=" + std::to_string(service_.kill_signal()));
 
@@ -175,6 +263,8 @@ std::string DropIn::launcher_command() const {
   if (const std::string path = pid_file_of(service_); !path.empty())
     value += " " + quote_unit_word("PIDFile=" + with_doubled(path, '$'));
 
+  if (has_inputs()) value += " " + input_words();
+
   for (const std::string setting : {"ExecStart", "ExecStartPost", "ExecStop"}) {
     if (setting != "ExecStart" && !is_run_by_launcher(setting)) continue;
     for (const UnitCommand& command : service_.commands.at(setting))
@@ -189,7 +279,8 @@ std::string DropIn::launcher_command() const {
 // Only the launcher gets the stop signal. It releases the lock when the program's processes have exited.
 UnitSettings DropIn::launcher_settings() const {
   UnitSettings settings{{"PIDFile", ""}, {"KillMode", "mixed"}, {"KillSignal", "SIGTERM"}};
-  if (service_.type() == "forking") settings.push_back({"Type", "simple"});
+  // A job that is skipped never reports that it is ready.
+  if (service_.type() == "forking" || service_.is_job()) settings.push_back({"Type", "simple"});
   if (const std::string path = pid_file_of(service_); !path.empty())
     settings.push_back({"Environment", quote_unit_word("PIDFILE=" + path)});
 
@@ -197,6 +288,19 @@ UnitSettings DropIn::launcher_settings() const {
   if (timeout && stop_steps() > 1) settings.push_back({"TimeoutStopSec", std::to_string(timeout->count())});
   if (const std::string limit = descriptor_limit(); !limit.empty())
     settings.push_back({"LimitNOFILE", limit});
+  if (!has_inputs()) return settings;
+
+  // With RemainAfterExit=, systemd restarts nothing after a success.
+  const std::string status = std::to_string(launcher::kUnitRestartStatus);
+  settings.insert(settings.end(), {{"RestartForceExitStatus", status}, {"SuccessExitStatus", status}});
+  if (service_.is_enabled_setting("RemainAfterExit")) settings.push_back({"RemainAfterExit", "no"});
+  return settings;
+}
+
+// Not Requires=, with which a restart of the node would also restart the service.
+UnitSettings DropIn::unit_settings() const {
+  UnitSettings settings{{"Wants", setup_.node_unit()}, {"After", setup_.node_unit()}};
+  if (has_inputs()) std::ranges::copy(raised_start_limit(service_), std::back_inserter(settings));
   return settings;
 }
 
@@ -233,21 +337,28 @@ UnitSettings DropIn::record() const {
   std::vector<std::string_view> names(std::begin(kAccountSettings), std::end(kAccountSettings));
   if (is_single()) names.insert(names.end(), std::begin(kLifeCycleOfRun), std::end(kLifeCycleOfRun));
   if (!descriptor_limit().empty()) names.emplace_back("LimitNOFILE");
+  if (has_launcher())
+    names.insert(names.end(), {"NotifyAccess", "RuntimeDirectory", "RuntimeDirectoryPreserve"});
+  if (has_inputs())
+    names.insert(names.end(),
+                 {"StartLimitBurst", "StartLimitInterval", "StartLimitIntervalSec", "RemainAfterExit"});
   std::string values;
   for (const std::string_view name : names)
     base::append_item(values, quote_unit_word(std::string(name) + "=" + service_.setting(name)), " ");
   record.push_back({"Settings", values});
+
+  if (const std::string role = role_of(service_); !role.empty()) record.push_back({"Role", role});
+  if (follows_inputs()) record.push_back({"Inputs", joined_unit_words(inputs_of(service_))});
   return record;
 }
 
 }  // namespace
 
-// Not Requires=, with which a restart of the node would also restart the service.
 std::string drop_in_text(const Setup& setup, const Service& service, const Machine& machine) {
   const DropIn drop_in(setup, service, machine);
   return file_heading(setup) +
          "# Run that command again after the service's own commands have changed.\n[Unit]\n" +
-         settings_text({{"Wants", setup.node_unit()}, {"After", setup.node_unit()}}) + "\n[Service]\n" +
+         settings_text(drop_in.unit_settings()) + "\n[Service]\n" +
          settings_text(drop_in.service_settings()) + "\n[" + kRecordSection + "]\n" +
          settings_text(drop_in.record());
 }
@@ -266,11 +377,18 @@ std::string changed_setting(const std::string& drop_in, const Service& service) 
     if (recorded != written_commands(commands)) return name;
   }
 
-  for (const std::string& word :
-       split_unit_words(Service{.name = service.name, .settings = record}.setting("Settings"))) {
+  const Service recorded{.name = service.name, .settings = record};
+  for (const std::string& word : split_unit_words(recorded.setting("Settings"))) {
     std::string name = word.substr(0, word.find('='));
     if (word != name + "=" + service.setting(name)) return name;
   }
+
+  const std::string role = recorded.setting("Role");
+  if (role != role_of(service)) return role == "job" || role_of(service) == "job" ? "TriggeredBy" : "Before";
+
+  const bool has_inputs = std::ranges::count(record, "Inputs", &UnitSetting::name) != 0;
+  if (has_inputs && recorded.setting("Inputs") != joined_unit_words(inputs_of(service)))
+    return "EnvironmentFile= or LoadCredential";
   return "";
 }
 

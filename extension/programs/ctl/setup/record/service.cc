@@ -123,6 +123,11 @@ std::string Service::type() const {
   return setting("BusName").empty() ? "simple" : "dbus";
 }
 
+bool Service::needs_launcher() const {
+  const std::string own = type();
+  return !is_job() || (own != "oneshot" && own != "simple" && own != "exec" && own != "idle");
+}
+
 std::optional<std::chrono::seconds> Service::stop_timeout() const {
   std::string span;
   for (const UnitSetting& each : settings) {
@@ -163,7 +168,7 @@ void read_commands(Service& service) {
 }
 
 std::string ineffective_setting(const Service& service, const RunOptions& options) {
-  if (!options.has("single") || service.is_job()) return "";
+  if (!options.has("single") || !service.needs_launcher()) return "";
 
   const std::string edit = " with 'systemctl edit " + service.name + "'";
   if (service.setting("ExitType") == "cgroup" && service.type() != "forking")
@@ -177,7 +182,8 @@ Status check_service(const Service& service, const RunOptions& options, bool is_
   std::string obstacle = obstacle_in_commands(service);
   if (obstacle.empty()) obstacle = obstacle_to_role(service, is_main);
   if (obstacle.empty()) obstacle = obstacle_in_settings(service);
-  if (obstacle.empty() && options.has("single") && !service.is_job()) obstacle = obstacle_to_single(service);
+  if (obstacle.empty() && options.has("single") && service.needs_launcher())
+    obstacle = obstacle_to_single(service);
   if (obstacle.empty() && options.is_on("forward") && is_main) obstacle = obstacle_to_forward(service);
 
   if (obstacle.empty()) return Status::ok();

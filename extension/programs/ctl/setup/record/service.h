@@ -18,20 +18,26 @@ inline constexpr const char* kCommandSettings[] = {
 struct Service {
   std::string name;
   std::map<std::string, std::string>
-      properties{};         // as `systemctl show` prints them, and some of systemd's defaults
-  UnitSettings settings{};  // of [Service] in all its files, except the setup's drop-in
+      properties{};  // as `systemctl show` prints them, and some of systemd's defaults
+  // Those of [Service] in all its files, except the setup's drop-in, and the start limit from [Unit].
+  UnitSettings settings{};
   std::map<std::string, std::vector<UnitCommand>> commands{};  // for each of kCommandSettings
   std::vector<std::string> companions{};  // the active units that trigger the service, or stop with it
   std::string overriding_file{};          // a drop-in that follows the setup's, and sets a command
   // Set if the unit's own ExecStart= begins with dqlite-run: its options, as written. `commands` are without dqlite-run.
   std::optional<std::string> launcher_options{};
+  // Only `load_unit` sets these two, and only for a further unit.
+  bool has_timer = false;
+  bool precedes_service = false;  // true for a job that the service waits for, such as a migration
 
   // Returns the last value in the unit's own files, which unlike a property does not depend on the setup's drop-in.
   [[nodiscard]] std::string setting(std::string_view key) const;
   [[nodiscard]] bool is_enabled_setting(std::string_view key) const;
   [[nodiscard]] std::string type() const;
   // True if the unit is a job, such as that of a timer, rather than a server.
-  [[nodiscard]] bool is_job() const { return type() == "oneshot"; }
+  [[nodiscard]] bool is_job() const { return has_timer || type() == "oneshot"; }
+  // True if a launcher runs the unit's commands under --single. A job needs one only if systemd would wait for its start.
+  [[nodiscard]] bool needs_launcher() const;
   // Returns nothing without a limit.
   [[nodiscard]] std::optional<std::chrono::seconds> stop_timeout() const;
   // Returns 0 for an unusual signal.
