@@ -150,11 +150,13 @@ struct UnprotectedPath {
     kUnreachedDatabase,  // the file of --database, which a program has written without the library
     kMissingDatabase,    // that file, if it is to be stored page by page, and the program has not created it
     kSharedStorage,      // a directory that a waiting machine shares with another one
+    kMountedFile,  // a file that is a mount point, and that the program has written here or on another machine
   };
 
   std::string path{};  // absolute
   Cause cause = Cause::kUnreadable;
-  std::string detail{};  // the target of a link, a side file, or the type of a network file system
+  // The target of a link, a side file, the type of a network file system, or when the run began that has marked a mounted file.
+  std::string detail{};
 
   static void fields(auto& m, auto& each) { each(m.path, m.cause, m.detail); }
   bool operator==(const UnprotectedPath&) const = default;

@@ -28,6 +28,10 @@ Explanation explain(const UnprotectedPath& path) {
       return {
           "it is storage that this machine shares with another one, so this machine leaves it alone while it waits",
           "use a local disk"};
+    case Cause::kMountedFile:
+      return {
+          "it is a file that is mounted by itself, so it is neither stored nor updated",
+          "mount its directory instead if the program writes it, and otherwise mount it read-only on all machines"};
     case Cause::kMapped:
       return {
           "it is a file above 64 KiB that is mapped for writing, and such changes are stored only when the mapping ends",

@@ -1,25 +1,10 @@
 #include "vfs/os/mount_point.h"
 
-#include <fcntl.h>
-
-#include <optional>
-
 #include "codec/base/io/database_path.h"
-#include "codec/base/io/node_files.h"
 #include "codec/base/system/proc_files.h"
 
 namespace dqlite::vfs {
 namespace {
-
-std::optional<uint64_t> mount_id_at(const std::string& path) {
-  const int file = base::open_file(path, O_PATH | O_NOFOLLOW);
-  if (file < 0) return std::nullopt;
-
-  const std::optional<uint64_t> id =
-      base::close_unless_owned(file, [file] { return base::mount_id_of(file); });
-  base::close_file(file);
-  return id;
-}
 
 std::string right_mount_for(const std::string& path) {
   const base::Path file = base::locate_database(path);
@@ -29,27 +14,19 @@ std::string right_mount_for(const std::string& path) {
 
 }  // namespace
 
-bool is_mount_point(const std::string& path) {
-  const std::optional<uint64_t> of_file = mount_id_at(path);
-  if (!of_file) return false;
-
-  const std::optional<uint64_t> of_directory = mount_id_at(base::split_path(path).directory + "/.");
-  return of_directory && of_directory != of_file;
-}
-
 // The list also has mounts that a later one hides.
 std::vector<std::string> mount_points_in(const std::string& directory) {
   const std::string prefix = directory.ends_with('/') ? directory : directory + "/";
   std::vector<std::string> names;
   for (const base::MountEntry& mount : base::read_mounts()) {
-    if (mount.path.starts_with(prefix) && is_mount_point(mount.path))
+    if (mount.path.starts_with(prefix) && base::is_mount_point(mount.path))
       names.push_back(mount.path.substr(prefix.size()));
   }
   return names;
 }
 
 Status check_not_mounted(const std::string& path) {
-  if (!is_mount_point(path)) return Status::ok();
+  if (!base::is_mount_point(path)) return Status::ok();
   return {
       Code::kRefused,
       "cannot replicate " + path +

@@ -11,8 +11,6 @@
 
 namespace dqlite::vfs {
 
-// `path` is absolute and has no links. False if there is no such file, or if the system cannot tell.
-bool is_mount_point(const std::string& path);
 // Returns the mount points below `directory`, relative to it.
 std::vector<std::string> mount_points_in(const std::string& directory);
 // Returns kRefused, with the right mount, if the file is a mount point.

@@ -1,8 +1,12 @@
 #include "codec/base/system/proc_files.h"
 
+#include <fcntl.h>
+
 #include <algorithm>
 #include <charconv>
 
+#include "codec/base/io/database_path.h"
+#include "codec/base/io/node_files.h"
 #include "codec/base/io/small_file.h"
 #include "codec/base/text/lists.h"
 
@@ -25,6 +29,15 @@ std::string unescape_mount_field(std::string_view field) {
     text += static_cast<char>(code);
   }
   return text;
+}
+
+std::optional<uint64_t> mount_id_at(const std::string& path) {
+  const int file = open_file(path, O_PATH | O_NOFOLLOW);
+  if (file < 0) return std::nullopt;
+
+  const std::optional<uint64_t> id = close_unless_owned(file, [file] { return mount_id_of(file); });
+  close_file(file);
+  return id;
 }
 
 }  // namespace
@@ -55,14 +68,19 @@ std::vector<std::string> process_stat_fields(const std::string& pid) {
   return parts_of(text.substr(text.rfind(')') + 1), " \n");
 }
 
+// A line is such as "36 35 98:0 /source /target rw,noatime master:1 - ext4 /dev/root rw". The number of fields before the dash varies.
 std::vector<MountEntry> read_mounts() {
-  const std::string table = read_text_file("/proc/self/mounts", kProcRules).value_or("");
+  const std::string table = read_text_file("/proc/self/mountinfo", kProcRules).value_or("");
   std::vector<MountEntry> mounts;
   for (const std::string& line : parts_of(table, "\n")) {
-    // The first field is the source, which may be empty.
-    const std::vector<std::string> fields = parts_of(line.substr(line.find(' ') + 1), " ");
-    if (fields.size() >= 2)
-      mounts.push_back({unescape_mount_field(fields[0]), unescape_mount_field(fields[1])});
+    const std::vector<std::string> fields = parts_of(line, " ");
+    const auto dash = std::ranges::find(fields, "-");
+    if (dash - fields.begin() < 6 || fields.end() - dash < 2) continue;
+
+    mounts.push_back({.path = unescape_mount_field(fields[4]),
+                      .type = unescape_mount_field(dash[1]),
+                      .id_and_device = fields[0] + " " + fields[2],
+                      .is_read_only = fields[5].starts_with("ro")});
   }
   return mounts;
 }
@@ -70,6 +88,14 @@ std::vector<MountEntry> read_mounts() {
 std::optional<uint64_t> mount_id_of(int descriptor) {
   const std::string path = "/proc/self/fdinfo/" + std::to_string(descriptor);
   return number_after(read_text_file(path, kProcRules).value_or(""), "mnt_id:");
+}
+
+bool is_mount_point(const std::string& path) {
+  const std::optional<uint64_t> of_file = mount_id_at(path);
+  if (!of_file) return false;
+
+  const std::optional<uint64_t> of_directory = mount_id_at(split_path(path).directory + "/.");
+  return of_directory && of_directory != of_file;
 }
 
 }  // namespace dqlite::base

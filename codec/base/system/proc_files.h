@@ -22,6 +22,10 @@ std::vector<std::string> process_stat_fields(const std::string& pid);
 struct MountEntry {
   std::string path;
   std::string type;
+  // No two present mounts have the same pair. It stays if a directory above the mount point is renamed.
+  std::string id_and_device;
+  bool is_read_only =
+      false;  // true if it was mounted so; a disk that has become read-only after an error is not
 };
 
 // Returns the mounts of this process in the kernel's order, including those that a later mount hides.
@@ -29,5 +33,7 @@ std::vector<MountEntry> read_mounts();
 // Returns the ID of the mount that an open file is on. The device would not do, because a bind mount may have the device of its
 // directory, and a file of overlayfs may not. statx() returns the ID only since Linux 5.8.
 std::optional<uint64_t> mount_id_of(int descriptor);
+// `path` is absolute and has no links. False if there is no such file, or if the system cannot tell. Keeps the POSIX locks of this process.
+bool is_mount_point(const std::string& path);
 
 }  // namespace dqlite::base

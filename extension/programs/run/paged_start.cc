@@ -6,6 +6,7 @@
 #include <cstdlib>
 
 #include "codec/base/io/database_path.h"
+#include "codec/base/system/proc_files.h"
 #include "codec/cluster_lock.h"
 #include "codec/node/paged_databases.h"
 #include "codec/options/path_values.h"
@@ -50,6 +51,15 @@ std::string paged_advice() {
 }
 
 Status check_paged_file(const Options& options) {
+  if (const std::string path = codec::without_links(options.database); base::is_mount_point(path)) {
+    const std::string directory = base::split_path(path).directory;
+    return {Code::kRefused,
+            "cannot replicate " + path +
+                ": the file is a mount point, which is neither stored nor updated; mount a directory that "
+                "contains it at " +
+                directory + ", as in -v ./data:" + directory};
+  }
+
   if (::access(options.database.c_str(), R_OK | W_OK) == 0 || errno != EACCES) return Status::ok();
   return {Code::kRefused, "cannot read and write " + options.database +
                               ": permission denied; give the file to the user of dqlite-run, as with chown"};

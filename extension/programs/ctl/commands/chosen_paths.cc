@@ -215,6 +215,11 @@ class PathChooser {
     }
 
     const bool is_root = tree_->selection().root_of(*key + "/")->prefix == *key + "/";
+    if (const std::string* mount = is_root ? nullptr : tree_->unstored_mount_of(*key))
+      return {
+          Code::kRefused,
+          refusal + "--files does not store " + tree_->path_of(*mount) +
+              ", because it is a mounted file or is mounted read-only; change its source for each machine"};
     if (!is_root && !tree_->is_tracked(*key))
       return {Code::kRefused,
               refusal + "--files does not store it, because it is excluded or belongs to the node"};

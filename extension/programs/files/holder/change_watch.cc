@@ -6,7 +6,6 @@
 #include <array>
 #include <cerrno>
 
-#include "codec/base/system/proc_files.h"
 #include "extension/programs/files/local/watch_limit.h"
 
 namespace dqlite::launcher::files {
@@ -15,14 +14,6 @@ namespace {
 constexpr uint32_t kWatchedEvents = IN_MODIFY | IN_ATTRIB | IN_CLOSE_WRITE | IN_MOVED_FROM | IN_MOVED_TO |
                                     IN_CREATE | IN_DELETE | IN_DELETE_SELF | IN_MOVE_SELF | IN_ONLYDIR |
                                     IN_EXCL_UNLINK;
-
-// Unlike the device, this also distinguishes bind mounts. Without /proc, the device has to do.
-uint64_t mount_of(const Descriptor& directory) {
-  if (const std::optional<uint64_t> id = base::mount_id_of(directory.get())) return *id;
-
-  FileInfo info{};
-  return ::fstat(directory.get(), &info) == 0 ? info.st_dev : 0;
-}
 
 }  // namespace
 
@@ -53,17 +44,29 @@ Status ChangeWatch::add_watch(const std::string& prefix, const Descriptor& direc
     return {Code::kNotFound, path + " was replaced"};
 
   if (const auto former = prefixes_.find(number);
-      former != prefixes_.end() && watches_[former->second].number == number)
+      former != prefixes_.end() && watches_[former->second] == number)
     watches_.erase(former->second);
-  watches_[prefix] = {number, mount_of(directory)};
+  watches_[prefix] = number;
   prefixes_[number] = prefix;
+  return Status::ok();
+}
+
+// The directory of a mounted file gets none of its events. An unreadable file is outside the promise.
+Status ChangeWatch::watch_first_write(const std::string& key) {
+  const std::string path = tree_.path_of(key);
+  const int number =
+      ::inotify_add_watch(events_.get(), path.c_str(), IN_MODIFY | IN_ONESHOT | IN_DONT_FOLLOW);
+  if (number < 0 && errno == ENOSPC) return watch_limit_reached();
+  if (number < 0) return errno == EACCES ? Status::ok() : failed_to("watch", path);
+
+  files_[number] = key;
   return Status::ok();
 }
 
 void ChangeWatch::remove_watches(const std::string& prefix) {
   for (auto each = watches_.lower_bound(prefix); each != watches_.end() && each->first.starts_with(prefix);) {
-    ::inotify_rm_watch(events_.get(), each->second.number);
-    prefixes_.erase(each->second.number);
+    ::inotify_rm_watch(events_.get(), each->second);
+    prefixes_.erase(each->second);
     each = watches_.erase(each);
   }
   for (auto each = written_.lower_bound(prefix); each != written_.end() && each->starts_with(prefix);)
@@ -78,6 +81,9 @@ void ChangeWatch::drain(Changes& changes, const Divert& divert) {
       const auto* event = reinterpret_cast<const inotify_event*>(&buffer[static_cast<size_t>(at)]);
       at += static_cast<ssize_t>(sizeof(inotify_event) + event->len);
       if ((event->mask & IN_Q_OVERFLOW) != 0) handle_overflow(changes);
+
+      if (const auto file = files_.find(event->wd); file != files_.end() && divert)
+        divert(file->second, event->mask);
 
       const auto prefix = prefixes_.find(event->wd);
       if (prefix == prefixes_.end()) continue;
@@ -118,17 +124,6 @@ void ChangeWatch::handle_event(const std::string& key, uint32_t mask, bool is_di
   // A directory may replace an empty one, so this applies to its new name too.
   remove_watches(key + "/");
   changes.trees.insert(key + "/");
-}
-
-Status ChangeWatch::check_mounts() const {
-  DQLITE_TRY(tree_.check_in_place());
-  for (const auto& [prefix, watch] : watches_) {
-    const Result<Descriptor> directory = tree_.open_directory(prefix);
-    if (!directory.is_ok() || mount_of(*directory) == watch.mount) continue;
-    return {Code::kPoisoned, "a file system was mounted or unmounted at " + tree_.path_of(prefix) +
-                                 "; the stored files are kept"};
-  }
-  return Status::ok();
 }
 
 }  // namespace dqlite::launcher::files

@@ -27,11 +27,11 @@ class ChangeWatch {
   [[nodiscard]] int descriptor() const { return events_.get(); }
   // Watches all directories below `prefix`, and visits them. Replaces `visitor.directory`.
   Status watch(const std::string& prefix, Tree::Visitor visitor);
+  // Makes `drain` pass the first write to a mounted file to its `divert`.
+  Status watch_first_write(const std::string& key);
   // Adds all changes that have happened so far. `divert` first gets each event, also of a key that is not tracked. If it returns
   // true, the event is no change.
   void drain(Changes& changes, const Divert& divert = {});
-  // Returns kPoisoned if a file system was mounted or unmounted at a watched directory, which causes no event.
-  [[nodiscard]] Status check_mounts() const;
 
   // True if the file was written, and has not been closed since.
   [[nodiscard]] bool is_being_written(const std::string& key) const { return written_.contains(key); }
@@ -43,11 +43,6 @@ class ChangeWatch {
   [[nodiscard]] size_t overflows() const { return overflows_; }
 
  private:
-  struct Watch {
-    int number = 0;
-    uint64_t mount = 0;
-  };
-
   ChangeWatch(const Tree& tree, Descriptor events) : tree_(tree), events_(std::move(events)) {}
 
   Status add_watch(const std::string& prefix, const Descriptor& directory);
@@ -57,8 +52,9 @@ class ChangeWatch {
 
   const Tree& tree_;
   Descriptor events_;
-  std::map<std::string, Watch> watches_;  // by prefix
-  std::map<int, std::string> prefixes_;   // by the number of the watch
+  std::map<std::string, int> watches_;   // by prefix: the number of the watch
+  std::map<int, std::string> prefixes_;  // by that number
+  std::map<int, std::string> files_;     // likewise: the keys of mounted files
   std::set<std::string> written_;
   std::set<std::string> newly_written_;
   size_t overflows_ = 0;

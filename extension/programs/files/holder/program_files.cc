@@ -109,7 +109,8 @@ MappedFiles mapped_files(const Tree& tree, pid_t ancestor) {
 
   for (const std::string& path : paths) {
     const std::optional<std::string> key = tree.key_of(path);
-    if (key && tree.is_tracked_file(*key) && !is_lock_table(tree, *key)) found.keys.insert(*key);
+    const bool matters = key && (tree.is_tracked_file(*key) || tree.is_mounted_file(*key));
+    if (matters && !is_lock_table(tree, *key)) found.keys.insert(*key);
   }
   return found;
 }

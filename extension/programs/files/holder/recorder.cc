@@ -55,9 +55,13 @@ void Recorder::drain() {
   watch_.drain(changes_, [this](const std::string& key, uint32_t mask) {
     // After a close or a rename, the next writer may use the file in another way.
     if ((mask & (IN_MODIFY | IN_ATTRIB)) == 0) open_files_.forget(key);
+    if ((mask & IN_MODIFY) != 0) must_publish_ |= mounted_.note_write(key);
     return databases_.note_event(key, mask);
   });
-  if (watch_.overflows() != overflows) open_files_.forget_all();
+  if (watch_.overflows() == overflows) return;
+
+  open_files_.forget_all();
+  must_publish_ |= mounted_.find_writes();
 }
 
 Status Recorder::watch(const std::string& prefix, const std::function<void(const std::string&)>& take) {
@@ -70,6 +74,10 @@ Status Recorder::load_last_run() {
   for (const auto& [key, mark] : stored.marks) {
     if (mark.cause == Cause::kOutsideLink) links_.note_marked_link(key, mark.detail);
   }
+
+  // The caller is told only of later mounts.
+  DQLITE_TRY(tree_.check_mounts());
+  DQLITE_TRY(mounted_.begin(watch_, stored.marks));
   return held_.load();
 }
 
@@ -169,6 +177,11 @@ void Recorder::poll() {
   std::set<std::string> large;
   small_mapped_.clear();
   for (const std::string& key : mapped_) {
+    if (tree_.is_mounted_file(key)) {
+      must_publish_ |= mounted_.note_write(key);
+      continue;
+    }
+
     const std::optional<Tree::Found> found = tree_.find(key);
     if (found) (found->info.st_size > kMaxPolledBytes ? large : small_mapped_).insert(key);
   }
@@ -318,9 +331,16 @@ Status Recorder::check_volume(const std::set<std::string>& keys) const {
   return check_totals(writer_.limits(), totals, {});
 }
 
+// Machines without this mount still need what the store has there. That goes only if the program has renamed a directory above the mount.
+bool Recorder::keeps_stored_version(const std::string& key) const {
+  const std::string* mount = tree_.unstored_mount_of(key);
+  return mount != nullptr && tree_.find(*mount);
+}
+
 // A key that has vanished meanwhile counts as deleted. Its event makes the next round read it again.
 Status Recorder::read_key(const std::string& key) {
   if (tree_.is_stored_empty(key)) return read_excluded_directory(key);
+  if (keeps_stored_version(key)) return Status::ok();
 
   links_.forget_symbolic_link(key);
   const Result<std::optional<Tree::Found>> examined =
@@ -464,6 +484,7 @@ Status Recorder::publish(int64_t flushed_ns) {
   held_.set_links(links_.data_links());
   DQLITE_TRY_VALUE(Marks marks, held_.prepare_marks(batch));
   marks.insert(other_marks_.begin(), other_marks_.end());
+  marks.insert(mounted_.marks().begin(), mounted_.marks().end());
   const Position before = writer_.head().position;
   DQLITE_TRY(writer_.publish(batch, marks));
   has_marks_ = !marks.empty();
@@ -691,6 +712,7 @@ UnprotectedList Recorder::unprotected(Deadline now) const {
   UnprotectedList list;
   links_.add_to(list);
   held_.add_to(list, now);
+  for (const auto& [key, mark] : mounted_.marks()) list.add(key, mark);
   return list;
 }
 

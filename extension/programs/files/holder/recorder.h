@@ -18,6 +18,7 @@
 #include "extension/programs/files/holder/followed_databases.h"
 #include "extension/programs/files/holder/held_back.h"
 #include "extension/programs/files/holder/link_survey.h"
+#include "extension/programs/files/holder/mounted_files.h"
 #include "extension/programs/files/holder/open_files.h"
 #include "extension/programs/files/holder/store_writer.h"
 #include "extension/programs/files/holder/uploads.h"
@@ -94,6 +95,7 @@ class Recorder {
   Status resume_databases();
   Status watch(const std::string& prefix, const std::function<void(const std::string&)>& take);
   bool is_as_compared(const std::string& key);
+  [[nodiscard]] bool keeps_stored_version(const std::string& key) const;
   [[nodiscard]] bool is_left_out(const std::string& key) const;
   Result<bool> read_round(bool wants_silence);
   bool is_consistent(const Changes& taken, bool wants_silence);
@@ -127,6 +129,7 @@ class Recorder {
   Changes changes_;  // those that no round has taken yet
   HeldBack held_{tree_, store_, applied_, states_};
   LinkSurvey links_{tree_};
+  MountedFiles mounted_{tree_};
   FollowedDatabases databases_{tree_, store_, writer_, watch_, [this] { drain(); }};
   OpenFiles open_files_;
   Uploads uploads_{tree_, writer_, states_};

@@ -137,6 +137,9 @@ Status AppliedState::check_mounts(const Tree& tree) {
       DQLITE_TRY(database_.run("INSERT OR IGNORE INTO mount_point VALUES(?)", {tree.path_of(mount.key)}));
   }
 
+  for (const auto& [key, mount] : tree.unstored_mounts())
+    DQLITE_TRY(database_.run("INSERT OR IGNORE INTO mount_point VALUES(?)", {tree.path_of(key)}));
+
   for (const Root& root : tree.selection().roots()) {
     if (tree.directory_of(root).is_mount_point()) {
       DQLITE_TRY(database_.run("INSERT OR IGNORE INTO mount_point VALUES(?)", {root.path}));

@@ -36,6 +36,7 @@ Status FirstContent::for_each_file(const std::function<void(const std::string&, 
 
 Status FirstContent::scan() {
   const Deadline began = Clock::now();
+  tree_.refresh_mounts();
   const Selection& selection = tree_.selection();
   uint64_t signature = 0;
   offer_.filled_roots = 0;

@@ -28,18 +28,18 @@ Result<std::vector<uint64_t>> mount_checksums(const Tree& tree) {
                     "the file system of " + tree.path_of(mount.key) + " has no birth times");
     checksums.push_back(directory_checksum(mount.key, birth));
   }
+
+  // Such a mount may be replaced, because none of its files counts. What it has hidden must not count either.
+  for (const auto& [key, mount] : tree.unstored_mounts()) checksums.push_back(directory_checksum(key, {}));
   return checksums;
 }
 
-// A mount point may be a file. An unreadable one is not stored, so it needs no sync. A network file system
-// syncs each file when it is closed, and may hang.
+// An unreadable mount point is not stored, so it needs no sync. A network file system syncs each file when it is closed, and may hang.
 Status sync_mount(const Tree& tree, const Mount& mount) {
   if (mount.is_network()) return Status::ok();
 
-  Result<Descriptor> opened =
+  const Result<Descriptor> opened =
       tree.open_directory(mount.is_selected_directory() ? mount.key : mount.key + "/");
-  if (std::optional<Tree::Found> file = opened.is_ok() ? std::nullopt : tree.find(mount.key))
-    opened = file->place.open_file(file->info);
   if (opened.status().code() == Code::kFull) return opened.status();
 
   begin_step();

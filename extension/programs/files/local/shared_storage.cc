@@ -63,10 +63,11 @@ Status list_own_mounts(const Tree& tree, Store& store, const RunId& run) {
     if (::statvfs(tree.path_of(mount.key).c_str(), &disk) == 0 && (disk.f_flag & ST_RDONLY) != 0)
       rows.insert(mount.key + "//");
   }
+  for (const auto& [key, mount] : tree.unstored_mounts()) rows.insert(key + "//");
   return change_probe_rows(store, listed, rows);
 }
 
-Result<std::set<std::string>> read_only_mounts_of_holder(Store& store) {
+Result<std::set<std::string>> unstored_mounts_of_holder(Store& store) {
   std::set<std::string> prefixes;
   DQLITE_TRY_VALUE(const bool has_table, store.has_table("probe"));
   if (!has_table) return prefixes;

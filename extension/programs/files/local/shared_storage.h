@@ -2,7 +2,8 @@
 //
 // The waiter creates a file with a random name in each directory that may be shared, and lists its key in the table `probe`. The holder
 // deletes that file if it has it, and then the row. So a file that is gone proves the sharing. The holder's own rows, which end with a
-// slash, name its run, and the directories that may be shared from its side. A second slash marks a mount that is read-only there.
+// slash, name its run, and the directories that may be shared from its side. A second slash marks a mount that is read-only there,
+// or is a file.
 #pragma once
 
 #include <functional>
@@ -16,8 +17,8 @@ namespace dqlite::launcher::files {
 
 // Called by the holder before it publishes its run.
 Status list_own_mounts(const Tree& tree, Store& store, const RunId& run);
-// Returns the prefixes of the mount points below the selected directories that were read-only at that call.
-Result<std::set<std::string>> read_only_mounts_of_holder(Store& store);
+// Returns the prefixes of the mount points below the selected directories that were read-only or files at that call.
+Result<std::set<std::string>> unstored_mounts_of_holder(Store& store);
 // Called by the holder about once a second.
 Status answer_probes(const Tree& tree, Store& store);
 

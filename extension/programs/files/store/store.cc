@@ -71,6 +71,11 @@ std::optional<Entry> entry_in(const SqlRow& row) {
   return entry;
 }
 
+// '0' follows '/', with which or with a dot each valid key begins.
+std::string end_of_prefix(const std::string& prefix) {
+  return prefix.substr(0, prefix.size() - (prefix.empty() ? 0 : 1)) + "0";
+}
+
 Status changed_in_store(const std::string& part) {
   return {Code::kCorrupt, part + " is missing or was changed; restore the stored files from a backup"};
 }
@@ -184,10 +189,17 @@ Result<std::optional<Entry>> Store::find(const std::string& key) {
 }
 
 Status Store::list(const std::string& prefix, const TakeEntry& take) {
-  // '0' follows '/', with which or with a dot each valid key begins.
-  const std::string end = prefix.substr(0, prefix.size() - (prefix.empty() ? 0 : 1)) + "0";
+  const std::string end = end_of_prefix(prefix);
   return database_.run("SELECT * FROM entry WHERE key >= ? AND key < ? AND mode != 0 ORDER BY key",
                        {prefix, end}, passing_entries_to(take));
+}
+
+Result<bool> Store::has_entries_below(const std::string& prefix) {
+  const std::string end = end_of_prefix(prefix);
+  DQLITE_TRY_VALUE(const int64_t exists,
+                   database_.number("SELECT 1 FROM entry WHERE key >= ? AND key < ? AND mode != 0 LIMIT 1",
+                                    {prefix, end}));
+  return exists != 0;
 }
 
 Status Store::list_with_size(uint64_t size, const TakeEntry& take) {

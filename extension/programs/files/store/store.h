@@ -76,6 +76,7 @@ class Store {
   Result<std::optional<Entry>> find(const std::string& key);
   // `prefix` is empty, or ends with a slash. In the order of the keys.
   Status list(const std::string& prefix, const TakeEntry& take);
+  Result<bool> has_entries_below(const std::string& prefix);
   // These two read all entries.
   Status list_with_size(uint64_t size, const TakeEntry& take);
   Status list_directories(const TakeEntry& take);

@@ -13,7 +13,8 @@ namespace {
 // Returns the type of each mount by its path, which ends with a slash.
 std::map<std::string, std::string> types_of_mounts() {
   std::map<std::string, std::string> types;
-  for (const auto& [path, type] : base::read_mounts()) types[path.ends_with('/') ? path : path + "/"] = type;
+  for (const base::MountEntry& mount : base::read_mounts())
+    types[mount.path.ends_with('/') ? mount.path : mount.path + "/"] = mount.type;
   return types;
 }
 
@@ -84,6 +85,13 @@ std::vector<std::string> mount_notes(const Tree& tree) {
         path +
         " is a mount point: if the machines share this storage, their first start is refused; in that case add --files-exclude " +
         base::shell_word(path));
+  }
+
+  for (const auto& [key, mount] : tree.unstored_mounts()) {
+    if (tree.unstored_mount_of(key) != &key) continue;  // a mount above it is named
+
+    notes.push_back(tree.path_of(key) + (mount.is_file ? " is a mounted file" : " is mounted read-only") +
+                    ", so it is not replicated; mount it on every machine");
   }
   return notes;
 }

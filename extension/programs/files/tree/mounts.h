@@ -25,7 +25,8 @@ std::vector<Mount> mounts_of(const Tree& tree);
 bool may_be_remote(const std::string& path);
 // Returns the keys of such mount points, also of excluded ones. Examining one may block.
 std::set<std::string> remote_mount_keys(const Tree& tree);
-// Returns a line for each tracked mount point, because only running launchers can recognize storage that they share.
+// Returns a line for each tracked mount point, because only running launchers can recognize storage that they share, and for each
+// unstored mount.
 std::vector<std::string> mount_notes(const Tree& tree);
 
 }  // namespace dqlite::launcher::files

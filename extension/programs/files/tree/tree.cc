@@ -1,10 +1,14 @@
 #include "extension/programs/files/tree/tree.h"
 
+#include <fcntl.h>
+
 #include <algorithm>
+#include <cerrno>
 
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
 #include "codec/base/io/small_file.h"
+#include "codec/base/system/proc_files.h"
 #include "codec/options/path_values.h"
 
 namespace dqlite::launcher::files {
@@ -22,6 +26,12 @@ std::vector<std::string> database_candidates(std::string name) {
 
 bool is_in_lost_and_found(const Selection& selection, const std::string& key) {
   return (key + "/").starts_with(selection.root_of(key)->prefix + "lost+found/");
+}
+
+// stat() would ask the server of a network file system.
+bool is_no_directory(const std::string& path) {
+  const Descriptor directory(::open(path.c_str(), O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
+  return !directory.is_open() && errno == ENOTDIR;
 }
 
 }  // namespace
@@ -46,6 +56,7 @@ Result<Tree> Tree::open(Selection selection, const std::string& node_directory,
     tree.directories_.emplace(root.prefix, OpenRoot{std::move(*directory), resolved});
   }
   DQLITE_TRY(tree.refresh_databases());
+  tree.refresh_mounts();
   return tree;
 }
 
@@ -65,6 +76,78 @@ Status Tree::check_in_place() const {
             " of --files was deleted, moved, mounted or unmounted; the stored files are kept, except those whose deletion was seen first, which any waiting machines keep for a day in dqlite-node/files-deleted"};
   }
   return Status::ok();
+}
+
+void Tree::refresh_mounts() {
+  mounts_.clear();
+  unstored_mounts_.clear();
+
+  // Of several mounts at one path, the last one is visible.
+  std::map<std::string, base::MountEntry> by_key;
+  for (const base::MountEntry& mount : base::read_mounts()) {
+    const std::optional<std::string> key = key_of(mount.path);
+    if (!key || !selection_.contains(*key)) continue;
+
+    mounts_[mount.id_and_device] = *key;
+    by_key[*key] = mount;
+  }
+
+  for (const auto& [key, mount] : by_key) {
+    // Opening a directory of autofs would mount it. The table also has mounts that a later one above them hides.
+    const bool is_file = mount.type != "autofs" && is_no_directory(mount.path);
+    if ((is_file || mount.is_read_only) && is_for_program(key) && base::is_mount_point(mount.path)) {
+      unstored_mounts_[key] = {is_file, mount.is_read_only};
+    }
+    if (is_file || mount.is_read_only) continue;
+
+    // A writable directory can be stored only together with its parents.
+    for (std::string each = key; !each.empty(); each = selection_.parent_of(each)) track_mount(each);
+  }
+}
+
+Status Tree::check_mounts() const {
+  DQLITE_TRY(check_in_place());
+  const auto changed_at = [this](const std::string& key) {
+    return Status(Code::kPoisoned, "a file system was mounted or unmounted at " + path_of(key) +
+                                       "; the stored files are kept");
+  };
+
+  std::map<std::string, std::string> missing = mounts_;
+  std::map<std::string, bool> is_read_only;
+  for (const base::MountEntry& mount : base::read_mounts()) {
+    const bool is_known = missing.erase(mount.id_and_device) != 0;
+    const std::optional<std::string> key = key_of(mount.path);
+    if (!key || !is_for_program(*key)) continue;
+
+    if (!is_known) return changed_at(*key);
+    is_read_only[*key] = mount.is_read_only;
+  }
+
+  for (const auto& [key, mount] : unstored_mounts_) {
+    const bool has_become_writable = mount.is_read_only && is_read_only.contains(key) && !is_read_only[key];
+    if (has_become_writable) return changed_at(key);
+  }
+
+  for (const auto& [id, key] : missing) {
+    if (is_for_program(key)) return changed_at(key);
+  }
+  return Status::ok();
+}
+
+// SQLite would apply a stored WAL to another machine's database, so the side files of a mounted file are left alone too.
+const std::string* Tree::unstored_mount_of(const std::string& key) const {
+  for (const auto& [top, mount] : unstored_mounts_) {
+    if (!key.starts_with(top)) continue;
+
+    const bool is_at_or_below = key.size() == top.size() || key[top.size()] == '/';
+    if (is_at_or_below || (mount.is_file && main_file_of(key) == top)) return &top;
+  }
+  return nullptr;
+}
+
+bool Tree::is_mounted_file(const std::string& key) const {
+  const auto mount = unstored_mounts_.find(key);
+  return mount != unstored_mounts_.end() && mount->second.is_file;
 }
 
 Status Tree::refresh_databases() {
@@ -94,7 +177,7 @@ std::string Tree::name_on_node(const std::string& key) const {
   return path.starts_with(node_directory_) ? path.substr(node_directory_.size()) : "";
 }
 
-bool Tree::is_tracked(const std::string& key) const {
+bool Tree::is_for_program(const std::string& key) const {
   if (!selection_.contains(key) || secrets_.contains(key)) return false;
   if (is_in_lost_and_found(selection_, key)) return false;
 
@@ -103,7 +186,8 @@ bool Tree::is_tracked(const std::string& key) const {
 }
 
 bool Tree::is_stored_empty(const std::string& key) const {
-  return selection_.is_outermost_exclusion(key) && !is_in_lost_and_found(selection_, key);
+  return selection_.is_outermost_exclusion(key) && !is_in_lost_and_found(selection_, key) &&
+         unstored_mount_of(key) == nullptr;
 }
 
 std::optional<std::string> Tree::plain_database_of(const std::string& key) const {

@@ -31,6 +31,11 @@ class Tree {
     Place place;
     FileInfo info;
   };
+  // A mount whose content belongs to this machine, and is neither stored nor touched.
+  struct UnstoredMount {
+    bool is_file = false;  // otherwise it is a read-only directory
+    bool is_read_only = false;
+  };
   // All that another process needs to open the same tree.
   struct Description {
     Selection selection;
@@ -57,6 +62,20 @@ class Tree {
   // Returns kPoisoned if a selected directory is no longer at its path.
   [[nodiscard]] Status check_in_place() const;
 
+  // Reads the mount table, as `open` does.
+  void refresh_mounts();
+  // Returns kPoisoned if something tracked was mounted or unmounted since then, which causes no event. Examines no subdirectory.
+  [[nodiscard]] Status check_mounts() const;
+  // By key: the mounted files, and the read-only mounted directories that have no writable one below them.
+  [[nodiscard]] const std::map<std::string, UnstoredMount>& unstored_mounts() const {
+    return unstored_mounts_;
+  }
+  // Makes one of those directories an ordinary one, until the next `refresh_mounts`.
+  void track_mount(const std::string& key) { unstored_mounts_.erase(key); }
+  // Returns the key of such a mount if `key` is at or below it, or is a side file of it. Otherwise returns null.
+  [[nodiscard]] const std::string* unstored_mount_of(const std::string& key) const;
+  [[nodiscard]] bool is_mounted_file(const std::string& key) const;
+
   // A node knows a database before it creates its file. So a file that was seen before this call is judged correctly after it.
   Status refresh_databases();
   // Takes codec::FilesDetails::key_paths.
@@ -64,8 +83,11 @@ class Tree {
   // Returns the keys of those files, as far as they are selected.
   [[nodiscard]] const std::set<std::string>& secrets() const { return secrets_; }
   [[nodiscard]] const std::vector<std::string>& secret_contents() const { return secret_contents_; }
-  // True if the key is selected, and is not `lost+found`, a secret or database of the node, or a side file of such a database.
-  [[nodiscard]] bool is_tracked(const std::string& key) const;
+  // True if the key is selected, and is not `lost+found`, a secret or database of the node, a side file of such a database, or part of
+  // an unstored mount.
+  [[nodiscard]] bool is_tracked(const std::string& key) const {
+    return is_for_program(key) && unstored_mount_of(key) == nullptr;
+  }
   // Like `is_tracked`, for a key that is known to be no directory.
   [[nodiscard]] bool is_tracked_file(const std::string& key) const {
     return is_tracked(key) && !selection_.is_beside_excluded_database(key);
@@ -93,6 +115,8 @@ class Tree {
   };
 
   Tree() = default;
+  // Like `is_tracked`, but regardless of mounts.
+  [[nodiscard]] bool is_for_program(const std::string& key) const;
   // Returns an empty name if the key is not below the node's directory.
   [[nodiscard]] std::string name_on_node(const std::string& key) const;
 
@@ -104,6 +128,8 @@ class Tree {
   std::set<std::string> databases_;
   std::set<std::string> secrets_;
   std::vector<std::string> secret_contents_;
+  std::map<std::string, std::string> mounts_;  // by MountEntry::id_and_device: the keys of the mount points
+  std::map<std::string, UnstoredMount> unstored_mounts_;
 };
 
 // Returns when to repeat a scan that has just ended. Scans of a large tree take at most a twentieth of the time.

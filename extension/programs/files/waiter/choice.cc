@@ -237,8 +237,11 @@ class ChoiceFinder {
     DQLITE_TRY_VALUE(const std::optional<AppliedVersion> version, applied_.find(key));
     if (found && version && version->signature == signature_of(found->info)) return Status::ok();
 
+    // Docker creates an empty file to mount another one on, and leaves it behind.
+    const bool is_empty_file = found && S_ISREG(found->info.st_mode) && found->info.st_size == 0;
+    DQLITE_TRY_VALUE(const bool was_mounted, applied_.was_mount_point(tree_.path_of(key)));
     DQLITE_TRY_VALUE(const bool can_be_stored, is_storable(key));
-    if (!can_be_stored) {
+    if (!can_be_stored || (is_empty_file && was_mounted)) {
       choice_.left_out.push_back(tree_.path_of(key));
       return Status::ok();
     }

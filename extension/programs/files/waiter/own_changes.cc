@@ -1,6 +1,9 @@
 #include "extension/programs/files/waiter/own_changes.h"
 
 #include <algorithm>
+#include <utility>
+
+#include "codec/base/text/conversions.h"
 
 namespace dqlite::launcher::files {
 namespace {
@@ -183,6 +186,17 @@ bool is_recorded_file(const std::optional<Tree::Found>& found, const HeldFile& r
   return found->place.birth() == recorded.birth && ctime_ns_of(found->info) >= recorded.not_before_ns;
 }
 
+// The administrator may have mounted the file's directory instead, or have copied the file into it. What the mount has hidden is older
+// than the run.
+bool has_mounted_file(const Tree& tree, const std::string& key, const codec::UnprotectedPath& mark) {
+  if (tree.is_mounted_file(key)) return true;
+
+  const std::optional<Tree::Found> found = tree.is_tracked(key) ? tree.find(key) : std::nullopt;
+  const std::optional<uint64_t> run_began_ns = base::whole_number(mark.detail);
+  return found && S_ISREG(found->info.st_mode) && run_began_ns &&
+         std::cmp_greater_equal(ctime_ns_of(found->info), *run_began_ns);
+}
+
 bool is_empty(const Tree& tree, const Root& root) {
   const Result<Descriptor> directory = tree.open_directory(root.prefix);
   const Result<std::vector<ListedName>> names =
@@ -203,6 +217,8 @@ std::vector<std::string> drop_tree(Plan& plan, const std::string& key) {
 
 bool has_marked_file(const Tree& tree, const std::string& key, const codec::UnprotectedPath& mark,
                      const HeldFiles& held, const std::optional<RunMarker>& stop) {
+  if (mark.cause == Cause::kMountedFile) return has_mounted_file(tree, key, mark);
+
   const auto recorded = held.find(key);
   if (recorded == held.end() || !tree.selection().contains(key)) return false;
   if (is_recorded_file(tree.find(key), recorded->second)) return true;

@@ -8,6 +8,7 @@
 #include "codec/checksum.h"
 #include "codec/fields.h"
 #include "extension/programs/files/local/placement.h"
+#include "extension/programs/files/local/shared_storage.h"
 #include "extension/programs/files/tree/local_content.h"
 #include "extension/programs/files/tree/mounts.h"
 #include "extension/programs/files/waiter/own_changes.h"
@@ -29,6 +30,7 @@ uint64_t identity_of(const FileInfo& file) {
 }
 
 Result<Plan> Planner::make(Comparison comparison) {
+  tree_.refresh_mounts();
   DQLITE_TRY(read_position());
   DQLITE_TRY(read_record());
   DQLITE_TRY(read_own_marks());
@@ -42,6 +44,7 @@ Result<Plan> Planner::make(Comparison comparison) {
 
   plan_.is_complete = comparison != Comparison::kChanges || ancestry_ != Store::Ancestry::kRecent ||
                       plan_.is_last_holder || plan_.has_stale_record;
+  DQLITE_TRY(review_unstored_mounts());
   DQLITE_TRY(compare());
 
   // Somebody has changed a file here, and perhaps its side files too.
@@ -158,6 +161,28 @@ Status Planner::read_own_marks() {
     has_all = has_all && named != NamedDatabase::kMissing;
   }
   plan_.is_marked_machine = has_all && !plan_.marks.empty();
+  return Status::ok();
+}
+
+// A mount may hide files that the program has written on a machine without that mount. A directory with such files is compared like any
+// other, so that this machine does not start without them. A mounted file is only named.
+Status Planner::review_unstored_mounts() {
+  if (plan_.is_last_holder || tree_.unstored_mounts().empty()) return Status::ok();
+
+  DQLITE_TRY_VALUE(const std::set<std::string> of_holder, unstored_mounts_of_holder(store_));
+  for (const auto& [key, mount] : std::map(tree_.unstored_mounts())) {
+    const auto is_above = [prefix = key + "/"](const std::string& top) { return prefix.starts_with(top); };
+    if (std::ranges::any_of(of_holder, is_above)) continue;
+
+    if (mount.is_file) {
+      DQLITE_TRY_VALUE(const std::optional<Entry> stored, store_.find(key));
+      if (stored) plan_.unprotected.add(tree_, key, Cause::kMountedFile);
+      continue;
+    }
+
+    DQLITE_TRY_VALUE(const bool has_stored_files, store_.has_entries_below(key + "/"));
+    if (has_stored_files) tree_.track_mount(key);
+  }
   return Status::ok();
 }
 

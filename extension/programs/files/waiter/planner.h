@@ -52,6 +52,7 @@ class Planner {
   Status read_record();
   Status read_marker();
   Status read_own_marks();
+  Status review_unstored_mounts();
   Status compare();
   void leave_shared_storage();
   Status examine_excluded_side_file(const std::string& key, Item& item);

@@ -42,7 +42,7 @@ Result<TakeoverObstacle> TakeoverCheck::run(const Position& position) {
 }
 
 Status TakeoverCheck::list_directories() {
-  DQLITE_TRY_VALUE(const std::set<std::string> read_only, read_only_mounts_of_holder(store_));
+  DQLITE_TRY_VALUE(const std::set<std::string> read_only, unstored_mounts_of_holder(store_));
 
   directories_.clear();
   excluded_.clear();
@@ -50,7 +50,8 @@ Status TakeoverCheck::list_directories() {
 
   return store_.list_directories([&](const std::string& key, const std::optional<Entry>& entry) {
     if (entry && tree_.is_stored_empty(key) && grants_write(*entry)) excluded_.push_back(key);
-    if (!entry || !tree_.is_tracked(key)) return;
+    // The holder may write to a directory that is mounted read-only here.
+    if (!entry || !(tree_.is_tracked(key) || tree_.unstored_mounts().contains(key))) return;
 
     const std::string prefix = key + "/";
     const auto is_above = [&prefix](const std::string& mount) { return prefix.starts_with(mount); };

@@ -132,7 +132,7 @@ class Holder {
       if (watched[0].revents != 0) return finish();
 
       if (watched[1].revents != 0 || watched[3].revents != 0) barrier_.set_state(base::BarrierState::kBusy);
-      if (watched[3].revents != 0) DQLITE_TRY(watch_.check_mounts());
+      if (watched[3].revents != 0) DQLITE_TRY(session_.tree().check_mounts());
       if (watched[1].revents != 0) recorder_.notice_changes();
       if (watched[2].revents != 0) barrier_.accept_requests();
 
