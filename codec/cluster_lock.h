@@ -88,8 +88,9 @@ struct LauncherDetails {
   std::string obstacle{};             // why the program would not work on this machine; may be empty
   std::string waits{};                // names what has kept clients waiting for seconds; may be empty
   std::vector<uint64_t> unreached{};  // set by the node: the members that do not respond to it
+  bool is_tool = false;  // true for `dqlite-ctl run`, whose requests say nothing about the service
 
-  static void fields(auto& m, auto& each) { each(m.ending, m.obstacle, m.waits, m.unreached); }
+  static void fields(auto& m, auto& each) { each(m.ending, m.obstacle, m.waits, m.unreached, m.is_tool); }
 };
 
 struct LockRequest {
@@ -186,6 +187,7 @@ struct LockView {
   bool has_crashed = false;
   std::vector<uint64_t> failed_members{};
   std::vector<std::string> waits{};  // of each launcher that has some, after its address
+  bool is_tool = false;              // true if a tool holds the lock; `is_running` is then false
 
   [[nodiscard]] bool is_failing() const { return report.service == RunReport::Service::kFailing; }
   // True if the holder has been asked to stop its program, even if it has not reported that yet.
@@ -200,7 +202,7 @@ struct LockView {
   static void details(auto& m, auto& each) { each(m.is_stopping, m.forward_problem, m.is_forced); }
   static void report_fields(auto& m, auto& each) { each(m.report, m.returned, m.knows_returned); }
   static void evidence(auto& m, auto& each) {
-    each(m.down_ms, m.has_crashed, m.failed_members, m.waits);
+    each(m.down_ms, m.has_crashed, m.failed_members, m.waits, m.is_tool);
     for (auto& waiter : m.waiters) each(waiter.obstacle, waiter.unreached);
   }
 };

@@ -74,7 +74,9 @@ void LockArbiter::observe(const Configuration& configuration, Deadline now) {
     if (lock.holder == held) continue;
 
     lock.holder = held;
-    lock.tenure = {.renewed_at = now};
+    const auto waiter = lock.waiters.find(held.fence.claim);
+    const bool is_tool = waiter != lock.waiters.end() && waiter->second.request.details.is_tool;
+    lock.tenure = {.renewed_at = now, .is_tool = is_tool};
     lock.successor = 0;
     lock.waiters.erase(held.fence.claim);
   }
@@ -123,7 +125,9 @@ bool LockArbiter::has_launchers(const std::string& name) const {
 }
 
 void LockArbiter::note_service(const codec::LockRequest& request, Deadline now) {
-  ServiceMemory::Context context{.has_launchers = has_launchers(request.name)};
+  if (request.details.is_tool) return;
+
+  ServiceMemory::Context context;
   if (const auto found = locks_.find(request.name); found != locks_.end()) {
     // A claim that was delayed beyond its release would make a stopped service look abandoned.
     const auto waiter = found->second.waiters.find(request.fence.claim);
@@ -131,6 +135,12 @@ void LockArbiter::note_service(const codec::LockRequest& request, Deadline now) 
     if (has_left && request.action == codec::LockRequest::Action::kClaim) return;
 
     context.is_from_holder = is_from_holder(request, found->second.holder);
+
+    // Tools do not count, because a service that is started beside one needs the whole time for its start too.
+    const Lock& lock = found->second;
+    const auto is_for_program = [](const Waiter* each) { return !each->request.details.is_tool; };
+    context.has_launchers = (lock.holder && !lock.tenure.is_released && !lock.tenure.is_tool) ||
+                            std::ranges::any_of(queue_of(lock), is_for_program);
   }
   services_.note(request, context, now);
 }
@@ -170,7 +180,8 @@ Status LockArbiter::claim(const codec::LockRequest& request, Deadline now) {
     if (first_start_) first_start_->held.insert(request.name);
     // A node that stays unready after the grant must not keep the program from running elsewhere.
     if (has_started || request.is_ready) lock.tenure.renewed_at = now;
-    lock.tenure.is_running |= has_started;
+    lock.tenure.is_tool = request.details.is_tool;
+    lock.tenure.is_running |= has_started && !request.details.is_tool;
     if (has_started) lock.tenure.forward = request.forward;
     lock.tenure.forward_problem = request.forward_problem;
     lock.tenure.report = request.report;
@@ -233,7 +244,7 @@ Status LockArbiter::switch_over(const codec::LockRequest& request, const Configu
   }
 
   const bool has_waiter = std::ranges::any_of(queue_of(lock), [&](const Waiter* waiter) {
-    return waiter->request.is_ready &&
+    return waiter->request.is_ready && !waiter->request.details.is_tool &&
            (request.successor == 0 || waiter->request.member == request.successor);
   });
   if (!has_waiter) {
@@ -341,6 +352,7 @@ codec::LockView LockArbiter::view_of_lock(const std::string& name, const Lock& l
   if (lock.holder) {
     view = view_of(*lock.holder, configuration);
     view.is_running = lock.tenure.is_running;
+    view.is_tool = lock.tenure.is_tool;
     view.forward = lock.tenure.forward;
     view.forward_problem = lock.tenure.forward_problem;
     view.report = lock.tenure.report;
@@ -354,6 +366,8 @@ codec::LockView LockArbiter::view_of_lock(const std::string& name, const Lock& l
   for (const auto& [connection, forgotten_at] : lock.returned) view.returned.push_back(connection);
   for (const Waiter* waiter : queue_of(lock)) {
     const codec::LockRequest& request = waiter->request;
+    if (request.details.is_tool) continue;  // it would never run the program
+
     const std::string address = address_in(configuration, request.member);
     view.waiters.push_back(
         {request.member, address, request.is_ready, obstacle_of(request), request.details.unreached});

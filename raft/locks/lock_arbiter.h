@@ -81,6 +81,7 @@ class LockArbiter {
   struct Tenure {
     Deadline renewed_at{};
     bool is_running = false;
+    bool is_tool = false;
     std::string forward{};
     std::string forward_problem{};
     codec::RunReport report{};

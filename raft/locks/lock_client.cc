@@ -123,7 +123,7 @@ void LockClient::remember(const Call& call, const std::vector<codec::LockView>& 
   if (forwards && !network_.answers(lock.member)) network_.wake(lock.member);
 
   const bool is_renewal = request.action == codec::LockRequest::Action::kClaim && request.fence.is_set();
-  if (is_renewal && lock.fence == request.fence)
+  if (is_renewal && lock.fence == request.fence && !request.details.is_tool)
     local_runs_[request.name] = {request.fence, call.began_at + codec::time_to_stop(request.takeover_ms),
                                  request.is_stopping};
 }

@@ -107,6 +107,8 @@ std::string ServiceMemory::down_problem(const Service& service, const codec::Loc
 
   const std::string down = "no run has served for " + std::to_string(kDownTime.count()) + " s or more";
   const std::string retire = "; to retire the service, run dqlite-ctl forget --single=" + view.name;
+  if (view.is_tool) return down + ", and a tool has the lock on " + view.address + "; wait for its end";
+
   const bool has_launchers = view.fence.is_set() || !view.waiters.empty();
   if (service.has_crashed) {
     return down + ", and the program has " + (failed.empty() ? "exited" : "failed on " + failed) +
@@ -134,7 +136,7 @@ void ServiceMemory::describe(codec::LockView& view, const Configuration& configu
   // The holder's own text is more exact.
   if (report.service == ServiceState::kFailing) return;
 
-  if (service.stopped_at && !view.fence.is_set() && view.waiters.empty()) {
+  if (service.stopped_at && (!view.fence.is_set() || view.is_tool) && view.waiters.empty()) {
     report.service = ServiceState::kStopped;
   } else if (now >= service.served_at + kDownTime) {
     report.service = ServiceState::kFailing;

@@ -807,8 +807,9 @@ mutation("a fence is current until the next grant is committed", "raft/core/prop
          "!configuration().is_current(proposal.fence)", "!configurations.at(commit).second.is_current(proposal.fence)", sim_group="SimLocks")
 mutation("a renewal is confirmed without a majority", "raft/locks/lock_server.cc",
          "{from, call.id, call.has_details};", "{from, call.id, call.has_details, true};", sim_group="SimLocks")
-mutation("a new leader gives a holder half a period", ARBITER, "lock.tenure = {.renewed_at = now};",
-         "lock.tenure = {.renewed_at = now - std::chrono::milliseconds(is_gathering(now) ? held.takeover_ms / 2 : 0)};", sim_group="SimLocks")
+mutation("a new leader gives a holder half a period", ARBITER, "lock.tenure = {.renewed_at = now, .is_tool = is_tool};",
+         "lock.tenure = {.renewed_at = now - std::chrono::milliseconds(is_gathering(now) ? held.takeover_ms / 2 : 0), .is_tool = is_tool};",
+         sim_group="SimLocks")
 mutation("a holder counts its period from the confirmation", CLAIMANT,
          "if (renews()) confirmed_at_ = *sent_at;", "if (renews()) confirmed_at_ = now;", sim_group="SimLocks")
 mutation("a program starts before its node has applied the grant", CLAIMANT,

@@ -107,6 +107,7 @@ std::string program_obstacle(const raft::NodeStatus& status, const raft::LockSta
   if (!lock.is_from_leader) return "the leader has not said who waits for " + name;
   if (state == ServiceState::kStopped) return "the service of " + name + " is stopped";
   if (!view.fence.is_set()) return "nobody holds " + name;
+  if (view.is_tool) return "a tool holds " + name;
   if (state == ServiceState::kFailing) return "the program of " + name + " does not serve";
   if (state == ServiceState::kStarting) return "the program of " + name + " does not serve yet";
 

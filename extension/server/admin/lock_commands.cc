@@ -168,6 +168,7 @@ Result<SqlRows> list_locks(LocalNode& node, const CommandCall&) {
 }
 
 SqlValue program_state(const LockView& lock) {
+  if (lock.is_tool) return "tool";
   if (lock.is_program_stopping()) return "stopping";
   if (lock.is_running) return "running";
   return nullptr;

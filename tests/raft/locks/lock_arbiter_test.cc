@@ -394,6 +394,28 @@ TEST(LockArbiter, view_shows_whether_the_program_has_started) {
   LONGS_EQUAL(77, view().since_unix_ms);
 }
 
+TEST(LockArbiter, tool_neither_runs_the_program_nor_hides_that_its_service_is_down) {
+  Request service = unready(claim_of(2));
+  service.report.service = codec::RunReport::Service::kStarting;
+  accept(service);
+  now += ServiceMemory::kDownTime;
+
+  Request tool = claim_of(1);
+  tool.details.is_tool = true;
+  accept(tool);
+  CHECK(view().waiters.empty());
+  LONGS_EQUAL(1, settle());
+
+  tool.fence = view().fence;
+  accept(tool);
+  CHECK(view().is_tool && !view().is_running && view().is_failing());
+  STRCMP_CONTAINS("a tool has the lock on n1", view().report.problem.c_str());
+
+  accept(release_of(tool));
+  LONGS_EQUAL(0, settle());
+  CHECK(view().is_failing());
+}
+
 TEST(LockArbiter, view_has_the_forward_problem_of_the_holder_or_else_of_a_waiter) {
   Request holder = start_on(1);
   Request waiter = claim_of(2);

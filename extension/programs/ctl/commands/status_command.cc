@@ -68,7 +68,8 @@ Table lock_table(const Table& locks) {
   Table table{{"LOCK", "HOLDER", "SINCE (UTC)", "WAITING"}};
   for (size_t row = 0; row < locks.rows.size(); row++) {
     Cell holder = locks.at(row, "address");
-    if (locks.at(row, "state").text == "stopping") holder = {Cell::Type::kText, holder.text + " (stopping)"};
+    if (const std::string state = locks.at(row, "state").text; state == "stopping" || state == "tool")
+      holder.text.append(" (").append(state).append(")");
     table.rows.push_back({locks.at(row, "name"),
                           holder,
                           locks.at(row, "since"),

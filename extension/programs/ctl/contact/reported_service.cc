@@ -25,7 +25,7 @@ Result<std::vector<ReportedService>> reported_services(Target& target) {
                         .problem = text("service_problem"),
                         .address = text("address"),
                         .epoch = text("epoch"),
-                        .is_running = !text("state").empty(),
+                        .is_running = !text("state").empty() && text("state") != "tool",
                         .is_from_leader = locks.at(row, "waiting").type != Cell::Type::kNull});
   }
   return services;
