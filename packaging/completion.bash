@@ -33,6 +33,9 @@ _dqlite_ctl() {
     word=${COMP_WORDS[i]}
     if [[ $word == = ]]; then
       continue
+    elif [[ $word == -- && ${arguments[0]:-} == run ]]; then
+      [[ $((i + 1)) -lt $COMP_CWORD ]] || mapfile -t COMPREPLY < <(compgen -c -- "${COMP_WORDS[COMP_CWORD]}")
+      return 0
     elif [[ $word == : ]]; then
       value=PORT
     elif [[ -n $value ]]; then

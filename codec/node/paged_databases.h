@@ -50,7 +50,7 @@ inline Status check_not_paged(const std::string& directory, const std::string& n
   return {
       Code::kRefused,
       name +
-          " is stored page by page: it is a plain file of --files, and no replicated database; use it without dqlite on the "
+          " is stored page by page: it is a plain file of --files, and no replicated database; use it through 'dqlite-ctl run' on the "
           "active machine, or get a copy with 'dqlite-ctl files extract'"};
 }
 

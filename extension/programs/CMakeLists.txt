@@ -46,7 +46,7 @@ endif()
 
 # The part of --files that needs no supervisor. dqlite-ctl links it too.
 dqlite_program_part(replicated_files files/tree files/store files/local files/holder files/waiter LINK command_support)
-dqlite_program_part(run run run/supervisor run/single run/unit run/files LINK replicated_files)
+dqlite_program_part(run run run/supervisor run/single run/unit run/files run/tool LINK replicated_files)
 dqlite_command(dqlite-run dqlite_run.cc run)
 
 dqlite_program_part(ctl ctl ctl/terminal ctl/setup/record ctl/contact ctl/setup ctl/shell ctl/commands LINK replicated_files)

@@ -10,6 +10,7 @@
 #include "codec/options/amounts.h"
 #include "codec/options/parameters.h"
 #include "codec/options/settings.h"
+#include "extension/programs/ctl/commands/run_command.h"
 #include "extension/programs/ctl/setup/setup_command.h"
 #include "extension/programs/ctl/subcommand.h"
 #include "extension/programs/ctl/terminal/terminal.h"
@@ -89,6 +90,8 @@ Status run_setup(const std::vector<std::string>& arguments) {
 Status run(const std::vector<std::string>& arguments) {
   if (!arguments.empty() && arguments[0] == "setup")
     return run_setup({arguments.begin() + 1, arguments.end()});
+  if (!arguments.empty() && arguments[0] == "run")
+    return run_tool_command({arguments.begin() + 1, arguments.end()});
 
   DQLITE_TRY_VALUE(launcher::CommandLine line, read_arguments(arguments));
   if (line.wants_version) return std::cout << "dqlite-ctl " DQLITE_VERSION "\n", Status::ok();
@@ -104,7 +107,9 @@ Status run(const std::vector<std::string>& arguments) {
   DQLITE_TRY_VALUE(const Subcommand* const subcommand, find_subcommand(words[0]));
   if (line.wants_help) return std::cout << help_of(*subcommand), Status::ok();
   if (subcommand->run == nullptr)
-    return {Code::kInvalid, "'setup' must be the first word, as in: dqlite-ctl setup SERVICE OPTION..."};
+    return {Code::kInvalid,
+            "'" + std::string(subcommand->name) + "' must be the first word, as in: dqlite-ctl " +
+                (subcommand->name == "run" ? "run OPTION... -- TOOL" : "setup SERVICE OPTION...")};
   return run_subcommand(*subcommand, line, {words.begin() + 1, words.end()});
 }
 

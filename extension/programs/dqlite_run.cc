@@ -9,6 +9,7 @@
 #include <cstdlib>
 #include <cstring>
 #include <filesystem>
+#include <functional>
 #include <iostream>
 #include <optional>
 #include <string>
@@ -43,6 +44,7 @@
 #include "extension/programs/run/single/port_forwarder.h"
 #include "extension/programs/run/single/single_supervisor.h"
 #include "extension/programs/run/supervisor/supervisor.h"
+#include "extension/programs/run/tool/tool_follower.h"
 #include "extension/programs/run/unit/run_follower.h"
 #include "extension/programs/run/unit/unit_program.h"
 
@@ -114,6 +116,8 @@ constexpr const char* kHelp =
     "                            required for a new node\n"
     "\n"
     "'dqlite-ctl setup' also writes --unit, --if-active LOCK and --while-active LOCK into its drop-ins.\n"
+    "'dqlite-ctl run -- TOOL' runs a service's tool, for which it passes --tool, --tool-if-active, --tool-user and\n"
+    "--tool-files-user.\n"
     "\n"
     "Without a program, only the node runs, until SIGTERM. A new node without --join then creates a cluster.\n"
     "\n"
@@ -226,6 +230,12 @@ int become(const Options& options) {
               "cannot run " + options.program[0] + ": " + std::strerror(error) + options.advice_on_program);
 }
 
+// Returns only if `command` cannot be run.
+int become_command(Options options, std::vector<std::string> command) {
+  options.program = std::move(command);
+  return become(options);
+}
+
 // Returns only if the program cannot be run.
 int become_with_preload(const Options& options, const std::string& library, bool accepts_preload) {
   if (!accepts_preload) return become(options);
@@ -278,8 +288,39 @@ Status place_node(const Options& options, Paging paging) {
 launcher::SingleOptions single_options_of(const Options& options) {
   launcher::SingleOptions single = *options.single;
   single.is_unit = options.unit.has_value();
+  single.is_tool = options.tool.has_value();
   single.program = options.program[0];
   return single;
+}
+
+std::optional<launcher::files::FilesTask> files_task_of(const Options& options, const std::string& extension,
+                                                        Paging paging) {
+  if (!options.files) return std::nullopt;
+  return launcher::files::FilesTask{*options.files,
+                                    options.single->name,
+                                    node_directory_of(options),
+                                    options.database,
+                                    extension,
+                                    std::chrono::milliseconds(options.single->takeover_ms),
+                                    paging,
+                                    codec::means_on(codec::lower_case(variable("DQLITE_SUBDIRECTORIES"))),
+                                    options.accepted_losses,
+                                    options.tool ? options.tool->files_user : std::nullopt};
+}
+
+// Returns only if the supervisor cannot begin.
+int supervise_with_lock(const Options& options, const std::string& extension, Paging paging,
+                        launcher::ServiceCommand& command,
+                        const std::function<int(const launcher::RunDetails&)>& execute) {
+  const launcher::NodeTask task{.database = launcher::export_node_database(options, paging),
+                                .directory = node_directory_of(options),
+                                .extension = extension,
+                                .serves = true,
+                                .claims = true,
+                                .may_be_script = !options.unit && launcher::may_run_shell(options.program)};
+  const auto files = files_task_of(options, extension, paging);
+  return fail(
+      1, launcher::supervise_single(task, single_options_of(options), files, command, execute).message());
 }
 
 // Returns only if the supervisor cannot begin.
@@ -293,38 +334,64 @@ int run_single(const Options& options, const std::string& extension, const std::
   if (const Status chosen = launcher::check_required_choices(options); !chosen)
     return fail(kUsage, chosen.message());
 
+  launcher::ServiceCommand command(options, paging == Paging::kRequired);
+  if (const Status announced = command.announce(); !announced) return fail(kUsage, announced.message());
+
   if (const Status placed = place_node(options, paging); !placed) return fail(1, placed.message());
   for (const std::string& line : launcher::paged_notices(options, paging))
     launcher::print_problem(LOG_INFO, line);
   launcher::warn_if_paged_for_c_library(options, paging, *reach);
   launcher::warn_of_files_without_volume(options);
 
-  const launcher::NodeTask task{.database = launcher::export_node_database(options, paging),
-                                .directory = node_directory_of(options),
-                                .extension = extension,
-                                .serves = true,
-                                .claims = true,
-                                .may_be_script = !options.unit && launcher::may_run_shell(options.program)};
-  std::optional<launcher::files::FilesTask> files;
-  if (options.files) {
-    files = {*options.files,
-             options.single->name,
-             task.directory,
-             options.database,
-             extension,
-             std::chrono::milliseconds(options.single->takeover_ms),
-             paging,
-             codec::means_on(codec::lower_case(variable("DQLITE_SUBDIRECTORIES"))),
-             options.accepted_losses};
-  }
-
-  const auto execute = [&](const launcher::RunDetails& run) {
+  return supervise_with_lock(options, extension, paging, command, [&](const launcher::RunDetails& run) {
     const bool is_plain = launcher::export_program_database(options, paging);
     if (options.unit) return become_program_or_unit(options, library, is_plain, run);
     return become_with_preload(options, library, !is_plain && reach->accepts_preload != 0);
-  };
+  });
+}
 
-  return fail(1, launcher::supervise_single(task, single_options_of(options), files, execute).message());
+// Unlike the service, a tool never falls back to a plain file, because nobody would notice that it has stored nothing.
+Status admit_tool(const Reachability& found, Paging paging) {
+  if (paging != Paging::kOff) return Status::ok();
+  if (found.reach != kUnreachable && found.reach != kPrivileged) return admit(found);
+  return {Code::kRefused, "the tool was not started, because its changes would not be replicated: " +
+                              launcher::explanation_of(found) +
+                              ". Use 'dqlite-ctl sql' instead, or run it on a copy from 'dqlite-ctl backup'"};
+}
+
+// The part of `dqlite-ctl run` for a service with a lock (run/tool/README.md). Returns only if the tool cannot be run.
+int run_tool_with_lock(const Options& options, const std::string& extension, const std::string& library,
+                       const Reachability& reach) {
+  const Paging paging = launcher::paging_of_tool(options);
+  const auto execute = [&] {
+    const Status changed =
+        options.tool->user ? launcher::become_tool_user(*options.tool->user) : Status::ok();
+    if (!changed.is_ok()) return fail(1, changed.message());
+
+    ::setenv("DQLITE_MAY_HOST", "0", 1);
+    const bool is_plain = launcher::export_program_database(options, paging);
+    return become_with_preload(options, library, !is_plain && reach.accepts_preload != 0);
+  };
+  const launcher::FollowedTool tool{{node_directory_of(options), options.single->name, extension},
+                                    files_task_of(options, extension, paging),
+                                    launcher::may_run_shell(options.program),
+                                    execute};
+  if (tool.files && launcher::is_part_of_run(*tool.files)) launcher::follow_with_tool(tool, std::nullopt);
+  // A process has one fence, so the tool of a replaced instance could commit with that of this lock.
+  if (tool.files && !variable("DQLITE_RUN_FENCE").empty())
+    return fail(
+        kUsage,
+        "the tool was not started: it needs the service's lock, but runs under another lock of --single; start it outside that lock");
+
+  if (!options.tool->needs_program && !launcher::await_place_for_tool(tool.lock)) return 1;
+  if (const auto run = launcher::ActiveRun::find(tool.lock.directory, tool.lock.name))
+    launcher::follow_with_tool(tool, run);
+  if (options.tool->needs_program) return 0;
+
+  if (const Status placed = place_node(options, paging); !placed) return fail(1, placed.message());
+  launcher::ServiceCommand command(options, /*is_paged=*/false);
+  return supervise_with_lock(options, extension, paging, command,
+                             [&](const launcher::RunDetails&) { return execute(); });
 }
 
 // Variables with untidy names get their exact ones, since shells do not pass the others on.
@@ -427,9 +494,17 @@ int run(const std::vector<std::string>& words) {
     return ended ? 0 : fail(1, ended.message());
   }
 
-  if (options->allows_unreplicated) ::setenv("DQLITE_ALLOW_UNREPLICATED", "1", 1);
+  if (std::vector<std::string> tool = launcher::tool_command_in(*options); !tool.empty())
+    return become_command(*options, std::move(tool));
+  if (options->allows_unreplicated && !options->tool) ::setenv("DQLITE_ALLOW_UNREPLICATED", "1", 1);
   if (options->follows_run()) follow_run(*options, *preloaded);
   const std::optional<Reachability> reach = launcher::examine_command(options->program, false);
+  if (options->tool) {
+    if (!reach) return refuse_program(*options);
+    if (const Status admitted = admit_tool(*reach, launcher::paging_of_tool(*options)); !admitted)
+      return fail(1, admitted.message());
+    if (options->single) return run_tool_with_lock(*options, extension, *preloaded, *reach);
+  }
   if (options->single) {
     const int code = run_single(*options, extension, *preloaded, reach);
     if (code != kUsage)
@@ -439,7 +514,8 @@ int run(const std::vector<std::string>& words) {
 
   // Otherwise the exec will fail, and a node would remember the options of a command line that may be cut off.
   if (reach) {
-    if (const Status admitted = admit(*reach); !admitted) return fail(1, admitted.message());
+    if (const Status admitted = options->tool ? Status::ok() : admit(*reach); !admitted)
+      return fail(1, admitted.message());
     if (const Status started = start_node_processes(*options, extension, reach->reach); !started)
       return fail(1, started.message());
   }

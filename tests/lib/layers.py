@@ -37,7 +37,7 @@ USES = {"codec": (), "raft": ("codec",), "vfs": ("codec",), "extension": ("codec
 # These folders count as a part of another one.
 PART_OF = {
     "extension/archive/settings": "extension/archive/store",
-    **{f"extension/programs/run/{part}": "extension/programs/run" for part in ("supervisor", "single", "unit", "files")},
+    **{f"extension/programs/run/{part}": "extension/programs/run" for part in ("supervisor", "single", "unit", "files", "tool")},
 }
 # The programs link only codec and extension_support, so they can use only what is inline in the other headers.
 HEADERS_FOR_PROGRAMS = {

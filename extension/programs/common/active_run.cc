@@ -1,6 +1,7 @@
 #include "extension/programs/common/active_run.h"
 
 #include <fcntl.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <array>
@@ -89,6 +90,12 @@ void ActiveRun::end() const {
 
 void ActiveRun::expire() const {
   set_byte_lock(file_, F_UNLCK, kExpiryByte);
+}
+
+void ActiveRun::remove() const {
+  const std::string path = run_path(details_.directory, details_.lock);
+  struct stat own {};
+  if (::fstat(file_.get(), &own) == 0 && own.st_ino == base::inode_at(path)) ::unlink(path.c_str());
 }
 
 bool ActiveRun::has_expired() const {

@@ -1,7 +1,7 @@
 // Tells the other processes of this machine that the program of a lock runs here, and with which fence.
 //
 // The file `dqlite-node/run-LOCK` has the fence. It counts only while the program's parent holds locks on its bytes, so a crash leaves nothing
-// to clean up. The launchers of further units, or *followers*, lock another byte. Each run has a new file. Calls block on the disk.
+// to clean up. The launchers of further units and of tools, or *followers*, lock another byte. Each run has a new file. Calls block on the disk.
 #pragma once
 
 #include <optional>
@@ -36,6 +36,8 @@ class ActiveRun {
   // For the result of `announce`. After `end`, followers stop their programs, and after `expire` they kill them.
   void end() const;
   void expire() const;
+  // Deletes the file, unless it is that of a later run.
+  void remove() const;
   [[nodiscard]] bool has_followers() const;
 
   // For the result of `find`. This process counts as a follower as long as the object exists.

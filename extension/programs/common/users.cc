@@ -7,11 +7,14 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <cstdint>
+#include <cstring>
 #include <map>
 #include <vector>
 
 #include "codec/base/text/conversions.h"
+#include "codec/base/text/lists.h"
 #include "extension/programs/common/child_process.h"
 
 namespace dqlite::launcher {
@@ -87,6 +90,31 @@ std::optional<Credentials> credentials_of(const std::string& user, const std::st
 
   if (const gid_t chosen = group_id(group); chosen != kUnknownId) credentials.group = chosen;
   return credentials;
+}
+
+std::string credentials_text(const Credentials& credentials) {
+  std::string text = std::to_string(credentials.user) + ":" + std::to_string(credentials.group);
+  for (const gid_t group : credentials.groups) base::append_item(text, std::to_string(group), ":");
+  return text;
+}
+
+std::optional<Credentials> credentials_in(const std::string& text) {
+  std::vector<gid_t> ids;
+  for (const std::string& part : base::parts_of(text, ":")) ids.push_back(numeric_id(part));
+  if (ids.size() < 2 || std::ranges::count(ids, kUnknownId) != 0) return std::nullopt;
+  return Credentials{ids[0], ids[1], {ids.begin() + 2, ids.end()}};
+}
+
+Status become_user(const Credentials& credentials) {
+  if (::geteuid() == credentials.user) return Status::ok();
+  if (::setgroups(credentials.groups.size(), credentials.groups.data()) == 0 &&
+      ::setgid(credentials.group) == 0 && ::setuid(credentials.user) == 0)
+    return Status::ok();
+
+  const std::string cause = std::strerror(errno);
+  const std::string& name = user_name(credentials.user);
+  return {Code::kRefused, "cannot become the service's user " + name + ": " + cause +
+                              "; use sudo or, in a container, docker exec --user " + name};
 }
 
 bool is_own_group(gid_t id) {

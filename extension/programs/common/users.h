@@ -7,6 +7,8 @@
 #include <string>
 #include <vector>
 
+#include "codec/base/status.h"
+
 namespace dqlite::launcher {
 
 struct Credentials {
@@ -26,6 +28,11 @@ uid_t user_id(const std::string& name);
 gid_t group_id(const std::string& name);
 // Takes names or numbers, as in a systemd unit. Returns nothing for an unknown user. `group` may be empty.
 std::optional<Credentials> credentials_of(const std::string& user, const std::string& group);
+// These two convert to and from a text such as "33:33:4:33", which has the user, the group and the further groups.
+std::string credentials_text(const Credentials& credentials);
+std::optional<Credentials> credentials_in(const std::string& text);
+// Gives up root for good. Does nothing if this process has that user already.
+Status become_user(const Credentials& credentials);
 
 bool is_own_group(gid_t id);
 // False if a system call filter, such as systemd's SystemCallFilter=~@privileged, would kill this process for it.

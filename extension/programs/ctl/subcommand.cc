@@ -60,6 +60,24 @@ constexpr Subcommand kSubcommands[] = {
          "  --token                   read the first machine's token from the terminal or from standard input\n"
          "  --undo                    leave the cluster, and return to plain SQLite with all committed data\n"
          "  --yes                     do not ask for confirmation\n"},
+    {.name = "run",
+     .arguments = "[OPTION...] -- TOOL [ARGUMENT...]",
+     .summary = "run a command-line tool of the service on its data",
+     .details =
+         "The tool runs as the service's user, with the service's options of dqlite-run, and with your variables, working\n"
+         "directory and terminal. The service is that of this machine's setup, of DQLITE_DATABASE, or of the running dqlite-run,\n"
+         "as in a container. The exit status is the tool's. A tool whose SQLite cannot be reached is refused, unless the\n"
+         "database is stored page by page.\n\n"
+         "If the service has --files DIR, the tool runs only on the active machine. While no machine holds the lock, it takes\n"
+         "the lock itself, and the service waits. The exit status is then 0 only when the tool's changes are replicated. If the\n"
+         "program moves or the lock is lost, the tool gets SIGTERM, and the exit status is 1.",
+     .example = "-- sqlite3 /var/lib/app/app.db",
+     .own_options =
+         "  --service NAME            the service, if several are set up on this machine\n"
+         "  --database FILE           the database, if no setup or dqlite-run names it (DQLITE_DATABASE)\n"
+         "  --node-directory DIR      the value of that option of dqlite-run, if it has one (DQLITE_NODE_DIRECTORY)\n"
+         "  --if-active               do nothing and succeed unless the program of --single runs here, as for a cron job\n"
+         "  --as-root                 run the tool as root, as for a package's upgrade\n"},
     {.name = "status",
      .arguments = "",
      .summary = "show the members and their problems",

@@ -69,7 +69,9 @@ constexpr Option kOptions[] = {
 constexpr std::pair<std::string_view, std::string_view> kOtherSubcommands[] = {
     {"health members nodes cluster info show", "did you mean 'status'?"},
     {"list ls dbs", "did you mean 'databases', or 'status' for the members?"},
-    {"query exec execute shell select", "did you mean 'sql'?"},
+    {"query execute shell select", "did you mean 'sql'?"},
+    {"exec", "did you mean 'sql' for a statement, or 'run' for a tool?"},
+    {"tool", "did you mean 'run'?"},
     {"dump export snapshot", "did you mean 'backup'?"},
     {"load", "did you mean 'restore'?"},
     {"delete rm", "did you mean 'drop' for a database, or 'remove' for a member?"},
@@ -132,7 +134,7 @@ std::string options_help(const Subcommand* subcommand) {
 std::string usage_of(const Subcommand& subcommand) {
   const std::string arguments(subcommand.arguments);
   return "usage: dqlite-ctl " + std::string(subcommand.name) + (arguments.empty() ? "" : " " + arguments) +
-         " [OPTION...]";
+         (arguments.starts_with("[OPTION...]") ? "" : " [OPTION...]");
 }
 
 // `subcommand` is null if the command line has none.

@@ -78,7 +78,7 @@ Status check_node_directory(const Options& options, bool is_paged) {
     return {
         Code::kRefused,
         "--node-directory and DQLITE_NODE_DIRECTORY require a database that is stored page by page: the library "
-        "needs its node beside the database; run a tool without dqlite-run, add --paged if a script starts a "
+        "needs its node beside the database; run a tool with 'dqlite-ctl run', add --paged if a script starts a "
         "static program, or else omit the option and the variable"};
   }
 

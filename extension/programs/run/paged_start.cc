@@ -27,6 +27,15 @@ Paging paging_of(const Options& options, Reach reach) {
   return options.allows_unreplicated && !has_separate_node(options) ? Paging::kPreferred : Paging::kRequired;
 }
 
+Paging paging_of_tool(const Options& options) {
+  if (!options.single || !options.files) return Paging::kOff;
+  if (options.is_paged) return Paging::kRequired;
+
+  const base::Path path = base::locate_database(codec::without_links(options.database));
+  const bool is_listed = codec::read_paged_list(path.directory, options.single->name).contains(path.name);
+  return options.allows_unreplicated && is_listed ? Paging::kPreferred : Paging::kOff;
+}
+
 std::vector<std::string> paged_notices(const Options& options, Paging paging) {
   if (paging == Paging::kOff) return {};
 

@@ -12,6 +12,8 @@
 namespace dqlite::launcher {
 
 files::Paging paging_of(const Options& options, Reach reach);
+// The options of a tool are those of its service, whose program has decided.
+files::Paging paging_of_tool(const Options& options);
 // Returns the lines that say which promise applies, and what a rollback journal costs. Returns none for kOff.
 std::vector<std::string> paged_notices(const Options& options, files::Paging paging);
 // Warns if the database is stored page by page only because the program needs the build for another C library.

@@ -310,6 +310,25 @@ Status read_unit_options(const CommandLine& line, Options& options) {
   return Status::ok();
 }
 
+Status read_tool_options(const CommandLine& line, Options& options) {
+  ToolOptions tool{line.flags.contains("tool_if_active")};
+  for (const auto& [name, user] :
+       {std::pair("tool_user", &tool.user), {"tool_files_user", &tool.files_user}}) {
+    if (!line.values.contains(name)) continue;
+
+    *user = credentials_in(line.values.at(name));
+    if (!*user) return {Code::kInvalid, "invalid " + option_text(name) + ": expected USER:GROUP as numbers"};
+  }
+
+  const bool is_tool = line.flags.contains("tool");
+  if (!is_tool && !tool.needs_program && !tool.user && !tool.files_user) return Status::ok();
+  if (!is_tool || options.program.empty() || options.unit || options.follows_run())
+    return {Code::kInvalid, "--tool and its options are only for dqlite-ctl; run: dqlite-ctl run -- TOOL"};
+
+  options.tool = tool;
+  return Status::ok();
+}
+
 }  // namespace
 
 std::string database_directory_of(const Options& options) {
@@ -333,7 +352,8 @@ Result<Options> read_options(const Words& arguments, codec::Settings inherited) 
   add_parameter_names(syntax.options);
   syntax.flags.insert(syntax.flags.end(), std::begin(kSingleFlagNames), std::end(kSingleFlagNames));
   syntax.options.insert(syntax.options.end(), std::begin(kSingleOptionNames), std::end(kSingleOptionNames));
-  syntax.options.insert(syntax.options.end(), {"if_active", "while_active"});
+  syntax.options.insert(syntax.options.end(), {"if_active", "while_active", "tool_user", "tool_files_user"});
+  syntax.flags.insert(syntax.flags.end(), {"tool", "tool_if_active"});
   syntax.advise = [&syntax](const std::string& typed) { return advice_on_option(typed, syntax); };
   DQLITE_TRY_VALUE(const CommandLine line, read_command_line(arguments, syntax));
   Options options;
@@ -350,6 +370,7 @@ Result<Options> read_options(const Words& arguments, codec::Settings inherited) 
   const Words before(arguments.begin(), arguments.end() - std::ssize(options.program));
   options.typed_options = before;
   DQLITE_TRY(read_unit_options(line, options));
+  DQLITE_TRY(read_tool_options(line, options));
   if (!options.program.empty())
     options.advice_on_program = advice_on_program(before, options.program, syntax);
 
@@ -378,7 +399,7 @@ Result<Options> read_options(const Words& arguments, codec::Settings inherited) 
     DQLITE_TRY_VALUE(options.node_directory, node_directory_path(source.at("node_directory")));
   }
   if (options.single && !options.single->files.empty()) DQLITE_TRY(select_files(inherited, options));
-  if (options.is_paged && !options.suits_pages && !options.follows_run())
+  if (options.is_paged && !options.suits_pages && !options.follows_run() && !options.tool)
     return Status(Code::kInvalid, std::string("--paged requires ") + kPagedNeeds);
   warn_of_values(line, inherited, options);
   if (before.empty() || before.back() != "--") warn_of_late_options(syntax, inherited, options);

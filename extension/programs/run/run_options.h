@@ -8,6 +8,7 @@
 
 #include "codec/base/status.h"
 #include "codec/options/settings.h"
+#include "extension/programs/common/users.h"
 #include "extension/programs/files/tree/selection.h"
 #include "extension/programs/run/single/single_options.h"
 #include "extension/programs/run/unit/unit_description.h"
@@ -17,6 +18,15 @@ namespace dqlite::launcher {
 inline constexpr const char* kPagedNeeds =
     "--single, --files DIR with the file of --database in DIR, and --forward PORT:PROGRAM_PORT for each port; "
     "--files-exclude must not match that file, or its -wal or -journal file";
+
+// The options with which `dqlite-ctl run` calls dqlite-run.
+struct ToolOptions {
+  bool needs_program = false;  // --tool-if-active
+  std::optional<Credentials>
+      user{};  // --tool-user; set if the service's launcher is root, but not its program
+  std::optional<Credentials>
+      files_user{};  // --tool-files-user; set if the tool is root, but not that launcher
+};
 
 struct Options {
   bool wants_help = false;
@@ -31,6 +41,7 @@ struct Options {
   std::optional<files::Selection> files;
   std::vector<std::string> accepted_losses;  // the absolute paths of --accept-loss
   std::optional<UnitDescription> unit;       // --unit; `program` is its ExecStart=
+  std::optional<ToolOptions> tool;           // --tool; `program` is the tool
   std::string if_active;                     // the locks of these two options, or empty
   std::string while_active;
   std::map<std::string, std::string> variables;  // to be set: DQLITE_LISTEN, db1:9001

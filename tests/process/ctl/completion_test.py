@@ -27,7 +27,7 @@ class CompletionTest(unittest.TestCase):
         for name in names:
             self.assertRegex(manual, rf'\.TP\n\.B[IR]? "?{name}\b')
             options = offered(name, "--")
-            self.assertLessEqual({"--database", "--timeout", "--json", "--help"}, options)
+            self.assertLessEqual({"--database", "--help"} if name == "run" else {"--database", "--timeout", "--json", "--help"}, options)
             for option in options:
                 self.assertIn(option, manual)
                 said = subprocess.run([CTL, name, option, "1", "2", "3", "4"], capture_output=True, text=True).stderr
@@ -57,6 +57,8 @@ class CompletionTest(unittest.TestCase):
                 (("files", "accept-loss", ""), ""),
                 (("files", "choose", "--f"), "--force"),
                 (("setup", "--k"), "--keep-journal"),
+                (("run", "--i"), "--if-active"),
+                (("run", "--", "dqlite-none", "--i"), ""),
                 (("setup", "--acc"), "--accept-loss"),
                 (("setup", "--files", "of"), "off"),
                 (("setup", "--forward", "=", "o"), "off"),

@@ -23,7 +23,7 @@ ENDLESS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELEC
 class UsageTest(ControllingTest):
     def test_each_subcommand_is_in_the_help_and_has_an_example_that_parses(self):
         listed = self.ctl("--help").split("Subcommands:\n")[1].split("\n\n")[0]
-        self.assertEqual(("setup", *SUBCOMMANDS), tuple(line.split()[0] for line in listed.splitlines()))
+        self.assertEqual(("setup", "run", *SUBCOMMANDS), tuple(line.split()[0] for line in listed.splitlines()))
         for name in SUBCOMMANDS:
             self.assertEqual(self.ctl(name, "--help"), self.ctl("help", name))
             example = self.ctl(name, "--help").split("Example:\n")[1].strip()
@@ -31,9 +31,10 @@ class UsageTest(ControllingTest):
             done = self.shell(example.replace("2min", "1ms") + " --yes")
             self.assertEqual(1, done.returncode, (example, done.stderr))  # no node is running, but the usage is right
 
-    def test_setup_has_a_help_text_with_an_example(self):
-        self.assertEqual(self.ctl("setup", "--help"), self.ctl("help", "setup"))
-        self.assertIn("Example:\n  dqlite-ctl setup wiki.service ", self.ctl("help", "setup"))
+    def test_setup_and_run_have_a_help_text_with_an_example(self):
+        for name, example in (("setup", "wiki.service"), ("run", "-- sqlite3")):
+            self.assertEqual(self.ctl(name, "--help"), self.ctl("help", name))
+            self.assertIn(f"Example:\n  dqlite-ctl {name} {example} ", self.ctl("help", name))
 
     def test_the_version_is_that_of_the_library(self):
         version = self.program(lambda: print(connect(":memory:").execute("SELECT dqlite_version()").fetchone()[0]))

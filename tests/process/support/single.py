@@ -59,9 +59,10 @@ class SingleTest(SupervisingTest):
         tag = tag or name
         node = self.node_options(name, database)[:4 if alone else None]
         record = f"echo {tag} $$ >>runs; exec " + (shlex.join(map(str, program)) if program else '"$@"')
-        self.launchers[tag] = self.idle(prefix=[*CLEAN, *prefix, "setsid", "sh", "-c", f'exec "$@" 2>>{tag}.err', "sh", RUN, single,
-                                                "--takeover", takeover or self.TAKEOVER, *node, *options,
-                                                *self.declined_choices(single, options), "--", "sh", "-c", record, "sh"])
+        # The script is in a variable, because the launchers of one machine must have the same command.
+        self.launchers[tag] = self.idle(prefix=[*CLEAN, f"SCRIPT={record}", *prefix, "setsid", "sh", "-c", f'exec "$@" 2>>{tag}.err', "sh", RUN,
+                                                single, "--takeover", takeover or self.TAKEOVER, *node, *options,
+                                                *self.declined_choices(single, options), "--", "sh", "-c", 'eval "$SCRIPT"', "sh"])
         return self.launchers[tag]
 
     def launch_all(self, *options, **settings):

@@ -17,6 +17,7 @@
 #include "extension/programs/common/active_run.h"
 #include "extension/programs/ctl/setup/drop_in.h"
 #include "extension/programs/ctl/setup/local_processes.h"
+#include "extension/programs/ctl/setup/record/setup_files.h"
 #include "extension/programs/ctl/setup/service_data.h"
 #include "extension/programs/ctl/setup/setup_choices.h"
 #include "extension/programs/ctl/setup/systemd.h"
@@ -316,14 +317,8 @@ std::string remedy_for_unreachable(const Setup& setup) {
 }
 
 std::string tool_command(const Setup& setup) {
-  const std::string directory = ServiceData(setup.options).node_directory();
-  struct stat owner {};
-  if (::stat(base::node_directory_in(directory).c_str(), &owner) != 0) ::stat(directory.c_str(), &owner);
-
-  std::string command = "sudo -u " + shell_word(user_name(owner.st_uid));
-  if (setup.options.has("paged")) return command;
-  return command + " dqlite-run --database " + shell_word(setup.options.value("database")) +
-         (setup.options.has("subdirectories") ? " --subdirectories" : "") + " --may-host 0 --";
+  const bool has_several = installed_setups().size() > 1;
+  return "sudo dqlite-ctl run" + (has_several ? " --service " + shell_word(setup.service) : "") + " --";
 }
 
 }  // namespace dqlite::ctl

@@ -291,7 +291,7 @@ void ServiceSetup::show_next_steps() const {
 
   std::cerr << "Run command-line tools that use the database like this"
             << (options.is_on("files") ? ", on the active machine" : "") << ":\n  "
-            << one_line(tool_command(setup_)) << " PROGRAM\n";
+            << one_line(tool_command(setup_)) << " TOOL\n";
   show_cron_jobs();
   show_token();
 }

@@ -83,7 +83,12 @@ void FilesKeeper::spawn(Phase phase, const std::function<void(int)>& run) {
   if (!forked.is_ok()) return fail(forked.status().message(), kFirstFailurePause);
 
   if (forked->child == 0) {
-    die_with_parent(supervisor);
+    if (const Status changed = task_.user ? become_user(*task_.user) : Status::ok(); !changed.is_ok()) {
+      send_packet(forked->socket, write_fields(FilesReport{.obstacle = changed.message(), .is_fatal = true}));
+      ::_exit(1);
+    }
+
+    die_with_parent(supervisor);  // a change of the user would undo this
     ::setsid();
     ::prctl(PR_SET_NAME, "dqlite-files");
     give_up_descriptors({forked->socket, lock_.get()});

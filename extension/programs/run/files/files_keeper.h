@@ -23,12 +23,15 @@ class FilesKeeper {
 
   explicit FilesKeeper(FilesTask task) : task_(std::move(task)) {}
 
+  [[nodiscard]] const FilesTask& task() const { return task_; }
   [[nodiscard]] Phase phase() const { return phase_; }
   [[nodiscard]] pid_t pid() const { return pid_; }
   // It is readable when `read_reports` has something to do. Negative without a child process.
   [[nodiscard]] int descriptor() const { return socket_.get(); }
   // Returns why the launcher must not get the lock, or an empty text.
   [[nodiscard]] const std::string& obstacle() const { return obstacle_; }
+  // True while the first comparison is under way, which may take long.
+  [[nodiscard]] bool is_comparing() const { return phase_ == Phase::kWaiting && obstacle_ == kNotCompared; }
   // Returns why the launcher must exit, or an empty text.
   [[nodiscard]] const std::string& refusal() const { return refusal_; }
   [[nodiscard]] codec::FilesReadiness readiness() const;

@@ -194,6 +194,7 @@ class Holder {
     set_problem(outcome.is_ok() || (may_pass && now < failing_since_ + kProblemDelay) ? ""
                                                                                       : outcome.message());
 
+    if (outcome.is_ok() && recorder_.has_marks() == marks_problem_.empty()) save_marks();
     barrier_.answer(outcome, may_pass ? now - kBarrierTimeout : Deadline::max());
     flush_at_ = recorder_.has_changes() ? now + (outcome.is_ok() || may_pass ? kFlushDelay : kCheckInterval)
                                         : Deadline::max();
@@ -264,6 +265,7 @@ class Holder {
     const int64_t stopped_ns = file_clock_ns();
     recorder_.close_files();
     DQLITE_TRY(flush_with_retries().in("the last changes of the files are not stored"));
+    save_marks();
 
     barrier_.set_state(base::BarrierState::kFinished);
     barrier_.accept_requests();
@@ -365,6 +367,13 @@ class Holder {
 
     print_problem(problem.empty() ? LOG_INFO : LOG_WARNING,
                   problem.empty() ? "other machines may run the program again" : "warning: " + problem);
+  }
+
+  // A tool reads that file as soon as its flush has ended (check_no_marks), so it cannot wait for the next check.
+  void save_marks() {
+    review_marks();
+    status_.set_marked_machine(!marks_problem_.empty());
+    status_.save();
   }
 
   void warn_of_rollback_journals() {

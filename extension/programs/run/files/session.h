@@ -7,6 +7,7 @@
 
 #include "codec/base/io/node_names.h"
 #include "codec/file_store.h"
+#include "extension/programs/common/users.h"
 #include "extension/programs/files/waiter/mirror.h"
 
 namespace dqlite::launcher::files {
@@ -28,6 +29,7 @@ struct FilesTask {
   Paging paging = Paging::kOff;
   bool selects_subdirectories = false;
   std::vector<std::string> accepted_losses{};  // the absolute paths of --accept-loss
+  std::optional<Credentials> user{};  // set if the process for the files needs another user than the launcher
 
   // Returns the directory of --database, without links. It is the node's unless the database is stored page by page.
   [[nodiscard]] std::string database_directory() const;

@@ -5,6 +5,7 @@
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
 #include "codec/base/io/posix_io.h"
+#include "codec/base/io/small_file.h"
 #include "codec/fields.h"
 #include "codec/unprotected_path_text.h"
 #include "extension/archive/settings/utc_time.h"
@@ -74,6 +75,14 @@ void StatusFile::save() {
   if (watches_ != saved_watches_ && write(base::kWatchesEnding, write_fields(watches_)))
     saved_watches_ = watches_;
   if (status_ != saved_status_ && write(base::kStatusEnding, write_fields(status_))) saved_status_ = status_;
+}
+
+Status check_no_marks(const FilesTask& task) {
+  if (!base::read_note(task.state_path(kMarkedEnding)).starts_with(kMarkedByte)) return Status::ok();
+  return {
+      Code::kRefused,
+      "the tool's changes may not be replicated: this machine has changes that cannot be stored; for the paths and the "
+      "remedy, run: dqlite-ctl files unprotected"};
 }
 
 }  // namespace dqlite::launcher::files

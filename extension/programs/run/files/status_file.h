@@ -38,4 +38,7 @@ class StatusFile {
   std::optional<bool> saved_marked_;
 };
 
+// Called on the holder's machine, after a flush. Fails if the store lacks the changes of a marked path.
+Status check_no_marks(const FilesTask& task);
+
 }  // namespace dqlite::launcher::files

@@ -87,8 +87,9 @@ void Claimant::program_may_stop(Deadline now) {
 
 void Claimant::program_exited(bool has_succeeded, Deadline now) {
   if (has_program() && now >= stopping_until_) {
-    comes_last_ = true;
-    has_finished_ = has_succeeded;
+    // The program should start where a tool has made the last changes, and no other machine awaits its turn for a tool.
+    comes_last_ = !claim_.details.is_tool;
+    has_finished_ = has_succeeded && !claim_.details.is_tool;
     has_failed_ |= !has_succeeded;
   }
   report_stop(Deadline::max(), now);

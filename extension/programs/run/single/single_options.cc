@@ -223,7 +223,8 @@ Status read_files_options(const CommandLine& line, SingleOptions& options) {
 
 Status check_single_program(const CommandLine& line) {
   // A process has one fence, so the child of a replaced instance could commit with that of a second lock.
-  if (std::getenv("DQLITE_RUN_FENCE") != nullptr && !line.flags.contains("check")) {
+  if (std::getenv("DQLITE_RUN_FENCE") != nullptr && !line.flags.contains("check") &&
+      !line.flags.contains("tool")) {
     return {
         Code::kInvalid,
         "--single cannot be nested: this command already runs under --single, and so on one machine at a time; omit "

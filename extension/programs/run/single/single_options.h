@@ -27,8 +27,9 @@ struct SingleOptions {
   bool is_forward_off = false;
   std::optional<HealthCheck> health_check{};
   HealthLimits health_limits{};
-  // These two repeat other options of dqlite-run.
+  // These repeat other options of dqlite-run.
   bool is_unit = false;
+  bool is_tool = false;
   std::string program{};  // the first word of the command
 };
 

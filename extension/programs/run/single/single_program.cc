@@ -12,10 +12,12 @@
 #include "codec/base/io/node_names.h"
 #include "codec/base/random.h"
 #include "extension/archive/settings/utc_time.h"
+#include "extension/programs/run/files/status_file.h"
 #include "extension/programs/run/messages.h"
 #include "extension/programs/run/single/relay_port.h"
 #include "extension/programs/run/supervisor/process_setup.h"
 #include "extension/programs/run/supervisor/service_program.h"
+#include "extension/programs/run/tool/tool_place.h"
 
 namespace dqlite::launcher {
 namespace {
@@ -59,15 +61,19 @@ bool ends_the_wait(const signalfd_siginfo& signal) {
 
 }  // namespace
 
-SingleProgram::SingleProgram(SingleOptions options, const std::optional<files::FilesTask>& files,
-                             NodeKeeper& node, bool may_be_script, Execute execute)
+SingleProgram::SingleProgram(SingleOptions options, const NodeTask& task,
+                             const std::optional<files::FilesTask>& files, NodeKeeper& node,
+                             ServiceCommand& command, Execute execute)
     : options_(std::move(options)),
       node_(node),
-      may_be_script_(may_be_script),
+      command_(command),
+      directory_(task.directory),
+      may_be_script_(task.may_be_script),
       execute_(std::move(execute)),
       forwarder_(options_.forward, files ? files->state_path(base::kBarrierSocketEnding) : ""),
       report_(options_.name),
-      timer_(::timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC)) {
+      timer_(::timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC)),
+      tool_waits_until_(Clock::now() + kToolWaitTime) {
   if (files) files_.emplace(*files);
   begin_claim();
 }
@@ -120,6 +126,11 @@ void SingleProgram::handle_child(pid_t child, int status) {
 void SingleProgram::handle_answer(const codec::LockAnswer& answer) {
   if (is_waiting() && failure_class(answer.status.code()) == FailureClass::kCaller)
     fail(answer.status.message());
+  if (const Status announced = command_.announce(); !announced.is_ok()) fail(announced.message());
+  if (options_.is_tool && is_waiting()) {
+    last_answer_ = answer;
+    if (const Status here = check_not_held_elsewhere(answer); !here.is_ok()) fail(here.message());
+  }
 
   const uint64_t claim = claimant_->fence().claim;
   if (answer.status.is_ok()) own_address_ = answer.own_address;
@@ -178,9 +189,12 @@ void SingleProgram::handle_program_end() {
   stop_passed_at_.reset();
   child_.reset();
   watch_.reset();
+  if (run_) run_->remove();
+  run_.reset();
   node_.set_program(0);
   forwarder_.end_run();
   if (files_) files_->note_ended_program();
+  if (options_.is_tool && claimant_->has_ended_program()) fail(run_ended_before_tool().message());
 
   const bool may_flush =
       files_ && files_->phase() == FilesPhase::kPrepared && claimant_->may_store(boot_time());
@@ -211,8 +225,16 @@ void SingleProgram::begin_exit() {
   // The program may have survived an earlier signal.
   if (!drain_until_ || Clock::now() > drain_until_) drain_until_ = Clock::now() + drain_time();
 
+  command_.withdraw();
   claimant_->program_may_stop(boot_time());
   handle(Event::kStop);
+}
+
+void SingleProgram::limit_wait_of_tool() {
+  if (files_ && files_->is_comparing() && last_answer_.status.is_ok())
+    tool_waits_until_ = Clock::now() + kToolWaitTime;
+  if (Clock::now() >= tool_waits_until_)
+    fail(tool_wait_failure(last_answer_, files_ ? files_->obstacle() : "").message());
 }
 
 // A lock that expires and a program that hangs leave no time to wait. Most of --stop-timeout is left to the program.
@@ -227,6 +249,7 @@ void SingleProgram::maybe_pass_stop_on() {
 
 void SingleProgram::pass_stop_on() {
   if (has_delayed_stop() && !stop_passed_at_) stop_passed_at_ = Clock::now();
+  if (has_delayed_stop() && run_) run_->end();
   if (has_delayed_stop() && files_) files_->note_stopping_program();
 
   if (const auto signal = std::exchange(delayed_signal_, std::nullopt)) child_->handle_signal(*signal);
@@ -244,6 +267,7 @@ bool SingleProgram::has_ended(pid_t node) {
   if (watch_ && claimant_->state() == Claimant::State::kRunning) watch_->advance(*claimant_, boot_time());
   if (const std::optional<codec::LockAnswer> answer = node_.take_answer()) handle_answer(*answer);
   if (node_.has_failed()) end_as_failed();
+  if (options_.is_tool && is_waiting()) limit_wait_of_tool();
   maybe_pass_stop_on();
   if (child_ && child_->has_ended_except({node, forwarder_.relay(), files_ ? files_->pid() : 0}))
     handle_program_end();
@@ -369,13 +393,14 @@ void SingleProgram::begin_claim() {
   claimant_.emplace(codec::LockRequest{.name = options_.name,
                                        .fence = {0, claim.is_ok() ? *claim : 0},
                                        .takeover_ms = options_.takeover_ms,
-                                       .forward = forwarder_.program_address()},
+                                       .forward = forwarder_.program_address(),
+                                       .details = {.is_tool = options_.is_tool}},
                     boot_time(), options_.stop_timeout, std::move(service));
   if (!claim.is_ok()) fail(claim.status().message());
 }
 
 void SingleProgram::start_program() {
-  report_.report_start(claimant_->fence().epoch);
+  if (!options_.is_tool) report_.report_start(claimant_->fence().epoch);
 
   const pid_t supervisor = ::getpid();
   const std::vector<ProcessInfo> lineage = own_lineage();
@@ -399,12 +424,27 @@ void SingleProgram::start_program() {
   node_.set_program(child);
   claimant_->program_started(boot_time());
   watch_.emplace(options_, own_address_, boot_time());
+  // A unit's run is announced when its start has ended. Nothing may start with a tool.
+  if (!options_.is_unit && !options_.is_tool) announce_run();
+}
+
+void SingleProgram::announce_run() {
+  Result<ActiveRun> run =
+      ActiveRun::announce({directory_, options_.name, claimant_->fence(), files_.has_value()});
+  if (run.is_ok()) run_.emplace(std::move(*run));
+  if (!run.is_ok())
+    print_warning(run.status().in("'dqlite-ctl run' will not work during this run").message());
 }
 
 void SingleProgram::end_run() {
   if (files_ && files_->lacks_last_changes()) {
     print_problem(LOG_ERR, kLastChangesMissing);
     if (lifecycle_.must_exit()) has_failed_ = true;
+  }
+  if (options_.is_tool && is_syncing_files()) {
+    const Status unmarked = files::check_no_marks(files_->task());
+    if (!unmarked.is_ok()) print_problem(LOG_ERR, unmarked.message());
+    has_failed_ |= !unmarked.is_ok();
   }
 
   // After a complete flush, the process of the files still syncs them and records a clean stop. It then exits by itself.

@@ -7,10 +7,12 @@
 #include <optional>
 #include <string>
 
+#include "extension/programs/common/active_run.h"
 #include "extension/programs/run/files/files_keeper.h"
 #include "extension/programs/run/single/claimant.h"
 #include "extension/programs/run/single/lifecycle.h"
 #include "extension/programs/run/single/port_forwarder.h"
+#include "extension/programs/run/single/service_command.h"
 #include "extension/programs/run/single/service_watch.h"
 #include "extension/programs/run/single/single_options.h"
 #include "extension/programs/run/single/successor_check.h"
@@ -25,8 +27,8 @@ class SingleProgram : public Program {
   // Runs the program in a forked child, and returns an exit status if that fails.
   using Execute = std::function<int(const codec::Fence&)>;
 
-  SingleProgram(SingleOptions options, const std::optional<files::FilesTask>& files, NodeKeeper& node,
-                bool may_be_script, Execute execute);
+  SingleProgram(SingleOptions options, const NodeTask& task, const std::optional<files::FilesTask>& files,
+                NodeKeeper& node, ServiceCommand& command, Execute execute);
 
   void handle_signal(const signalfd_siginfo& signal) override;
   void handle_child(pid_t child, int status) override;
@@ -46,6 +48,7 @@ class SingleProgram : public Program {
   void handle_program_end();
   void fail(const std::string& message);
   void begin_exit();
+  void limit_wait_of_tool();
 
   // The program is asked to stop only when the forwarder has settled, because it could otherwise reset a request.
   [[nodiscard]] bool has_delayed_stop() const { return delayed_signal_ || is_termination_delayed_; }
@@ -60,6 +63,7 @@ class SingleProgram : public Program {
   void handle(Event event);
   void begin_claim();
   void start_program();
+  void announce_run();
   void end_run();
 
   [[nodiscard]] std::string long_waits() const;
@@ -69,6 +73,8 @@ class SingleProgram : public Program {
 
   const SingleOptions options_;
   NodeKeeper& node_;
+  ServiceCommand& command_;
+  const std::string directory_;  // of the node
   const bool may_be_script_;
   const Execute execute_;
   PortForwarder forwarder_;
@@ -81,7 +87,10 @@ class SingleProgram : public Program {
   std::optional<Claimant> claimant_;   // always set; replaced for each claim
   std::optional<ChildProgram> child_;  // set in kRunning and kLastRun
   std::optional<ServiceWatch> watch_;  // set while `child_` is
-  std::string own_address_;            // of the node
+  std::optional<ActiveRun> run_;       // may be set while `child_` is
+  codec::LockAnswer last_answer_{{Code::kTimeout, "the node does not answer; see dqlite-ctl status"}};
+  std::string own_address_;  // of the node
+  Deadline tool_waits_until_;
 
   std::optional<signalfd_siginfo> delayed_signal_;
   bool is_termination_delayed_ = false;

@@ -48,7 +48,7 @@ void name_mount_points(const files::FilesTask& task) {
 }  // namespace
 
 Status supervise_single(const NodeTask& task, const SingleOptions& options,
-                        const std::optional<files::FilesTask>& files,
+                        const std::optional<files::FilesTask>& files, ServiceCommand& command,
                         const std::function<int(const RunDetails&)>& execute) {
   base::fill_standard_streams();
   warn_if_hidden_behind_shell();
@@ -58,13 +58,13 @@ Status supervise_single(const NodeTask& task, const SingleOptions& options,
   if (signals.descriptor() < 0) return cannot_supervise();
   ::prctl(PR_SET_CHILD_SUBREAPER, 1);
 
-  if (files) {
+  if (files && !options.is_tool) {
     name_mount_points(*files);
     warn_of_unguarded_answers(options);
   }
 
   NodeKeeper node(task, {.owns_group = true, .dies_with_supervisor = true});
-  SingleProgram program(options, files, node, task.may_be_script, [&](const codec::Fence& fence) {
+  SingleProgram program(options, task, files, node, command, [&](const codec::Fence& fence) {
     signals.restore();
     const RunDetails run{task.directory, options.name, fence, files.has_value()};
     export_single_variables(run);

@@ -321,6 +321,12 @@ std::string machine_options_help() {
          names + ", --node-directory";
 }
 
+Result<launcher::CommandLine> read_launcher_line(const RunOptions::Words& arguments) {
+  launcher::CommandSyntax syntax = setup_syntax();
+  syntax.stops_at_first_word = true;
+  return launcher::read_command_line(arguments, syntax);
+}
+
 Result<SetupRequest> read_setup_request(const RunOptions::Words& arguments) {
   if (std::ranges::any_of(arguments, contains_token)) {
     return Status(

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "codec/base/status.h"
+#include "extension/programs/common/command_line.h"
 #include "extension/programs/common/forward_route.h"
 
 namespace dqlite::ctl {
@@ -80,6 +81,8 @@ struct SetupRequest {
 std::string machine_options_help();
 // Reads the words after "setup". Returns kInvalid for wrong usage.
 Result<SetupRequest> read_setup_request(const RunOptions::Words& arguments);
+// Reads the arguments of a running dqlite-run. Fails for the options that only a drop-in, a check or a tool has.
+Result<launcher::CommandLine> read_launcher_line(const RunOptions::Words& arguments);
 // Returns the options without these, and without those that depend on them. A parameter that the node stores gets its default instead.
 Result<RunOptions> without_unset(RunOptions options, const std::vector<std::string>& names);
 // Returns the options with `changes`. The value `off` also removes the options that depend on --files or --forward.

@@ -1,0 +1,128 @@
+#include "extension/programs/common/launcher_record.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+
+#include "codec/base/io/node_files.h"
+#include "codec/base/io/node_names.h"
+#include "codec/base/io/posix_io.h"
+#include "codec/base/io/small_file.h"
+#include "codec/bytes.h"
+#include "codec/cluster_lock.h"
+#include "codec/fields.h"
+
+namespace dqlite::launcher {
+namespace {
+
+constexpr std::string_view kRecordPrefix = "service-";
+constexpr const char* kRecordFormat = "dqlite-run service 1";
+constexpr off_t kMaxRecordBytes = 1 << 20;
+
+std::string record_path(const std::string& directory, const std::string& lock) {
+  return base::node_file_in(directory, kRecordPrefix) + lock;
+}
+
+std::string launchers_path(const std::string& directory, const std::string& lock) {
+  return base::node_file_in(directory, "launchers-" + lock);
+}
+
+Descriptor open_to_read(const std::string& path) {
+  return Descriptor(::open(path.c_str(), O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
+}
+
+// A length of 0 stands for all later bytes.
+struct flock range_lock(int16_t type, uint64_t start, uint64_t length) {
+  struct flock lock {};
+  lock.l_type = type;
+  lock.l_start = static_cast<off_t>(start);
+  lock.l_len = static_cast<off_t>(length);
+  return lock;
+}
+
+bool is_range_locked(const Descriptor& file, uint64_t start, uint64_t length) {
+  struct flock lock = range_lock(F_WRLCK, start, length);
+  return ::fcntl(file.get(), F_OFD_GETLK, &lock) == 0 && lock.l_type != F_UNLCK;
+}
+
+}  // namespace
+
+// This is FNV-1a, reduced to a valid offset above 0.
+uint64_t command_checksum(const std::vector<std::string>& command) {
+  uint64_t hash = 0xcbf29ce484222325;
+  for (const std::string& word : command) {
+    for (const char byte : std::string_view(word.c_str(), word.size() + 1))
+      hash = (hash ^ static_cast<uint8_t>(byte)) * 0x100000001b3;
+  }
+  return (hash >> 2) + 1;
+}
+
+std::optional<LauncherRecord> read_launcher_record(const std::string& directory, const std::string& lock) {
+  const Descriptor file = open_to_read(record_path(directory, lock));
+  struct stat found {};
+  if (::fstat(file.get(), &found) != 0 || !S_ISREG(found.st_mode) || found.st_size > kMaxRecordBytes)
+    return std::nullopt;
+
+  Bytes content(static_cast<size_t>(found.st_size));
+  std::string format;
+  LauncherRecord record{.author = found.st_uid};
+  if (::pread(file.get(), content.data(), content.size(), 0) != found.st_size ||
+      !read_fields(content, format, record.command, record.has_input, record.options) ||
+      format != kRecordFormat)
+    return std::nullopt;
+  if (found.st_uid != 0 || (found.st_mode & (S_IWGRP | S_IWOTH)) == 0) return record;
+
+  // The node has shared its files with a group, so root need not have written this.
+  if (::stat(base::node_directory_in(directory).c_str(), &found) != 0) return std::nullopt;
+  record.author = found.st_uid;
+  return record;
+}
+
+// Unlike the node's files, the record stays its writer's.
+void write_launcher_record(const std::string& directory, const std::string& lock,
+                           const LauncherRecord& record) {
+  constexpr mode_t kRecordMode = 0644;
+  const std::string temporary = base::node_file_in(directory, "new-service-" + lock);
+  ::unlink(temporary.c_str());
+  const Descriptor file(::open(temporary.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, kRecordMode));
+  if (!file.is_open()) return;
+
+  ::fchmod(file.get(), kRecordMode);
+  const Bytes content =
+      write_fields(std::string(kRecordFormat), record.command, record.has_input, record.options);
+  (void)base::rename_or_discard(base::write_durably(file.get(), content), AT_FDCWD, temporary,
+                                record_path(directory, lock));
+}
+
+std::vector<std::string> recorded_locks(const std::string& directory) {
+  std::vector<std::string> locks;
+  for (const std::string& name : base::names_in(base::node_directory_in(directory))) {
+    if (name.starts_with(kRecordPrefix) && codec::is_lock_name(name.substr(kRecordPrefix.size())))
+      locks.push_back(name.substr(kRecordPrefix.size()));
+  }
+  std::ranges::sort(locks);
+  return locks;
+}
+
+Descriptor announce_launcher(const std::string& directory, const std::string& lock, uint64_t command) {
+  const std::string path = launchers_path(directory, lock);
+  if (const int created = base::create_node_file(path, O_RDONLY); created >= 0) base::close_file(created);
+
+  Descriptor file = open_to_read(path);
+  struct flock byte = range_lock(F_RDLCK, command, 1);
+  ::fcntl(file.get(), F_OFD_SETLK, &byte);
+  return file;
+}
+
+bool has_running_launcher(const std::string& directory, const std::string& lock) {
+  return is_range_locked(open_to_read(launchers_path(directory, lock)), 0, 0);
+}
+
+bool has_other_command(const Descriptor& announcement, uint64_t command) {
+  return is_range_locked(announcement, 0, command) || is_range_locked(announcement, command + 1, 0);
+}
+
+}  // namespace dqlite::launcher
