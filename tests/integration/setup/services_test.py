@@ -120,7 +120,7 @@ class PowerDnsTest(MachinesTest):
     DATABASE = "/var/lib/powerdns/pdns.sqlite3"
 
     def add(self, machine, name):
-        machine.wait_for(f"sudo -u pdns dqlite-run --database {self.DATABASE} -- pdnsutil replace-rrset example.org {name} A 60 192.0.2.1")
+        machine.wait_for(f"dqlite-ctl run -- pdnsutil replace-rrset example.org {name} A 60 192.0.2.1")
 
     def check(self, machine, *names):
         for name in names:
