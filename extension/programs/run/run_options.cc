@@ -301,9 +301,10 @@ Status read_unit_options(const CommandLine& line, Options& options) {
   }
 
   if (!line.flags.contains("unit")) return Status::ok();
-  if (!options.single && options.while_active.empty())
-    return {Code::kInvalid,
-            "--unit requires --single or --while-active; 'dqlite-ctl setup' writes this option, so omit it"};
+  if (!options.single && !options.follows_run())
+    return {
+        Code::kInvalid,
+        "--unit requires --single, --if-active or --while-active; 'dqlite-ctl setup' writes this option, so omit it"};
   DQLITE_TRY_VALUE(const UnitDescription unit, read_unit_description(line.words));
   options.program = unit.start.words;
   options.unit = unit;

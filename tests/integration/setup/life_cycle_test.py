@@ -142,7 +142,7 @@ class LifeCycleTest(AppTest):
         self.expect(first, "text", "started")
 
     def add_further_units(self, machine):
-        for name, settings in (("worker", f"ExecStart=app {DATABASE} worker"), ("job", f"Type=oneshot\nExecStart=app {DATABASE} once")):
+        for name, settings in (("worker", f"ExecStart=app {DATABASE} worker"), ("job", f"ExecStart=app {DATABASE} once")):
             machine.write(f"/etc/systemd/system/{name}.service", f"[Service]\nUser=www-data\n{settings}\n[Install]\nWantedBy=multi-user.target\n")
         machine.write("/etc/systemd/system/job.timer", "[Timer]\nOnCalendar=yearly\n")
         machine.run("systemctl daemon-reload; systemctl start job.timer")
@@ -171,6 +171,18 @@ class LifeCycleTest(AppTest):
             machine.run("dqlite-ctl setup --undo --yes")
             machine.wait_for("pgrep -f 'app.db worker'; systemctl is-active job.timer")
             self.assertEqual("", machine.run("find /etc -name '*dqlite*'"))
+
+    def test_a_required_migration_runs_and_the_job_of_a_disabled_timer_does_not(self):
+        machine, = self.boot(1)
+        self.install(machine)
+        self.install(machine, "[Unit]", "Requires=migrate.service", "After=migrate.service", start=False)
+        machine.write("/etc/systemd/system/migrate.service", f"[Service]\nType=oneshot\nUser=www-data\nExecStart=app {DATABASE} once migration\n")
+        machine.write("/etc/systemd/system/bill.service", f"[Service]\nType=forking\nUser=www-data\nExecStart=setsid -f app {DATABASE} once bill\n")
+        machine.write("/etc/systemd/system/yearly.timer", "[Timer]\nOnCalendar=yearly\nUnit=bill.service\n")
+        machine.run(f"systemctl daemon-reload; {ALONE} migrate bill --single --files off")
+        machine.run(f"{self.count(machine, 'migration')} = 1; {self.count(machine, 'bill')} = 0; systemctl start bill")
+        machine.wait_for(f"{self.count(machine, 'bill')} = 1 && ! systemctl is-active bill")
+        self.assertNotIn("has changed", machine.run("dqlite-ctl status"))
 
     def test_a_job_and_a_worker_that_ignore_sigterm_do_not_outlast_a_move(self):
         first, second = self.boot(2)

@@ -21,6 +21,7 @@
 #include "extension/programs/ctl/setup/service_data.h"
 #include "extension/programs/ctl/setup/setup_choices.h"
 #include "extension/programs/ctl/setup/systemd.h"
+#include "extension/programs/ctl/setup/unit_loading.h"
 #include "extension/programs/ctl/terminal/wording.h"
 
 namespace dqlite::ctl {
@@ -79,7 +80,7 @@ ServiceReport UnitsCheck::run() {
   for (const std::string& unit : setup_.units()) {
     if (unit_properties(unit).empty()) continue;  // systemd does not answer this user
 
-    const Result<Service> service = load_service(unit);
+    const Result<Service> service = load_unit(setup_, unit);
     if (!service.is_ok()) {
       add_problem(service.status().message() + "; if it was removed, run: sudo dqlite-ctl setup --undo " +
                   shell_word(unit));
@@ -284,7 +285,7 @@ std::string changed_units_warning(const Setup& setup) {
     return setup.service + " will not start again, because its setup has no choice for --" + name + remedy;
 
   for (const std::string& unit : setup.units()) {
-    const Result<Service> service = load_service(unit);
+    const Result<Service> service = load_unit(setup, unit);
     const std::optional<std::string> drop_in = base::read_text_file(drop_in_path(unit));
     if (!service.is_ok() || !drop_in) continue;
 

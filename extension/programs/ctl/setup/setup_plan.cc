@@ -24,6 +24,7 @@
 #include "extension/programs/ctl/setup/systemd.h"
 #include "extension/programs/ctl/setup/takeover.h"
 #include "extension/programs/ctl/setup/trial.h"
+#include "extension/programs/ctl/setup/unit_loading.h"
 #include "extension/programs/ctl/terminal/terminal.h"
 
 extern "C" {
@@ -164,7 +165,7 @@ Status Planner::choose_units() {
     if (std::ranges::count(setup_.units(), name) == 0) setup_.further_units.push_back(name);
   }
   for (const std::string& name : setup_.units()) {
-    DQLITE_TRY_VALUE(plan_.services.emplace_back(), load_service(name));
+    DQLITE_TRY_VALUE(plan_.services.emplace_back(), load_unit(setup_, name));
   }
   return Status::ok();
 }
@@ -451,7 +452,10 @@ void Planner::choose_layout(const ServiceData& data) {
 void Planner::warn_of_units(const ServiceData& data) {
   const bool is_single = setup_.options.has("single");
   for (const Service& each : plan_.services) {
-    if (each.is_job() && setup_.options.has("join")) {
+    if (each.precedes_service && setup_.options.has("join")) {
+      plan_.warnings.push_back(each.name +
+                               " will run on every machine before the service starts, like ExecStartPre=");
+    } else if (each.is_job() && setup_.options.has("join")) {
       plan_.warnings.push_back(
           each.name + (is_single
                            ? " will run only on the active machine, so enable its timer on every machine"
@@ -461,9 +465,12 @@ void Planner::warn_of_units(const ServiceData& data) {
       plan_.warnings.push_back(
           "ExecStop= of " + each.name +
           " has other privileges than ExecStart=, so a move to another machine sends only KillSignal=");
-    if (setup_.options.has("paged") && !each.is_job() && !each.commands.at("ExecStartPre").empty())
-      plan_.warnings.emplace_back(
-          "ExecStartPre= also runs on waiting machines, where its changes of the database are undone; start a migration from ExecStart=");
+
+    const bool has_pre_start = !each.is_job() && !each.commands.at("ExecStartPre").empty();
+    if (setup_.options.has("paged") && (has_pre_start || each.precedes_service))
+      plan_.warnings.push_back(
+          (has_pre_start ? "ExecStartPre=" : each.name) +
+          " also runs on waiting machines, where its changes of the database are undone; start a migration from ExecStart=");
   }
 
   std::set<std::string> others;

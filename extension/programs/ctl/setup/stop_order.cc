@@ -11,6 +11,7 @@
 #include "extension/programs/ctl/setup/local_processes.h"
 #include "extension/programs/ctl/setup/service_data.h"
 #include "extension/programs/ctl/setup/systemd.h"
+#include "extension/programs/ctl/setup/unit_loading.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -26,13 +27,13 @@ std::vector<Service> units_in_use(const Setup& setup) {
   std::map<std::string, std::string> jobs = queued_jobs();
   std::vector<Service> services;
   for (const std::string& unit : setup.units()) {
-    Result<Service> service = load_service(unit);
+    Result<Service> service = load_unit(setup, unit);
     if (!service.is_ok() || jobs[unit] == "stop") continue;
 
     // A job that has finished may still count as active.
     const std::string state = service->property("ActiveState");
-    const bool is_up =
-        service->is_job() ? state == "activating" : !service->is_stopped() && state != "failed";
+    const bool is_working = state == "activating" || service->property("SubState") == "running";
+    const bool is_up = service->is_job() ? is_working : !service->is_stopped() && state != "failed";
     if (is_up) services.insert(services.begin(), std::move(*service));
   }
   return services;

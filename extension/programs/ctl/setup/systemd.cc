@@ -61,6 +61,9 @@ Status add_unit_file(const std::string& path, Service& service) {
   if (!text) return {Code::kRefused, "cannot read " + path + "; run 'systemctl daemon-reload', and retry"};
 
   const bool is_later = file_name.ends_with(".conf") && file_name > kDropInName;
+  for (UnitSetting& setting : settings_of_section(*text, "Unit")) {
+    if (setting.name.starts_with("StartLimit")) service.settings.push_back(std::move(setting));
+  }
   for (UnitSetting& setting : settings_of_section(*text, "Service")) {
     if (is_later && std::ranges::count(kCommandSettings, setting.name) != 0) service.overriding_file = path;
     service.settings.push_back(std::move(setting));
@@ -194,7 +197,8 @@ Result<Service> load_service(const std::string& name) {
   }
   service.name = service.property("Id");
   service.properties.merge(shown_properties(
-      systemctl({"show", "--property=DefaultTimeoutStopUSec,DefaultLimitNOFILE,DefaultLimitNOFILESoft"})));
+      systemctl({"show", "--property=DefaultTimeoutStopUSec,DefaultLimitNOFILE,DefaultLimitNOFILESoft",
+                 "--property=DefaultStartLimitIntervalUSec,DefaultStartLimitBurst"})));
   service.companions = companions_of(service);
 
   DQLITE_TRY(add_unit_file(service.property("FragmentPath"), service));

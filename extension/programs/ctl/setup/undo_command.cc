@@ -16,6 +16,7 @@
 #include "extension/programs/ctl/setup/service_data.h"
 #include "extension/programs/ctl/setup/setup_command.h"
 #include "extension/programs/ctl/setup/systemd.h"
+#include "extension/programs/ctl/setup/unit_loading.h"
 #include "extension/programs/ctl/subcommand.h"
 #include "extension/programs/ctl/terminal/terminal.h"
 #include "extension/programs/ctl/terminal/wording.h"
@@ -60,7 +61,7 @@ class Undo {
  public:
   explicit Undo(Setup setup) : setup_(std::move(setup)) {
     for (const std::string& unit : setup_.units()) {
-      if (Result<Service> service = load_service(unit); service.is_ok())
+      if (Result<Service> service = load_unit(setup_, unit); service.is_ok())
         services_.push_back(std::move(*service));
     }
     if (!setup_.options.empty()) data_.emplace(setup_.options);
