@@ -254,7 +254,7 @@ int become_program_or_unit(const Options& options, const std::string& library, b
     const std::optional<Reachability> reach = launcher::examine_command(words, false);
     return become_with_preload(command, library, !is_plain && (!reach || reach->accepts_preload != 0));
   };
-  if (options.unit) launcher::run_unit_program(*options.unit, launch, run);
+  if (options.unit) launcher::run_unit_program(*options.unit, launch, node_directory_of(options), run);
   return launch(options.program);
 }
 
@@ -263,7 +263,7 @@ int become_program_or_unit(const Options& options, const std::string& library, b
 
   const launcher::FollowerTask task{
       node_directory_of(options), options.if_active + options.while_active,
-      [&] { return become_program_or_unit(options, library, options.is_paged, std::nullopt); }};
+      [&] { return become_program_or_unit(options, library, options.is_paged, std::nullopt); }, options.unit};
   if (!options.if_active.empty()) launcher::run_if_active(task);
   launcher::run_while_active(task);
 }
@@ -288,6 +288,7 @@ Status place_node(const Options& options, Paging paging) {
 launcher::SingleOptions single_options_of(const Options& options) {
   launcher::SingleOptions single = *options.single;
   single.is_unit = options.unit.has_value();
+  single.preserves_runtime_directory = !options.unit || options.unit->preserves_runtime_directory;
   single.is_tool = options.tool.has_value();
   single.program = options.program[0];
   return single;
@@ -318,7 +319,11 @@ int supervise_with_lock(const Options& options, const std::string& extension, Pa
                                 .serves = true,
                                 .claims = true,
                                 .may_be_script = !options.unit && launcher::may_run_shell(options.program)};
-  const auto files = files_task_of(options, extension, paging);
+  std::optional<launcher::files::FilesTask> files = files_task_of(options, extension, paging);
+  // The output of a tool may be its result, such as an export.
+  if (files) files->keeps_output_local = !options.tool;
+  if (files && options.unit) files->inputs = {*options.unit, files->state_path(launcher::kRestartNoteEnding)};
+
   return fail(
       1, launcher::supervise_single(task, single_options_of(options), files, command, execute).message());
 }

@@ -427,7 +427,8 @@ class PathChooser {
     const std::string published = "published " + files_count_text(count);
     if (const std::string problem = await_program(outcome->epoch, deadline); !problem.empty())
       return {Code::kRefused, published + ", but the program " + problem + "; see its log on this machine"};
-    report("published", count, published + ", and the program runs on this machine");
+    report("published", count,
+           published + ", and the program runs" + (outcome->epoch != 0 ? " on this machine" : ""));
     return Status::ok();
   }
 
@@ -458,7 +459,7 @@ class PathChooser {
     return "";
   }
 
-  // Returns an empty text if the run with this epoch serves.
+  // Returns an empty text if the run with this epoch serves, or any run if that is 0.
   [[nodiscard]] std::string await_program(uint64_t epoch, Deadline deadline) const {
     const Deadline unchecked_until = Clock::now() + kUncheckedStartTime;
     do {
@@ -466,7 +467,7 @@ class PathChooser {
       const std::optional<std::string> service = lock_column("service");
       const std::optional<std::string> state = lock_column("state");
       const std::optional<std::string> held = lock_column("epoch");
-      if (held && *held != std::to_string(epoch)) return "has exited or was stopped";
+      if (epoch != 0 && held && *held != std::to_string(epoch)) return "has exited or was stopped";
       if (!held || state != "running") continue;
 
       if (service == "serving" || (service == "" && Clock::now() >= unchecked_until)) return "";

@@ -52,7 +52,8 @@ struct FilesOrder {
 struct OrderOutcome {
   uint64_t id = 0;
   Status status{};
-  uint64_t epoch = 0;  // of the run that has published the files
+  // That of the run that has published the files. It is 0 if the unit restarts first, so that a later run starts the program.
+  uint64_t epoch = 0;
 
   static void fields(auto& m, auto& each) { each(m.id, m.status, m.epoch); }
 };

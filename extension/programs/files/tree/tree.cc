@@ -10,6 +10,7 @@
 #include "codec/base/io/small_file.h"
 #include "codec/base/system/proc_files.h"
 #include "codec/options/path_values.h"
+#include "extension/programs/files/tree/output_files.h"
 
 namespace dqlite::launcher::files {
 namespace {
@@ -151,6 +152,12 @@ bool Tree::is_mounted_file(const std::string& key) const {
 }
 
 Status Tree::refresh_databases() {
+  // The launcher of a further unit may start at any time.
+  outputs_.clear();
+  for (const std::string& path : output_files(node_directory_.substr(0, node_directory_.size() - 1))) {
+    if (const std::optional<std::string> key = key_of(path)) outputs_.insert(*key);
+  }
+
   if (!overlaps_node_) return Status::ok();
 
   DQLITE_TRY_VALUE(const std::vector<std::string> names, list_databases_());
@@ -178,7 +185,7 @@ std::string Tree::name_on_node(const std::string& key) const {
 }
 
 bool Tree::is_for_program(const std::string& key) const {
-  if (!selection_.contains(key) || secrets_.contains(key)) return false;
+  if (!selection_.contains(key) || secrets_.contains(key) || outputs_.contains(key)) return false;
   if (is_in_lost_and_found(selection_, key)) return false;
 
   const auto is_database = [this](const std::string& name) { return databases_.contains(name); };

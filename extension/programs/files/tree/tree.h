@@ -77,6 +77,7 @@ class Tree {
   [[nodiscard]] bool is_mounted_file(const std::string& key) const;
 
   // A node knows a database before it creates its file. So a file that was seen before this call is judged correctly after it.
+  // Also reads which files are the output of a launcher.
   Status refresh_databases();
   // Takes codec::FilesDetails::key_paths.
   void set_secrets(const std::vector<std::string>& paths);
@@ -127,6 +128,7 @@ class Tree {
   ListDatabases list_databases_;
   std::set<std::string> databases_;
   std::set<std::string> secrets_;
+  std::set<std::string> outputs_;  // the keys of the launchers' output files, which are not tracked
   std::vector<std::string> secret_contents_;
   std::map<std::string, std::string> mounts_;  // by MountEntry::id_and_device: the keys of the mount points
   std::map<std::string, UnstoredMount> unstored_mounts_;

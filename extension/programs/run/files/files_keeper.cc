@@ -12,6 +12,7 @@
 #include "codec/base/io/node_names.h"
 #include "codec/fields.h"
 #include "extension/programs/common/child_process.h"
+#include "extension/programs/files/tree/output_files.h"
 #include "extension/programs/run/files/holder_process.h"
 #include "extension/programs/run/files/status_file.h"
 #include "extension/programs/run/files/waiter_process.h"
@@ -50,6 +51,7 @@ Status FilesKeeper::lock_directory() {
     return {Code::kBusy, "another launcher on this machine keeps the files"};
 
   lock_ = std::move(file);
+  if (task_.keeps_output_local) record_output_files(task_.directory, task_.lock);
   return Status::ok();
 }
 
@@ -70,6 +72,7 @@ void FilesKeeper::prepare(const codec::Fence& fence) {
   kill();
   lacks_last_changes_ = false;
   has_killed_program_ = false;
+  is_input_check_due_ = true;
   if (const Status locked = lock_directory(); !locked.is_ok())
     return fail(locked.message(), kFirstFailurePause);
 
@@ -178,6 +181,7 @@ void FilesKeeper::read_reports() {
     obstacle_ = report.obstacle;
     is_source_ = report.is_source;
     wants_restart_ |= report.wants_restart;
+    is_input_check_due_ |= report.has_replaced_input;
     if (report.is_fatal) refusal_ = report.obstacle;
     if (report.is_ready && phase_ == Phase::kFinishing) {
       phase_ = Phase::kSyncing;

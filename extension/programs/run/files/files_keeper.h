@@ -46,6 +46,8 @@ class FilesKeeper {
   [[nodiscard]] bool lacks_last_changes() const { return lacks_last_changes_; }
   // True if an order needs a new run on this machine. It stays true until the launcher waits again.
   [[nodiscard]] bool wants_restart() const { return wants_restart_; }
+  // Returns true once after each run, and after each update that has changed one of the unit's inputs.
+  bool take_input_check() { return std::exchange(is_input_check_due_, false); }
   // Called when the launcher has killed the program. Its changes then count only if `finish` stores them.
   void note_killed_program();
   // Between these two calls, the program counts as killed, because it would die with the launcher in the middle of a save.
@@ -80,6 +82,7 @@ class FilesKeeper {
   bool is_source_ = false;
   bool lacks_last_changes_ = false;
   bool wants_restart_ = false;
+  bool is_input_check_due_ = false;
   bool has_killed_program_ = false;
   Deadline resume_at_{};
   Clock::duration failure_pause_{};

@@ -484,7 +484,7 @@ Status hold_files(const FilesTask& task, const codec::Fence& fence, int supervis
                    BarrierServer::open(task.state_path(base::kBarrierSocketEnding), watch.descriptor()));
   Holder holder(task, supervisor, session, writer, watch, barrier);
   DQLITE_TRY(holder.prepare(std::exchange(plan, {})));
-  session.end_order(Status::ok(), fence.epoch);
+  session.end_order(Status::ok(), task.inputs.needs_restart() ? 0 : fence.epoch);
 
   send_packet(supervisor, write_fields(FilesReport{true}));
   Status outcome = holder.run();

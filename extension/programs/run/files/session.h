@@ -9,6 +9,7 @@
 #include "codec/file_store.h"
 #include "extension/programs/common/users.h"
 #include "extension/programs/files/waiter/mirror.h"
+#include "extension/programs/run/unit/unit_inputs.h"
 
 namespace dqlite::launcher::files {
 
@@ -30,6 +31,8 @@ struct FilesTask {
   bool selects_subdirectories = false;
   std::vector<std::string> accepted_losses{};  // the absolute paths of --accept-loss
   std::optional<Credentials> user{};  // set if the process for the files needs another user than the launcher
+  bool keeps_output_local = false;    // see output_files.h
+  UnitInputs inputs{};
 
   // Returns the directory of --database, without links. It is the node's unless the database is stored page by page.
   [[nodiscard]] std::string database_directory() const;
@@ -52,10 +55,11 @@ struct FilesReport {
   std::string obstacle{};
   bool is_source = false;  // true if this machine is to provide the first content
   bool is_fatal = false;   // true if the launcher must exit, because only other options remove the obstacle
-  bool wants_restart = false;  // true if the holder has an order that needs a takeover
+  bool wants_restart = false;       // true if the holder has an order that needs a takeover
+  bool has_replaced_input = false;  // true if a waiter's last update has changed one of FilesTask::inputs
 
   static void fields(auto& m, auto& each) {
-    each(m.is_ready, m.obstacle, m.is_source, m.is_fatal, m.wants_restart);
+    each(m.is_ready, m.obstacle, m.is_source, m.is_fatal, m.wants_restart, m.has_replaced_input);
   }
   bool operator==(const FilesReport&) const = default;
 };

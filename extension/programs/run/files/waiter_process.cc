@@ -58,6 +58,7 @@ class Waiter {
 
     // The supervisor asks for no lock while it knows of an obstacle.
     if (next.is_ready) next.obstacle.clear();
+    next.has_replaced_input = std::exchange(has_replaced_input_, false);
     if (std::exchange(reported_, next) != next) send_packet(supervisor_, write_fields(next));
   }
 
@@ -164,10 +165,12 @@ class Waiter {
     if (compares_all) DQLITE_TRY(session_->refresh_details());
 
     const auto report_lag = [this] { report({false, "this machine is still copying the files"}); };
+    const bool had_old_inputs = task_.inputs.needs_restart();
     DQLITE_TRY_VALUE(
         const Plan plan,
         session_->update_files(compares_all ? Comparison::kAll : Comparison::kChanges,
                                sharing_ ? sharing_->shared() : std::set<std::string>(), report_lag));
+    has_replaced_input_ |= !had_old_inputs && task_.inputs.needs_restart();
     if (compares_all || plan.is_complete) DQLITE_TRY(end_comparison(plan, began));
 
     const bool is_new_run = plan.head.run.tenure != 0 && (compares_all || followed_->run != plan.head.run);
@@ -308,6 +311,7 @@ class Waiter {
   StatusFile status_;
   AsideSummary aside_summary_{task_.directory};
   std::optional<FilesReport> reported_;
+  bool has_replaced_input_ = false;  // since the last report
 
   std::unique_ptr<Session> session_;
   std::optional<FirstContent> first_content_;

@@ -30,6 +30,7 @@ struct SingleOptions {
   // These repeat other options of dqlite-run.
   bool is_unit = false;
   bool is_tool = false;
+  bool preserves_runtime_directory = true;
   std::string program{};  // the first word of the command
 };
 

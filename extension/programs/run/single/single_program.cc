@@ -71,6 +71,7 @@ SingleProgram::SingleProgram(SingleOptions options, const NodeTask& task,
       may_be_script_(task.may_be_script),
       execute_(std::move(execute)),
       forwarder_(options_.forward, files ? files->state_path(base::kBarrierSocketEnding) : ""),
+      inputs_(files ? files->inputs : UnitInputs()),
       report_(options_.name),
       timer_(::timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC)),
       tool_waits_until_(Clock::now() + kToolWaitTime) {
@@ -142,6 +143,10 @@ void SingleProgram::handle_answer(const codec::LockAnswer& answer) {
   if (is_waiting() && answer.status.is_ok()) successor_check_.follow(answer, Clock::now());
   if (is_waiting() && files_ && answer.status.is_ok()) files_->keep_current();
   if (answer.status.is_ok()) forwarder_.follow(answer, claim, is_waiting());
+
+  // While no other machine runs the program, this one may have changes that only its own takeover would publish.
+  const bool is_spare = answer.status.is_ok() && is_waiting() && answer.lock.is_running;
+  if (is_spare && files_ && files_->take_input_check()) maybe_restart_unit();
 }
 
 void SingleProgram::handle_decision(Claimant::Action decision) {
@@ -167,6 +172,7 @@ void SingleProgram::handle_files_reports() {
   if (!files_->refusal().empty()) fail(files_->refusal());
 
   const FilesPhase files = files_->phase();
+  if (files == FilesPhase::kPrepared && lifecycle_.phase() == Phase::kPreparing) maybe_restart_unit();
   if (files == FilesPhase::kPrepared) handle(Event::kFilesCompared);
   if (files == FilesPhase::kSyncing) handle(Event::kFilesFlushed);
   if (files == FilesPhase::kIdle && lifecycle_.phase() == Phase::kPreparing) claimant_->launcher_failed();
@@ -191,6 +197,7 @@ void SingleProgram::handle_program_end() {
   watch_.reset();
   if (run_) run_->remove();
   run_.reset();
+  runtime_directories_.end_run();
   node_.set_program(0);
   forwarder_.end_run();
   if (files_) files_->note_ended_program();
@@ -228,6 +235,14 @@ void SingleProgram::begin_exit() {
   command_.withdraw();
   claimant_->program_may_stop(boot_time());
   handle(Event::kStop);
+}
+
+// The cluster sees an ordinary stop, which counts as no failed run.
+void SingleProgram::maybe_restart_unit() {
+  if (lifecycle_.must_exit() || !inputs_.announce_restart()) return;
+
+  restarts_unit_ = true;
+  begin_exit();
 }
 
 void SingleProgram::limit_wait_of_tool() {
@@ -401,6 +416,7 @@ void SingleProgram::begin_claim() {
 
 void SingleProgram::start_program() {
   if (!options_.is_tool) report_.report_start(claimant_->fence().epoch);
+  runtime_directories_.begin_run();
 
   const pid_t supervisor = ::getpid();
   const std::vector<ProcessInfo> lineage = own_lineage();
@@ -484,6 +500,7 @@ Program::Wait SingleProgram::next_wait() const {
 
 void SingleProgram::exit_like_program() const {
   if (has_failed_) ::_exit(1);
+  if (restarts_unit_) inputs_.exit_for_restart();
   exit_like(exit_status_);
 }
 

@@ -19,6 +19,7 @@
 #include "extension/programs/run/single/wait_report.h"
 #include "extension/programs/run/supervisor/child_program.h"
 #include "extension/programs/run/supervisor/node_keeper.h"
+#include "extension/programs/run/unit/runtime_directories.h"
 
 namespace dqlite::launcher {
 
@@ -48,6 +49,7 @@ class SingleProgram : public Program {
   void handle_program_end();
   void fail(const std::string& message);
   void begin_exit();
+  void maybe_restart_unit();
   void limit_wait_of_tool();
 
   // The program is asked to stop only when the forwarder has settled, because it could otherwise reset a request.
@@ -79,8 +81,10 @@ class SingleProgram : public Program {
   const Execute execute_;
   PortForwarder forwarder_;
   std::optional<files::FilesKeeper> files_;
+  const UnitInputs inputs_;
   WaitReport report_;
   SuccessorCheck successor_check_{options_};
+  RuntimeDirectories runtime_directories_{options_.preserves_runtime_directory};
   const int timer_;  // open until the process exits; negative if the kernel has none
 
   Lifecycle lifecycle_;
@@ -98,6 +102,7 @@ class SingleProgram : public Program {
 
   std::optional<Deadline> drain_until_;  // by Clock; set when a signal or a failure has begun the exit
   bool has_failed_ = false;              // true if the exit status is 1, whatever the program has returned
+  bool restarts_unit_ = false;           // true if the exit asks systemd for a restart
   int exit_status_ = 0;                  // in the form of waitpid()
 };
 

@@ -130,9 +130,9 @@ UnitInputs::Change UnitInputs::find_change() const {
   return {path};
 }
 
-std::string UnitInputs::reason_to_restart() const {
+bool UnitInputs::needs_restart() const {
   const Change change = find_change();
-  return change.obstacle.empty() ? change.path : "";
+  return !change.path.empty() && change.obstacle.empty();
 }
 
 bool UnitInputs::announce_restart() const {

@@ -13,15 +13,18 @@
 
 namespace dqlite::launcher {
 
+// Follows the name of the lock, in the directory of the state of --files.
+inline constexpr const char* kRestartNoteEnding = ".restart";
+
 class UnitInputs {
  public:
   UnitInputs() = default;  // has no files
   // Must be called when the launcher starts. The file at `note_path` takes a note across the restart; it may be empty.
   UnitInputs(const UnitDescription& unit, std::string note_path);
 
-  // Returns a file that has changed, appeared or vanished, or an empty text if a restart is needless or cannot help.
-  [[nodiscard]] std::string reason_to_restart() const;
-  // Like `reason_to_restart`, but prints the reason, or why the old values stay. Returns true if the launcher must exit.
+  // True if a file has changed, appeared or vanished, and a restart can help.
+  [[nodiscard]] bool needs_restart() const;
+  // Like `needs_restart`, but prints the reason, or why the old values stay.
   [[nodiscard]] bool announce_restart() const;
   // Exits so that systemd restarts the unit. The launcher's other processes must have ended.
   [[noreturn]] void exit_for_restart() const;

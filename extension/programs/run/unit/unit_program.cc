@@ -143,10 +143,10 @@ void UnitProgram::remove_pid_file() const {
 
 }  // namespace
 
-void run_unit_program(const UnitDescription& unit, const Launch& launch,
+void run_unit_program(const UnitDescription& unit, const Launch& launch, const std::string& directory,
                       const std::optional<RunDetails>& announced) {
   close_descriptors_as_exec_would();
-  UnitProgram(unit, launch).run(announced ? announced->directory : "", announced);
+  UnitProgram(unit, launch).run(directory, announced);
 }
 
 }  // namespace dqlite::launcher

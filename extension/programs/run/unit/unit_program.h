@@ -9,8 +9,8 @@
 namespace dqlite::launcher {
 
 // Called in the process that a supervisor has forked as its program. Exits like the service's main process. After a crash, it leaves the
-// remaining processes to the supervisor. With `announced`, other units can follow the run.
+// remaining processes to the supervisor. `directory` is the node's. With `announced`, other units can follow the run.
 [[noreturn]] void run_unit_program(const UnitDescription& unit, const Launch& launch,
-                                   const std::optional<RunDetails>& announced);
+                                   const std::string& directory, const std::optional<RunDetails>& announced);
 
 }  // namespace dqlite::launcher
