@@ -215,3 +215,81 @@ assert b"<success" in exchange(f"<auth xmlns='urn:ietf:params:xml:ns:xmpp-sasl' 
 
     def read(self, machine, name):
         machine.wait_for(f"python3 /srv/login.py {5333 if self.is_set_up else 5222} {name}")
+
+
+class PumaTest(Events, MachinesTest):
+    """It has Type=notify, a socket in its RuntimeDirectory=, and a sandbox. Its settings and its log are below --files."""
+
+    UNIT, PROCESS = "puma", "^puma "
+    OPTIONS = "puma --database /var/lib/puma/app.db --single --takeover 4s --forward 8080:8000 --files /var/lib/puma"
+    SERVICE = """
+        [Service]
+        Type=notify
+        User=www-data
+        StateDirectory=puma
+        RuntimeDirectory=puma
+        ProtectSystem=strict
+        EnvironmentFile=/var/lib/puma/env
+        StandardOutput=append:/var/lib/puma/log
+        ExecStart=/usr/bin/puma -b tcp://0.0.0.0:8000 -b unix:///run/puma/socket /srv/config.ru
+        ExecReload=/bin/kill -USR2 $MAINPID
+        Restart=on-failure
+        [Install]
+        WantedBy=multi-user.target
+    """
+    APPLICATION = """
+        require 'sqlite3'
+        database = SQLite3::Database.new('/var/lib/puma/app.db')
+        database.busy_timeout = 60_000
+        database.execute('CREATE TABLE IF NOT EXISTS note(name)')
+        booted = Time.now.to_f
+        run lambda { |request|
+          database.execute('INSERT INTO note VALUES(?)', request['QUERY_STRING'].encode('UTF-8')) if request['REQUEST_METHOD'] == 'POST'
+          lines = database.execute('SELECT name FROM note').flatten + ["password=#{ENV['PASSWORD']}", "booted=#{booted}"]
+          [200, {}, lines.map { |line| "#{line}\\n" }]
+        }
+    """
+    GET = "curl -sSf -m 60 http://127.0.0.1:8080/"
+
+    def write(self, machine, name):
+        machine.wait_for(f"{self.GET}?{name} -d ''")
+
+    def read(self, machine, name):
+        machine.wait_for(f"{self.GET} | grep -x {name}")
+
+    def switch_over(self, target):
+        target.wait_for(f"dqlite-ctl switchover {target.address}")
+        self.assertIs(target, self.active(self.machines))
+        self.add(f"moved-to-{target.name}", self.machines)
+
+    def test_events(self):
+        first, second, third = self.boot(3)
+        self.names = []
+        for machine in self.machines:
+            machine.write("/srv/config.ru", self.APPLICATION)
+            machine.write("/etc/systemd/system/puma.service", self.SERVICE)
+            machine.run("install -d -o www-data -g www-data /var/lib/puma; echo PASSWORD=0 | sudo -u www-data tee /var/lib/puma/env")
+        first.run("systemctl enable --now puma")
+        self.set_up_all(f"{self.OPTIONS} --join {JOIN}")
+        self.add("replicated", self.machines)
+
+        booted = first.wait_for(f"{self.GET} | grep booted")
+        for machine in self.machines:
+            machine.run("systemctl reload puma")
+        first.wait_for(f"{self.GET} | grep booted | grep -vx {booted}")
+        self.assertIs(first, self.active(self.machines))
+
+        # These are more restarts than the default limit allows within its interval.
+        for number in range(1, 7):
+            first.run(f"echo PASSWORD={number} >/var/lib/puma/env")
+            second.wait_for(f"grep -z PASSWORD={number} /proc/$(systemctl show --value -p MainPID puma)/environ")
+            self.assertNotIn("failed", second.run("dqlite-ctl status"))
+
+        self.active(self.machines)
+        for target in (second, first):
+            self.switch_over(target)
+            self.read(third, "password=6")
+        self.assertEqual("1", second.run("grep -c 'Puma starting' /var/lib/puma/log"))
+
+        self.kill()
+        self.check(first)
