@@ -919,7 +919,7 @@ mutation("files: an order takes what this machine has not changed", FILES + "sto
 mutation("files: an order replaces a later change without --force", FILES + "store/decisions.cc", "evidence.stored != evidence.base || ", "")
 mutation("files: an order is not checked again at the takeover", FILES + "waiter/choice.cc", "return files.at(key).is_forced;", "return true;")
 mutation("files: an order publishes the damage of a power failure", FILES + "store/decisions.cc", " || evidence.may_be_damaged", "")
-mutation("files: a clean stop is marked without a sync", FILES + "local/run_marker.cc", "::syncfs(opened->get()) != 0", "false")
+mutation("files: a clean stop is marked without a sync", FILES + "local/run_marker.cc", "DQLITE_TRY(sync_file_systems(tree));", "")
 mutation("files: a clean stop stays marked during a repair", FILES + "waiter/mirror.cc", "DQLITE_TRY(run.remove_marker());", ";")
 mutation("files: a run without changes is not recorded", FILES + "holder/store_writer.cc", "DQLITE_TRY(record_run());", "")
 mutation("files: edits count after a recovery", FILES + "local/run_marker.cc", "history == history_ && ", "")

@@ -34,19 +34,18 @@ Status ChangeWatch::add_watch(const std::string& prefix, const Descriptor& direc
   const int number = ::inotify_add_watch(events_.get(), path.c_str(), kWatchedEvents);
   if (number < 0 && errno == ENOSPC) return watch_limit_reached();
   if (number < 0 && (errno == ENOTDIR || errno == ELOOP)) errno = ENOENT;
-
-  FileInfo info{};
-  if (number < 0 || ::fstat(directory.get(), &info) != 0) return failed_to("watch", path);
+  if (number < 0) return failed_to("watch", path);
 
   // One directory has one watch, so a link that has replaced this one must not take that of its target.
+  const Birth birth = birth_of(directory.get());
   FileInfo named{};
-  if (::stat(path.c_str(), &named) != 0 || named.st_ino != info.st_ino)
+  if (::stat(path.c_str(), &named) != 0 || named.st_ino != birth.inode)
     return {Code::kNotFound, path + " was replaced"};
 
   if (const auto former = prefixes_.find(number);
-      former != prefixes_.end() && watches_[former->second] == number)
+      former != prefixes_.end() && watches_[former->second].number == number)
     watches_.erase(former->second);
-  watches_[prefix] = number;
+  watches_[prefix] = {number, birth};
   prefixes_[number] = prefix;
   return Status::ok();
 }
@@ -65,8 +64,8 @@ Status ChangeWatch::watch_first_write(const std::string& key) {
 
 void ChangeWatch::remove_watches(const std::string& prefix) {
   for (auto each = watches_.lower_bound(prefix); each != watches_.end() && each->first.starts_with(prefix);) {
-    ::inotify_rm_watch(events_.get(), each->second);
-    prefixes_.erase(each->second);
+    ::inotify_rm_watch(events_.get(), each->second.number);
+    prefixes_.erase(each->second.number);
     each = watches_.erase(each);
   }
   for (auto each = written_.lower_bound(prefix); each != written_.end() && each->starts_with(prefix);)

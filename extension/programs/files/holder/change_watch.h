@@ -9,14 +9,6 @@
 
 namespace dqlite::launcher::files {
 
-struct Changes {
-  std::set<std::string> keys;
-  // The prefixes below which anything may have changed, and directories may lack a watch.
-  std::set<std::string> trees;
-
-  [[nodiscard]] bool empty() const { return keys.empty() && trees.empty(); }
-};
-
 class ChangeWatch {
  public:
   using Divert = std::function<bool(const std::string& key, uint32_t mask)>;
@@ -27,6 +19,8 @@ class ChangeWatch {
   [[nodiscard]] int descriptor() const { return events_.get(); }
   // Watches all directories below `prefix`, and visits them. Replaces `visitor.directory`.
   Status watch(const std::string& prefix, Tree::Visitor visitor);
+  // Watches one directory of another walk. It is a Tree::VisitDirectory.
+  Status add_watch(const std::string& prefix, const Descriptor& directory);
   // Makes `drain` pass the first write to a mounted file to its `divert`.
   Status watch_first_write(const std::string& key);
   // Adds all changes that have happened so far. `divert` first gets each event, also of a key that is not tracked. If it returns
@@ -39,22 +33,30 @@ class ChangeWatch {
   std::set<std::string> take_written() { return std::exchange(written_, {}); }
   // True if such a file was first written after the previous call.
   bool take_new_writer() { return !std::exchange(newly_written_, {}).empty(); }
+  // Passes the prefix and the birth of each watched directory.
+  void list_directories(const std::function<void(const std::string&, const Birth&)>& take) const {
+    for (const auto& [prefix, watch] : watches_) take(prefix, watch.birth);
+  }
   [[nodiscard]] size_t watch_count() const { return watches_.size(); }
   [[nodiscard]] size_t overflows() const { return overflows_; }
 
  private:
+  struct Watch {
+    int number = 0;
+    Birth birth;
+  };
+
   ChangeWatch(const Tree& tree, Descriptor events) : tree_(tree), events_(std::move(events)) {}
 
-  Status add_watch(const std::string& prefix, const Descriptor& directory);
   void remove_watches(const std::string& prefix);
   void handle_overflow(Changes& changes);
   void handle_event(const std::string& key, uint32_t mask, bool is_diverted, Changes& changes);
 
   const Tree& tree_;
   Descriptor events_;
-  std::map<std::string, int> watches_;   // by prefix: the number of the watch
-  std::map<int, std::string> prefixes_;  // by that number
-  std::map<int, std::string> files_;     // likewise: the keys of mounted files
+  std::map<std::string, Watch> watches_;  // by prefix
+  std::map<int, std::string> prefixes_;   // by the number of the watch
+  std::map<int, std::string> files_;      // likewise: the keys of mounted files
   std::set<std::string> written_;
   std::set<std::string> newly_written_;
   size_t overflows_ = 0;

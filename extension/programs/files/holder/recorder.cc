@@ -81,21 +81,30 @@ Status Recorder::load_last_run() {
   return held_.load();
 }
 
-// Each key is checked again, because a change between the comparison and the first watch causes no event. The comparison also keeps
-// unknown directories with excluded content, which the store lacks.
-Status Recorder::begin(const std::set<std::string>& kept) {
+// The events since the comparison are mostly those of the update that has followed it, so they are no changes by themselves. The
+// comparison also keeps unknown directories with excluded content, which the store lacks.
+Status Recorder::begin(const std::set<std::string>& kept, Changes unverified) {
+  watch_.drain(unverified);
   DQLITE_TRY(load_last_run());
   changes_.keys = kept;
 
-  const auto check = [this](const std::string& key) {
+  const auto add = [&unverified](const std::string& key) { unverified.keys.insert(key); };
+  for (const std::string& prefix : unverified.trees) {
+    DQLITE_TRY(watch(prefix, add));
+    DQLITE_TRY(
+        store_.list(prefix, [&add](const std::string& key, const std::optional<Entry>&) { add(key); }));
+  }
+  for (const std::string& key : unverified.keys) {
+    if (!tree_.is_tracked(key) && !tree_.is_stored_empty(key)) continue;
     if (tree_.is_stored_empty(key) || !is_as_compared(key)) changes_.keys.insert(key);
-  };
-  for (const Root& root : tree_.selection().roots()) DQLITE_TRY(watch(root.prefix, check));
+  }
 
   // The comparison skips excluded directories, so one may be gone with its parent.
-  DQLITE_TRY(store_.list_directories([this](const std::string& key, const std::optional<Entry>&) {
-    if (tree_.is_stored_empty(key)) changes_.keys.insert(key);
-  }));
+  if (tree_.selection().has_exclusions()) {
+    DQLITE_TRY(store_.list_directories([this](const std::string& key, const std::optional<Entry>&) {
+      if (tree_.is_stored_empty(key)) changes_.keys.insert(key);
+    }));
+  }
   return resume_databases();
 }
 
@@ -125,7 +134,8 @@ Status Recorder::resume_databases() {
 bool Recorder::is_as_compared(const std::string& key) {
   const Result<std::optional<AppliedVersion>> applied = applied_.find(key);
   const std::optional<Tree::Found> found = tree_.find(key);
-  if (!applied.is_ok() || !found) return false;
+  if (!applied.is_ok()) return false;
+  if (!found) return !*applied;
 
   if (S_ISLNK(found->info.st_mode)) links_.note_symbolic_link(key);
   if (*applied)
@@ -194,7 +204,11 @@ void Recorder::poll() {
 
 Status Recorder::mark_start(uint64_t lineage) {
   DQLITE_TRY_VALUE(const StoreHistory history, StoreHistory::of_run(store_, writer_.head(), lineage));
-  DQLITE_TRY_VALUE(const RunMarker marker, RunMarker::of_start(tree_, history));
+  const auto list_watched = [this](const RunMarker::TakeDirectory& take) {
+    watch_.list_directories(take);
+    return Status::ok();
+  };
+  DQLITE_TRY_VALUE(const RunMarker marker, RunMarker::of_start(tree_, history, list_watched));
   return RunRecord(applied_).set_marker(marker);
 }
 

@@ -42,8 +42,9 @@ class Recorder {
     event_delay_ = event_delay;
   }
 
-  // One of these two is called next: the directories have the stored state except for the keys `kept`, or are to replace it.
-  Status begin(const std::set<std::string>& kept);
+  // One of these two is called next: the directories have the stored state except for the keys `kept`, or are to replace it. The
+  // comparison must have watched each directory before it examined its files. `unverified` is that of its Plan.
+  Status begin(const std::set<std::string>& kept, Changes unverified);
   Status begin_with_own_files();
 
   // Takes the queued events.

@@ -85,8 +85,11 @@ Status AppliedState::set(const std::string& key, const std::optional<AppliedVers
   return database_.run("REPLACE INTO file VALUES(?, ?, ?)", {key, version->digest, version->signature});
 }
 
-Status AppliedState::for_each_key(const std::function<void(const std::string&)>& take) {
-  return database_.run("SELECT key FROM file", {}, [&take](const SqlRow& row) { take(row.text(0)); });
+Status AppliedState::list(const std::function<void(const std::string&, const AppliedVersion&)>& take) {
+  return database_.run("SELECT key, digest, signature FROM file ORDER BY key", {},
+                       [&take](const SqlRow& row) {
+                         take(row.text(0), {row.bits(1), row.bits(2)});
+                       });
 }
 
 Result<bool> AppliedState::has_unfinished_update() {

@@ -29,7 +29,8 @@ class AppliedState {
 
   Result<std::optional<AppliedVersion>> find(const std::string& key);
   Status set(const std::string& key, const std::optional<AppliedVersion>& version);
-  Status for_each_key(const std::function<void(const std::string&)>& take);
+  // In the order of the keys.
+  Status list(const std::function<void(const std::string&, const AppliedVersion&)>& take);
   Status forget_files() { return database_.run("DELETE FROM file"); }
 
   // True from the first change of an update until all files have their stored versions. Files may be missing meanwhile.

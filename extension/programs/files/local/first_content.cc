@@ -54,7 +54,9 @@ Status FirstContent::scan() {
 Status FirstContent::compute_digest() {
   uint64_t sum = kEmptyDigest;
   DQLITE_TRY(for_each_file([&sum](const std::string& key, const Tree::Found& found) {
-    sum += codec::checksum(write_fields(key, read_digest(found.place, found.info).value_or(0)));
+    // Nothing relies on this content after a power failure, so no file needs a sync.
+    const std::optional<uint64_t> digest = read_digest(found.place, found.info, /*synced_ns=*/INT64_MAX);
+    sum += codec::checksum(write_fields(key, digest.value_or(0)));
   }));
   offer_.digest = sum;
   return Status::ok();

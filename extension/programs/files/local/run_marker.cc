@@ -1,7 +1,5 @@
 #include "extension/programs/files/local/run_marker.h"
 
-#include <unistd.h>
-
 #include <algorithm>
 
 #include "codec/base/io/small_file.h"
@@ -34,19 +32,6 @@ Result<std::vector<uint64_t>> mount_checksums(const Tree& tree) {
   return checksums;
 }
 
-// An unreadable mount point is not stored, so it needs no sync. A network file system syncs each file when it is closed, and may hang.
-Status sync_mount(const Tree& tree, const Mount& mount) {
-  if (mount.is_network()) return Status::ok();
-
-  const Result<Descriptor> opened =
-      tree.open_directory(mount.is_selected_directory() ? mount.key : mount.key + "/");
-  if (opened.status().code() == Code::kFull) return opened.status();
-
-  begin_step();
-  if (opened.is_ok() && ::syncfs(opened->get()) != 0) return failed_to("sync", tree.path_of(mount.key));
-  return Status::ok();
-}
-
 }  // namespace
 
 Result<StoreHistory> StoreHistory::of(Store& store, const Head& head, uint64_t lineage) {
@@ -66,26 +51,34 @@ uint64_t boot_identity() {
   return id.empty() ? 0 : codec::checksum(write_fields(id)) | 1;
 }
 
-Result<RunMarker> RunMarker::of_start(const Tree& tree, const StoreHistory& history) {
+Result<RunMarker> RunMarker::of_start(const Tree& tree, const StoreHistory& history,
+                                      const std::function<Status(const TakeDirectory&)>& list_directories) {
   RunMarker marker;
   marker.history_ = history;
   DQLITE_TRY_VALUE(marker.mounts_, mount_checksums(tree));
 
-  const auto add = [&marker](const std::string& prefix, const Descriptor& directory) {
-    marker.directories_.push_back(directory_checksum(prefix, birth_of(directory.get())));
-    return Status::ok();
-  };
-  for (const Root& root : tree.selection().roots()) DQLITE_TRY(tree.walk(root.prefix, {.directory = add}));
+  DQLITE_TRY(list_directories([&marker](const std::string& prefix, const Birth& birth) {
+    marker.directories_.push_back(directory_checksum(prefix, birth));
+  }));
   std::ranges::sort(marker.directories_);
   return marker;
 }
 
 Result<RunMarker> RunMarker::of_clean_stop(const Tree& tree, const StoreHistory& history, int64_t time_ns) {
-  DQLITE_TRY_VALUE(RunMarker marker, of_start(tree, history));
+  const auto walk = [&tree](const TakeDirectory& take) {
+    const auto visit = [&take](const std::string& prefix, const Descriptor& directory) {
+      take(prefix, birth_of(directory.get()));
+      return Status::ok();
+    };
+    for (const Root& root : tree.selection().roots())
+      DQLITE_TRY(tree.walk(root.prefix, {.directory = visit}));
+    return Status::ok();
+  };
+  DQLITE_TRY_VALUE(RunMarker marker, of_start(tree, history, walk));
   marker.is_clean_ = true;
   marker.time_ns_ = time_ns;
 
-  for (const Mount& mount : mounts_of(tree)) DQLITE_TRY(sync_mount(tree, mount));
+  DQLITE_TRY(sync_file_systems(tree));
   return marker;
 }
 

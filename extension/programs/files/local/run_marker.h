@@ -31,8 +31,11 @@ uint64_t boot_identity();
 
 class RunMarker {
  public:
-  // Syncs nothing, so this marker is void after a reboot.
-  static Result<RunMarker> of_start(const Tree& tree, const StoreHistory& history);
+  using TakeDirectory = std::function<void(const std::string& prefix, const Birth&)>;
+
+  // Syncs nothing, so this marker is void after a reboot. `list_directories` passes the prefix and the birth of each directory.
+  static Result<RunMarker> of_start(const Tree& tree, const StoreHistory& history,
+                                    const std::function<Status(const TakeDirectory&)>& list_directories);
   // Syncs the files. All changes before `time_ns` must be in the store.
   static Result<RunMarker> of_clean_stop(const Tree& tree, const StoreHistory& history, int64_t time_ns);
 

@@ -20,7 +20,6 @@
 #include "codec/base/io/file_error.h"
 #include "codec/base/io/posix_io.h"
 #include "codec/checksum.h"
-#include "codec/fields.h"
 #include "extension/programs/common/users.h"
 #include "extension/programs/files/tree/selection.h"
 
@@ -33,6 +32,14 @@ constexpr int kDirectoryFlags = O_RDONLY | O_DIRECTORY | O_CLOEXEC;
 int64_t nanoseconds_of(const timespec& time) {
   constexpr int64_t kMaxSeconds = INT64_MAX / kNanosecondsPerSecond - 1;
   return std::clamp<int64_t>(time.tv_sec, -kMaxSeconds, kMaxSeconds) * kNanosecondsPerSecond + time.tv_nsec;
+}
+
+// Equals the checksum of `write_fields`, which would grow its buffer several times for each file of a comparison.
+uint64_t checksum_of_numbers(std::initializer_list<int64_t> numbers) {
+  Bytes bytes;
+  bytes.reserve(numbers.size() * sizeof(int64_t));
+  for (const int64_t number : numbers) codec::Writer(bytes).u64(static_cast<uint64_t>(number));
+  return codec::checksum(bytes);
 }
 
 // A file of another type counts as missing, because that happens whenever the program replaces a file.
@@ -101,9 +108,13 @@ Birth birth_of(int directory, const std::string& name) {
 }
 
 uint64_t signature_of(const FileInfo& file) {
-  return codec::checksum(write_fields(uint64_t{file.st_ino}, int64_t{file.st_size}, mtime_ns_of(file),
-                                      ctime_ns_of(file))) |
+  return checksum_of_numbers(
+             {static_cast<int64_t>(file.st_ino), file.st_size, mtime_ns_of(file), ctime_ns_of(file)}) |
          1;
+}
+
+uint64_t identity_of(const FileInfo& file) {
+  return checksum_of_numbers({static_cast<int64_t>(file.st_ino), file.st_size, mtime_ns_of(file)});
 }
 
 Entry attributes_of(const FileInfo& file) {
@@ -134,6 +145,12 @@ Result<std::string> Place::read_link() const {
   const ssize_t size = ::readlinkat(parent.get(), name.c_str(), target.data(), target.size());
   if (size < 0) return failed_to_find("read the link", path);
   return std::string(target.data(), static_cast<size_t>(size));
+}
+
+Result<Place> Place::sibling(const std::string& other_name) const {
+  Descriptor copy(::fcntl(parent.get(), F_DUPFD_CLOEXEC, 0));
+  if (!copy.is_open()) return failed_to("write", path);
+  return Place{std::move(copy), other_name, parent_prefix(path) + other_name};
 }
 
 // --- Directory ---
@@ -186,21 +203,21 @@ bool Directory::reserve() const {
 }
 
 Result<Descriptor> Directory::open_directory(const std::string& relative, mode_t missing_mode) const {
-  Descriptor current(::openat(root_.get(), ".", kDirectoryFlags));
-  if (!current.is_open()) return failed_to("open the directory", path_);
+  if (relative.empty()) return open_subdirectory(root_.get(), ".", path_);
 
+  Descriptor current;
+  std::string path = path_;
   for (size_t begin = 0, end = 0; (end = relative.find('/', begin)) != std::string::npos; begin = end + 1) {
+    const int parent = begin == 0 ? root_.get() : current.get();
     const std::string name = relative.substr(begin, end - begin);
-    const auto path = [&] { return path_ + "/" + relative.substr(0, end); };
-    if (missing_mode != 0 && ::mkdirat(current.get(), name.c_str(), missing_mode) == 0) {
-      ::fsync(current.get());
+    path.append("/").append(name);
+    if (missing_mode != 0 && ::mkdirat(parent, name.c_str(), missing_mode) == 0) {
+      ::fsync(parent);
     } else if (missing_mode != 0 && errno != EEXIST) {
-      return failed_to("create", path());
+      return failed_to("create", path);
     }
 
-    Descriptor next(::openat(current.get(), name.c_str(), kDirectoryFlags | O_NOFOLLOW));
-    if (!next.is_open()) return failed_to_find("open the directory", path());
-    current = std::move(next);
+    DQLITE_TRY_VALUE(current, open_subdirectory(parent, name, path));
   }
   return current;
 }
@@ -213,6 +230,12 @@ Result<Place> Directory::locate(const std::string& relative, mode_t parent_mode)
   const std::string parent = parent_prefix(relative);
   DQLITE_TRY_VALUE(Descriptor opened, open_directory(parent, parent_mode));
   return Place{std::move(opened), relative.substr(parent.size()), path_ + "/" + relative};
+}
+
+Result<Descriptor> open_subdirectory(int parent, const std::string& name, const std::string& path) {
+  Descriptor opened(::openat(parent, name.c_str(), kDirectoryFlags | O_NOFOLLOW));
+  if (!opened.is_open()) return failed_to_find("open the directory", path);
+  return opened;
 }
 
 Result<std::vector<ListedName>> list_directory(const Descriptor& directory, const std::string& path) {

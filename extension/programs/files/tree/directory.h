@@ -38,6 +38,8 @@ int64_t ctime_ns_of(const FileInfo& file);
 int64_t file_clock_ns();
 // Changes with each change of the file, including its attributes and its name. Never 0.
 uint64_t signature_of(const FileInfo& file);
+// Unlike a signature, this survives the deletion of another hard link.
+uint64_t identity_of(const FileInfo& file);
 // Returns the entry of a file, but without its content.
 Entry attributes_of(const FileInfo& file);
 
@@ -65,6 +67,8 @@ struct Place {
   [[nodiscard]] Result<Descriptor> open_file(FileInfo& file) const;
   // Returns kNotFound if it is no link now.
   [[nodiscard]] Result<std::string> read_link() const;
+  // Returns the place of another name in the same directory.
+  [[nodiscard]] Result<Place> sibling(const std::string& other_name) const;
 };
 
 class Directory {
@@ -93,6 +97,9 @@ class Directory {
   Descriptor root_;
   std::string path_;
 };
+
+// Opens a directory within `parent`. Returns kNotFound if nothing, or no directory, has the name. `path` is for messages.
+Result<Descriptor> open_subdirectory(int parent, const std::string& name, const std::string& path);
 
 struct ListedName {
   std::string name;

@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "codec/checksum.h"
-#include "codec/fields.h"
 #include "codec/page.h"
 
 namespace dqlite::launcher::files {
@@ -24,8 +23,14 @@ bool Entry::is_valid() const {
 uint64_t Entry::digest() const {
   if (pages) return pages->sum;
 
-  Bytes bytes = write_fields(uint32_t{mode & S_IFMT}, size, target);
-  for (const ChunkRef& chunk : chunks) codec::Writer(bytes).u64(chunk.checksum);
+  // A comparison computes this for each file, so the buffer must not grow in steps.
+  Bytes bytes;
+  bytes.reserve(2 * sizeof(uint32_t) + target.size() + (1 + chunks.size()) * sizeof(uint64_t));
+  codec::Writer writer(bytes);
+  writer.u32(mode & S_IFMT);
+  writer.u64(size);
+  writer.text(target);
+  for (const ChunkRef& chunk : chunks) writer.u64(chunk.checksum);
   return codec::checksum(bytes);
 }
 

@@ -9,7 +9,7 @@
 
 namespace dqlite::launcher::files {
 
-std::optional<uint64_t> read_digest(const Place& place, const FileInfo& info) {
+std::optional<uint64_t> read_digest(const Place& place, const FileInfo& info, int64_t synced_ns) {
   Entry entry{info.st_mode};
   if (entry.is_link()) {
     const Result<std::string> target = place.read_link();
@@ -20,7 +20,8 @@ std::optional<uint64_t> read_digest(const Place& place, const FileInfo& info) {
 
   FileInfo opened{};
   const Result<Descriptor> file = place.open_file(opened);
-  if (!file.is_ok() || ::fsync(file->get()) != 0) return std::nullopt;
+  if (!file.is_ok()) return std::nullopt;
+  if (ctime_ns_of(opened) >= synced_ns && ::fsync(file->get()) != 0) return std::nullopt;
 
   const Result<uint64_t> size =
       read_chunks(*file, place.path, 0, static_cast<uint64_t>(opened.st_size), [&entry](ByteView chunk) {

@@ -7,8 +7,9 @@
 
 namespace dqlite::launcher::files {
 
-// Returns the digest of what is at `place`, and syncs a file. Returns nothing if it cannot be read.
-std::optional<uint64_t> read_digest(const Place& place, const FileInfo& info);
+// Returns the digest of what is at `place`, and syncs a file unless its last change was before `synced_ns`. Returns nothing if it cannot
+// be read.
+std::optional<uint64_t> read_digest(const Place& place, const FileInfo& info, int64_t synced_ns = INT64_MIN);
 
 struct SideFiles {
   bool has_commits = false;  // true if SQLite would recover any from the WAL

@@ -1,5 +1,7 @@
 #include "extension/programs/files/tree/mounts.h"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <map>
 
@@ -42,10 +44,14 @@ bool Mount::is_network() const {
   return std::ranges::count(kTypes, type) != 0;
 }
 
-bool Mount::may_be_shared() const {
+bool Mount::is_local_disk() const {
   constexpr std::string_view kLocalTypes[] = {"btrfs",   "ext2",  "ext3", "ext4", "f2fs",
                                               "overlay", "tmpfs", "xfs",  "zfs"};
-  return !is_selected_directory() || std::ranges::count(kLocalTypes, type) == 0;
+  return std::ranges::count(kLocalTypes, type) != 0;
+}
+
+bool Mount::may_be_shared() const {
+  return !is_selected_directory() || !is_local_disk();
 }
 
 std::vector<Mount> mounts_of(const Tree& tree) {
@@ -60,6 +66,26 @@ std::vector<Mount> mounts_of(const Tree& tree) {
   }
   std::ranges::sort(mounts, {}, &Mount::key);
   return mounts;
+}
+
+// An unreadable mount point is not stored, so it needs no sync. A network file system syncs each file when it is closed, and may hang.
+Status sync_file_systems(const Tree& tree) {
+  for (const Mount& mount : mounts_of(tree)) {
+    if (mount.is_network()) continue;
+
+    const Result<Descriptor> opened =
+        tree.open_directory(mount.is_selected_directory() ? mount.key : mount.key + "/");
+    if (opened.status().code() == Code::kFull) return opened.status();
+
+    begin_step();
+    if (opened.is_ok() && ::syncfs(opened->get()) != 0) return failed_to("sync", tree.path_of(mount.key));
+  }
+  return Status::ok();
+}
+
+// Other file systems may ignore syncfs().
+bool prefers_one_sync(const Tree& tree, size_t count) {
+  return count >= kManyFiles && std::ranges::all_of(mounts_of(tree), &Mount::is_local_disk);
 }
 
 bool may_be_remote(const std::string& path) {

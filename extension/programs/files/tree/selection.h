@@ -37,6 +37,7 @@ class Selection {
                               const std::string& database_directory);
 
   [[nodiscard]] const std::vector<Root>& roots() const { return roots_; }
+  [[nodiscard]] bool has_exclusions() const { return !exclusions_.empty(); }
   // Returns null if the key is in no directory.
   [[nodiscard]] const Root* root_of(const std::string& key) const;
   // Returns the key of the directory that contains `key`, or an empty text if that is a selected directory itself.

@@ -26,7 +26,36 @@ std::vector<std::string> database_candidates(std::string name) {
 }
 
 bool is_in_lost_and_found(const Selection& selection, const std::string& key) {
-  return (key + "/").starts_with(selection.root_of(key)->prefix + "lost+found/");
+  const std::string_view relative = std::string_view(key).substr(selection.root_of(key)->prefix.size());
+  return relative.substr(0, relative.find('/')) == "lost+found";
+}
+
+// Opens the directories of a walk. Siblings follow each other there, so their parent stays open.
+class DirectoryOpener {
+ public:
+  explicit DirectoryOpener(const Tree& tree) : tree_(tree) {}
+
+  Result<Descriptor> open(const std::string& prefix) {
+    if (prefix == tree_.selection().root_of(prefix)->prefix) return tree_.open_directory(prefix);
+
+    const std::string key = prefix.substr(0, prefix.size() - 1);
+    if (std::string above = parent_prefix(key); above != parent_prefix_) {
+      DQLITE_TRY_VALUE(parent_, tree_.open_directory(above));
+      parent_prefix_ = std::move(above);
+    }
+    return open_subdirectory(parent_.get(), key.substr(parent_prefix_.size()), tree_.path_of(key));
+  }
+
+ private:
+  const Tree& tree_;
+  std::string parent_prefix_;
+  Descriptor parent_;
+};
+
+std::optional<FileInfo> info_within(const Descriptor& directory, const std::string& name) {
+  FileInfo info{};
+  if (::fstatat(directory.get(), name.c_str(), &info, AT_SYMLINK_NOFOLLOW) != 0) return std::nullopt;
+  return info;
 }
 
 // stat() would ask the server of a network file system.
@@ -189,7 +218,8 @@ bool Tree::is_for_program(const std::string& key) const {
   if (is_in_lost_and_found(selection_, key)) return false;
 
   const auto is_database = [this](const std::string& name) { return databases_.contains(name); };
-  return std::ranges::none_of(database_candidates(name_on_node(key)), is_database);
+  const std::string name = name_on_node(key);
+  return name.empty() || std::ranges::none_of(database_candidates(name), is_database);
 }
 
 bool Tree::is_stored_empty(const std::string& key) const {
@@ -240,11 +270,13 @@ std::string Tree::path_of(const std::string& key) const {
 }
 
 Status Tree::walk(const std::string& prefix, const Visitor& visitor) const {
+  const bool wants_files = visitor.key || visitor.examined || visitor.temporary;
+  DirectoryOpener opener(*this);
   for (std::vector<std::string> pending{prefix}; !pending.empty();) {
     const std::string current = std::move(pending.back());
     pending.pop_back();
 
-    const Result<Descriptor> directory = open_directory(current);
+    const Result<Descriptor> directory = opener.open(current);
     Status visited = directory.status();
     if (visited.is_ok() && visitor.directory) visited = visitor.directory(current, *directory);
 
@@ -258,12 +290,15 @@ Status Tree::walk(const std::string& prefix, const Visitor& visitor) const {
     DQLITE_TRY(names);
 
     for (const ListedName& each : *names) {
+      if (!each.is_directory && !wants_files) continue;
+
       const std::string key = current + each.name;
       if (visitor.temporary && each.name.starts_with(kTemporaryPrefix)) visitor.temporary(key);
       if (visitor.excluded && each.is_directory && is_stored_empty(key)) visitor.excluded(key);
       if (each.is_directory ? !is_tracked(key) : !is_tracked_file(key)) continue;
 
       if (visitor.key) visitor.key(key);
+      if (visitor.examined) visitor.examined(key, info_within(*directory, each.name));
       if (each.is_directory) pending.push_back(key + "/");
     }
   }

@@ -18,10 +18,13 @@ class Tree {
  public:
   // Returns the names of the node's databases, including those that have no content yet.
   using ListDatabases = std::function<Result<std::vector<std::string>>()>;
+  // Called with the prefix of each directory, before it is listed.
+  using VisitDirectory = std::function<Status(const std::string&, const Descriptor&)>;
   struct Visitor {
-    // Called with the prefix of each directory, before it is listed.
-    std::function<Status(const std::string&, const Descriptor&)> directory{};
+    VisitDirectory directory{};
     std::function<void(const std::string&)> key{};
+    // Like `key`, but with the file's status, which costs much less here than through `find`. That is unset after a failure.
+    std::function<void(const std::string&, const std::optional<FileInfo>&)> examined{};
     std::function<void(const std::string&)> temporary{};   // gets the key of each file with kTemporaryPrefix
     std::function<void(const std::string&)> unreadable{};  // gets the key of each skipped subdirectory
     std::function<void(const std::string&)>
@@ -132,6 +135,15 @@ class Tree {
   std::vector<std::string> secret_contents_;
   std::map<std::string, std::string> mounts_;  // by MountEntry::id_and_device: the keys of the mount points
   std::map<std::string, UnstoredMount> unstored_mounts_;
+};
+
+// Paths that must be examined again.
+struct Changes {
+  std::set<std::string> keys;
+  // The prefixes below which anything may have changed, and directories may lack a watch.
+  std::set<std::string> trees;
+
+  [[nodiscard]] bool empty() const { return keys.empty() && trees.empty(); }
 };
 
 // Returns when to repeat a scan that has just ended. Scans of a large tree take at most a twentieth of the time.

@@ -206,7 +206,7 @@ class ChoiceFinder {
       DQLITE_TRY(tree_.walk(top + "/", {.key = add}));
     }
 
-    DQLITE_TRY(applied_.for_each_key([&](const std::string& key) {
+    DQLITE_TRY(applied_.list([&](const std::string& key, const AppliedVersion&) {
       if (std::ranges::any_of(settings_.keys, std::bind_front(is_at_or_below, key))) add(key);
     }));
     return keys;

@@ -27,6 +27,8 @@ Status create_if_missing(const Tree& tree, const std::string& key, const Entry& 
 }  // namespace
 
 Status create_excluded_directories(const Tree& tree, Store& store) {
+  if (!tree.selection().has_exclusions()) return Status::ok();
+
   std::map<std::string, Entry> stored;
   DQLITE_TRY(store.list_directories([&](const std::string& key, const std::optional<Entry>& entry) {
     if (entry && tree.is_stored_empty(key)) stored.emplace(key, *entry);

@@ -21,6 +21,8 @@ struct Plan {
     bool is_new_in_store =
         false;  // true if the stored version may have changed since this machine's last update
 
+    // True if the walk of a complete comparison has found the applied version, so that the file needs no further look.
+    bool is_as_applied = false;
     LocalVersion local{};
     uint64_t local_identity = 0;
     uint64_t local_size = 0;
@@ -71,6 +73,9 @@ struct Plan {
   std::map<std::string, Entry> deleted_files;
   std::map<std::string, std::string> put_back;  // by key: the ChosenFile::source that takes its place
   std::string emptied_directory;  // its prefix, if no edit counts because most of its files were deleted
+
+  // Of a takeover: what its walk has not found as applied, and all links. Any other key is as applied until it has an event.
+  Changes unverified;
 
   std::vector<std::string> undone;  // the keys whose deletion, or whose change of mode, is not stored
   UnprotectedList unprotected;

@@ -5,8 +5,6 @@
 #include <algorithm>
 
 #include "codec/base/log/check_evidence.h"
-#include "codec/checksum.h"
-#include "codec/fields.h"
 #include "extension/programs/files/local/placement.h"
 #include "extension/programs/files/local/shared_storage.h"
 #include "extension/programs/files/tree/local_content.h"
@@ -23,11 +21,40 @@ LocalVersion::Type type_of(const FileInfo& file) {
                                                         : LocalVersion::Type::kSpecial;
 }
 
-}  // namespace
-
-uint64_t identity_of(const FileInfo& file) {
-  return codec::checksum(write_fields(uint64_t{file.st_ino}, int64_t{file.st_size}, mtime_ns_of(file)));
+// Sets all that follows from the status of the local file.
+void describe_local_file(const FileInfo& info, Plan::Item& item) {
+  item.signature = signature_of(info);
+  item.local_identity = identity_of(info);
+  item.local_size = static_cast<uint64_t>(info.st_size);
+  item.needs_attributes = item.stored && !has_attributes(info, *item.stored);
+  item.has_other_mode =
+      item.stored && !has_mode(info, *item.stored) && (::geteuid() == 0 || info.st_uid == ::geteuid());
+  item.is_older = item.stored && mtime_ns_of(info) < item.stored->mtime_ns;
+  item.local = {type_of(info), std::nullopt,
+                item.needs_attributes && !S_ISDIR(info.st_mode) && info.st_nlink > 1};
 }
+
+Disposal disposal_of(const Plan::Item& item) {
+  return dispose_of(item.local, item.stored ? std::optional(item.stored->digest()) : std::nullopt,
+                    item.applied ? std::optional(item.applied->digest) : std::nullopt);
+}
+
+// Does what Planner::examine would do, if the status proves that the file has its applied version. That is so for almost all files, and
+// the program waits for their comparison.
+void take_if_as_applied(const FileInfo& info, Plan::Item& item) {
+  static const uint64_t kDirectoryDigest = Entry{S_IFDIR}.digest();
+  if (!item.stored || item.stored->is_paged() || !item.applied) return;
+
+  item.is_as_applied = S_ISDIR(info.st_mode) ? *item.applied == AppliedVersion{kDirectoryDigest}
+                                             : item.applied->signature == signature_of(info);
+  if (!item.is_as_applied) return;
+
+  describe_local_file(info, item);
+  item.local.digest = item.applied->digest;
+  item.disposal = disposal_of(item);
+}
+
+}  // namespace
 
 Result<Plan> Planner::make(Comparison comparison) {
   tree_.refresh_mounts();
@@ -211,6 +238,11 @@ Status Planner::compare() {
   if (plan_.is_last_holder) DQLITE_TRY(keep_held_files(plan_, tree_, store_, held_));
 
   for (auto each = plan_.items.begin(); each != plan_.items.end();) {
+    if (each->second.is_as_applied) {
+      ++each;
+      continue;
+    }
+
     const std::string key = each->first;
     DQLITE_TRY(examine_excluded_side_file(key, each->second));
     if (!each->second.is_excluded) DQLITE_TRY(examine(key, each->second));
@@ -234,7 +266,7 @@ void Planner::take_entry(const std::string& key, std::optional<Entry> entry, boo
   if (!is_valid && entry) plan_.invalid_key = key;
   if (!is_valid) return;
 
-  Item& item = plan_.items[key];
+  Item& item = plan_.items.try_emplace(plan_.items.end(), key)->second;
   item.stored = std::move(entry);
   item.is_new_in_store = !has_all_parents;
 
@@ -252,14 +284,6 @@ Status Planner::collect_changes() {
 }
 
 Status Planner::collect_all() {
-  const auto add = [this](const std::string& key) { plan_.items.try_emplace(key); };
-  const auto delete_temporary = [this](const std::string& key) {
-    const auto is_above = [&key](const std::string& prefix) { return key.starts_with(prefix); };
-    if (is_waiter_ && std::ranges::any_of(settings_.shared_prefixes, is_above)) return;
-    if (const Result<Place> place = tree_.locate(key); place.is_ok() && !is_half_patched(key))
-      (void)delete_file(*place);
-  };
-
   DQLITE_TRY(applied_.check_mounts(tree_));
   DQLITE_TRY(store_.list("", [this](const std::string& key, std::optional<Entry> entry) {
     take_entry(key, std::move(entry), true);
@@ -269,16 +293,55 @@ Status Planner::collect_all() {
         if (const auto item = plan_.items.find(key); item != plan_.items.end())
           item->second.is_new_in_store = true;
       }));
-  DQLITE_TRY(applied_.for_each_key(add));
 
-  for (const Root& root : tree_.selection().roots())
-    DQLITE_TRY(tree_.walk(root.prefix, {.key = add, .temporary = delete_temporary}));
+  auto next = plan_.items.begin();
+  DQLITE_TRY(applied_.list([&](const std::string& key, const AppliedVersion& version) {
+    next = plan_.items.try_emplace(next, key);
+    (next++)->second.applied = version;
+  }));
+  return walk_directories();
+}
+
+Status Planner::walk_directories() {
+  const auto note_unverified = [this](const std::string& key) {
+    if (!is_waiter_) plan_.unverified.keys.insert(key);
+  };
+
+  size_t files_to_read = 0;
+  Tree::Visitor visitor{.directory = settings_.watch_directory, .excluded = note_unverified};
+  visitor.examined = [&](const std::string& key, const std::optional<FileInfo>& info) {
+    Item& item = plan_.items[key];
+    if (info) take_if_as_applied(*info, item);
+    if (info && S_ISREG(info->st_mode) && item.stored && !item.is_as_applied) files_to_read++;
+    if (!info || !item.is_as_applied || S_ISLNK(info->st_mode)) note_unverified(key);
+  };
+  visitor.unreadable = [this](const std::string& key) {
+    plan_.items[key].is_as_applied = false;
+    plan_.unverified.keys.insert(key);
+    plan_.unverified.trees.insert(key + "/");
+  };
+  visitor.temporary = [this](const std::string& key) {
+    const auto is_above = [&key](const std::string& prefix) { return key.starts_with(prefix); };
+    if (is_waiter_ && std::ranges::any_of(settings_.shared_prefixes, is_above)) return;
+    if (const Result<Place> place = tree_.locate(key); place.is_ok() && !is_half_patched(key))
+      (void)delete_file(*place);
+  };
+
+  for (const Root& root : tree_.selection().roots()) DQLITE_TRY(tree_.walk(root.prefix, visitor));
+  if (!prefers_one_sync(tree_, files_to_read)) return Status::ok();
+
+  // A file gets a signature only once its content is on the disk. After a failure, each is synced by itself.
+  const int64_t began_ns = file_clock_ns();
+  if (sync_file_systems(tree_).is_ok()) synced_ns_ = began_ns;
   return Status::ok();
 }
 
 // Returns true if the temporary file is what a patch has left of a stored file. The patch then continues.
 bool Planner::is_half_patched(const std::string& temporary_key) {
+  // An interrupted update may leave thousands of other temporary files, and each would cost a search.
   const std::string prefix = parent_prefix(temporary_key);
+  if (!temporary_key.starts_with(prefix + std::string(kTemporaryPrefix) + "patch-")) return false;
+
   for (auto each = plan_.items.lower_bound(prefix);
        each != plan_.items.end() && each->first.starts_with(prefix); ++each) {
     auto& [key, item] = *each;
@@ -301,7 +364,7 @@ void Planner::read_local_digest(const Tree::Found& found, Item& item) const {
   };
 
   const bool is_paged = item.stored && item.stored->is_paged();
-  if (!is_paged) item.local.digest = read_digest(found.place, found.info);
+  if (!is_paged) item.local.digest = read_digest(found.place, found.info, synced_ns_);
   if (is_known(item.local.digest) || (!item.stored && !item.applied)) return;
 
   if (const std::optional<uint64_t> digest = read_paged_digest(found.place, settings_.limits.database_bytes);
@@ -348,15 +411,7 @@ Status Planner::examine(const std::string& key, Item& item) {
   if (!found || take_vacant_name(*found, item)) return Status::ok();
 
   const FileInfo& info = found->info;
-  item.signature = signature_of(info);
-  item.local_identity = identity_of(info);
-  item.local_size = static_cast<uint64_t>(info.st_size);
-  item.needs_attributes = item.stored && !has_attributes(info, *item.stored);
-  item.has_other_mode =
-      item.stored && !has_mode(info, *item.stored) && (::geteuid() == 0 || info.st_uid == ::geteuid());
-  item.is_older = item.stored && mtime_ns_of(info) < item.stored->mtime_ns;
-  item.local = {type_of(info), std::nullopt,
-                item.needs_attributes && !S_ISDIR(info.st_mode) && info.st_nlink > 1};
+  describe_local_file(info, item);
 
   // A machine with held files must be ready before its lock expires. So only its takeover reads the files that its program has written.
   const bool was_written_here =
@@ -373,8 +428,7 @@ Status Planner::examine(const std::string& key, Item& item) {
   if (is_unchanged) item.local.digest = item.applied->digest;
   if (!is_unchanged && needs_digest && item.unstorable != Cause::kTooLarge) read_local_digest(*found, item);
 
-  item.disposal = dispose_of(item.local, item.stored ? std::optional(item.stored->digest()) : std::nullopt,
-                             item.applied ? std::optional(item.applied->digest) : std::nullopt);
+  item.disposal = disposal_of(item);
   return Status::ok();
 }
 

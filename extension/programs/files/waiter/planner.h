@@ -33,6 +33,8 @@ struct PlanSettings {
   uint64_t boot = boot_identity();
   ProgramEnd program_end = ProgramEnd::kExited;
   ChosenFiles chosen{};  // from `confirm_choice`
+  // Called by a complete comparison before it examines the files of a directory.
+  Tree::VisitDirectory watch_directory{};
 };
 
 // One object makes one plan, within a read transaction of the store.
@@ -60,6 +62,7 @@ class Planner {
   Status collect_changes();
   Status collect_all();
   void take_entry(const std::string& key, std::optional<Entry> entry, bool has_all_parents);
+  Status walk_directories();
   Status examine(const std::string& key, Item& item);
   void read_local_digest(const Tree::Found& found, Item& item) const;
   bool is_half_patched(const std::string& temporary_key);
@@ -85,12 +88,10 @@ class Planner {
   // True if this machine's last run has had no clean stop, and no update has followed.
   bool has_crashed_ = false;
   int64_t applied_version_ = 0;
+  int64_t synced_ns_ = INT64_MIN;  // all earlier changes of the files are on the disk
   Store::Ancestry ancestry_ = Store::Ancestry::kUnrelated;
   std::optional<RunMarker> stop_;  // set if it applies
   HeldFiles held_;
 };
-
-// Unlike a signature, this survives the deletion of another hard link.
-uint64_t identity_of(const FileInfo& file);
 
 }  // namespace dqlite::launcher::files

@@ -109,13 +109,14 @@ class Holder {
 
   // Without a `plan`, this machine's files replace the stored ones.
   Status prepare(const std::optional<Plan>& plan) {
-    DQLITE_TRY(plan ? recorder_.begin(plan->kept) : recorder_.begin_with_own_files());
+    DQLITE_TRY(plan ? recorder_.begin(plan->kept, plan->unverified) : recorder_.begin_with_own_files());
     DQLITE_TRY(recorder_.erase_secrets());
     DQLITE_TRY(unreached_.load());
     DQLITE_TRY(flush_with_retries());
     DQLITE_TRY(session_.list_paged_databases());
     session_.forget_choice();
     mark_start();
+    overflows_ = watch_.overflows();  // a large update causes one
     mounts_of_tree_ = mounts_of(session_.tree());
     database_due_at_ = Clock::now() + kCreationTime;
     return Status::ok();
@@ -438,14 +439,15 @@ class Holder {
 };
 
 // Brings the directories to the stored state. Returns nothing if this machine's files are to replace it instead.
-Result<std::optional<Plan>> take_over(Session& session, const std::optional<Head>& head) {
+Result<std::optional<Plan>> take_over(Session& session, const std::optional<Head>& head, ChangeWatch& watch) {
   const Status selection = head ? session.check_selection(*head) : Status::ok();
   if (selection.code() != Code::kRefused) DQLITE_TRY(selection);
 
   if (head) DQLITE_TRY(session.accept_losses(/*is_holder=*/false));
   if (head && selection.is_ok() && !session.is_forced(*head)) {
     DQLITE_TRY(session.refresh_order());
-    DQLITE_TRY_VALUE(Plan plan, session.update_files(Comparison::kTakeover));
+    const auto watch_directory = std::bind_front(&ChangeWatch::add_watch, &watch);
+    DQLITE_TRY_VALUE(Plan plan, session.update_files(Comparison::kTakeover, {}, {}, watch_directory));
     return std::optional(std::move(plan));
   }
 
@@ -469,7 +471,8 @@ Status hold_files(const FilesTask& task, const codec::Fence& fence, int supervis
     DQLITE_TRY(checked);
   }
 
-  DQLITE_TRY_VALUE(std::optional<Plan> plan, take_over(session, head));
+  DQLITE_TRY_VALUE(ChangeWatch watch, ChangeWatch::open(session.tree()));
+  DQLITE_TRY_VALUE(std::optional<Plan> plan, take_over(session, head, watch));
   DQLITE_TRY_VALUE(const RunId run, RunRecord(session.applied()).begin_run(fence.epoch));
   DQLITE_TRY_VALUE(const codec::FilesFacts facts, session.facts());
   DQLITE_TRY_VALUE(
@@ -479,7 +482,6 @@ Status hold_files(const FilesTask& task, const codec::Fence& fence, int supervis
   DQLITE_TRY(session.accept_losses(/*is_holder=*/true));
   DQLITE_TRY(list_own_mounts(session.tree(), session.store(), run));
   if (task.paging == Paging::kRequired) DQLITE_TRY(session.enable_pages());
-  DQLITE_TRY_VALUE(ChangeWatch watch, ChangeWatch::open(session.tree()));
   DQLITE_TRY_VALUE(BarrierServer barrier,
                    BarrierServer::open(task.state_path(base::kBarrierSocketEnding), watch.descriptor()));
   Holder holder(task, supervisor, session, writer, watch, barrier);

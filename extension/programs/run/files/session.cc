@@ -211,7 +211,8 @@ void Session::announce(const Plan& plan) const {
 }
 
 Result<Plan> Session::update_files(Comparison comparison, const std::set<std::string>& shared_prefixes,
-                                   const std::function<void()>& before_long_work) {
+                                   const std::function<void()>& before_long_work,
+                                   const Tree::VisitDirectory& watch_directory) {
   if (comparison == Comparison::kAll) DQLITE_TRY(classify_reserved_names());
   DQLITE_TRY(list_paged_databases());
 
@@ -220,7 +221,8 @@ Result<Plan> Session::update_files(Comparison comparison, const std::set<std::st
                               .shared_prefixes = shared_prefixes,
                               .command_options = command_options(),
                               .program_end = read_program_end(task_.state_path(kNotKilledEnding)),
-                              .chosen = chosen_};
+                              .chosen = chosen_,
+                              .watch_directory = watch_directory};
   Mirror mirror(*tree_, store_, applied_,
                 {task_.directory + base::kFilesAsideDirectory, task_.deleted_files().path(), settings});
   bool has_refused_deletions = false;

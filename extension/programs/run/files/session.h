@@ -86,7 +86,8 @@ class Session {
   [[nodiscard]] Status await_current() const;
   // Runs a Mirror, and prints what it keeps, undoes, moves aside or ignores.
   Result<Plan> update_files(Comparison comparison, const std::set<std::string>& shared_prefixes = {},
-                            const std::function<void()>& before_long_work = {});
+                            const std::function<void()>& before_long_work = {},
+                            const Tree::VisitDirectory& watch_directory = {});
   // True if no other machine has run the program since this one.
   Result<bool> is_last_holder(const Head& head);
   // Like `is_last_holder`, but all marked paths must exist too. The selected directories need not contain them.

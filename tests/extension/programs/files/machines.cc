@@ -209,6 +209,7 @@ Status Process::update(Comparison comparison) {
   if (!confirmed.is_ok()) machine.order.clear();
   settings.chosen = chosen = confirmed.is_ok() ? *confirmed : ChosenFiles();
   if (machine.pages) settings.large_bytes = machine.pages->large_bytes;
+  if (watch) settings.watch_directory = std::bind_front(&ChangeWatch::add_watch, watch.get());
   Mirror mirror(tree, store, applied, {machine.aside, machine.deleted, settings});
   DQLITE_TRY_VALUE(const Plan done,
                    mirror.update(comparison, [this](const Plan& announced) { plan = announced; }));
@@ -220,6 +221,8 @@ Status Process::try_to_hold(const std::function<void()>& after_update) {
   static uint64_t epoch = 0;
   const std::optional<Head> head = value_of(store.head());
   const bool has_stored_state = head && head->selection == tree.selection().text();
+  recorder.reset();
+  watch = std::make_unique<ChangeWatch>(value_of(ChangeWatch::open(tree)));
   const Status updated = has_stored_state ? update(Comparison::kTakeover) : RunRecord(applied).clear();
   machine.order.clear();
   DQLITE_TRY(updated);
@@ -228,11 +231,11 @@ Status Process::try_to_hold(const std::function<void()>& after_update) {
   const RunId run = value_of(RunRecord(applied).begin_run(++epoch));
   writer = std::make_unique<StoreWriter>(value_of(StoreWriter::open(
       store, {tree.selection().text(), run, machine.state.string() + ".spool", "", machine.limits})));
-  watch = std::make_unique<ChangeWatch>(value_of(ChangeWatch::open(tree)));
   recorder = std::make_unique<Recorder>(tree, store, *writer, *watch, applied);
   recorder->set_boot(machine.boot, {});
   if (machine.pages) recorder->use_pages(*machine.pages);
-  DQLITE_TRY(has_stored_state ? recorder->begin(plan.kept) : recorder->begin_with_own_files());
+  DQLITE_TRY(has_stored_state ? recorder->begin(plan.kept, plan.unverified)
+                              : recorder->begin_with_own_files());
   DQLITE_TRY(flush());
 
   machine.program_end = ProgramEnd::kExited;
