@@ -72,6 +72,7 @@ Result<ChunkRef> StoreWriter::add_chunk(ByteView data, uint64_t checksum) {
   keep_chunk(chunk);
   if (equal != 0) return chunk;
 
+  first_new_chunk_ = std::min(first_new_chunk_, chunk.id);
   pending_.push_back({chunk, Bytes(data.begin(), data.end())});
   pending_bytes_ += data.size();
   return chunk;
@@ -106,7 +107,7 @@ Result<size_t> StoreWriter::delete_unused(size_t max_count) {
   const auto take = [&](const SqlRow& row) {
     if (unused.size() < max_count && !kept_.contains(row.number(0))) unused.push_back(row.number(0));
   };
-  int64_t first_kept = INT64_MAX;
+  int64_t first_kept = first_new_chunk_;
   for (const auto& [key, changes] : pages_) first_kept = std::min(first_kept, changes.first_chunk_ahead());
   DQLITE_TRY(store_.database().run("SELECT id FROM chunk_use WHERE uses = 0 AND id < ? LIMIT ?",
                                    {first_kept, uint64_t{max_count + kept_.size()}}, take));

@@ -43,7 +43,10 @@ class StoreWriter {
   // Returns a chunk with that content, which is kept until `release_chunks`.
   Result<ChunkRef> add_chunk(ByteView data, uint64_t checksum);
   void keep_chunk(const ChunkRef& chunk) { kept_.insert(chunk.id); }
-  void release_chunks() { kept_.clear(); }
+  void release_chunks() {
+    kept_.clear();
+    first_new_chunk_ = INT64_MAX;
+  }
   Status write_chunks();
 
   // Begins to collect the pages of a key, until `close_pages`. They are published with its entry.
@@ -98,6 +101,8 @@ class StoreWriter {
   std::vector<PendingChunk> pending_;
   size_t pending_bytes_ = 0;
   std::unordered_set<int64_t> kept_;
+  // The chunks from this ID on are in `kept_` or are pages. Without it, each transaction of a large batch would step over all of them.
+  int64_t first_new_chunk_ = INT64_MAX;
   std::map<std::string, PageChanges> pages_;  // by key
 };
 
