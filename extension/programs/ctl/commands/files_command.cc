@@ -21,6 +21,7 @@
 #include "extension/programs/ctl/terminal/wording.h"
 #include "extension/programs/files/local/placement.h"
 #include "extension/programs/files/store/marks.h"
+#include "extension/programs/files/tree/mounts.h"
 #include "extension/programs/files/tree/selection.h"
 
 namespace dqlite::ctl {
@@ -141,6 +142,7 @@ Status extract_entries(const Invocation& invocation, files::Store& store, const 
   const std::string path = codec::with_home(invocation.arguments[1]);
   DQLITE_TRY_VALUE(const files::Directory directory, new_directory(path));
 
+  const files::Sync sync = entries.size() < files::kManyFiles ? files::Sync::kNow : files::Sync::kLater;
   uint64_t bytes = 0;
   for (const auto& [key, entry] : entries) {
     DQLITE_TRY(check_not_stopped());
@@ -152,9 +154,11 @@ Status extract_entries(const Invocation& invocation, files::Store& store, const 
               context + ": " +
                   (place.is_ok() ? "the stored entry " + key + " is invalid" : place.status().message())};
 
-    DQLITE_TRY(files::create_entry(*place, entry, store).in(context));
+    DQLITE_TRY(files::create_entry(*place, entry, store, sync).in(context));
     bytes += entry.size;
   }
+  if (sync == files::Sync::kLater && ::syncfs(directory.descriptor()) != 0)
+    return files::failed_to("sync", path);
 
   const std::string count = std::to_string(entries.size());
   invocation.report(

@@ -191,11 +191,7 @@ bool is_placeholder(const Place& place, const FileInfo& info) {
 
 Result<Place> temporary_beside(const Place& place) {
   DQLITE_TRY_VALUE(const uint64_t number, base::random_number());
-  Descriptor parent(::fcntl(place.parent.get(), F_DUPFD_CLOEXEC, 0));
-  if (!parent.is_open()) return failed_to("write", place.path);
-
-  const std::string name = std::string(kTemporaryPrefix) + std::to_string(number);
-  return Place{std::move(parent), name, parent_prefix(place.path) + name};
+  return place.sibling(std::string(kTemporaryPrefix) + std::to_string(number));
 }
 
 Status create_entry(const Place& place, const Entry& entry, Store& store, Sync sync) {
@@ -213,6 +209,17 @@ Status create_entry(const Place& place, const Entry& entry, Store& store, Sync s
                          : pass_stored_chunks(entry, store, place.path, take);
     });
   });
+}
+
+Result<std::string> write_unsynced_file(const Place& place, const Entry& entry, Store& store) {
+  DQLITE_TRY_VALUE(const Place temporary, temporary_beside(place));
+  const Status written = write_new_file(temporary, place.path, Sync::kLater, [&](const TakeChunk& take) {
+    return pass_stored_chunks(entry, store, place.path, take);
+  });
+  if (written.is_ok()) return temporary.name;
+
+  (void)delete_file(temporary);
+  return written;
 }
 
 Status pages_do_not_match(const std::string& path) {

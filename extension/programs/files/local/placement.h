@@ -25,6 +25,9 @@ Result<Place> temporary_beside(const Place& place);
 Status create_entry(const Place& place, const Entry& entry, Store& store, Sync sync = Sync::kNow);
 // Takes a file that has the content already.
 Status adopt_file(const Place& source, const Place& place, const Entry& entry);
+// Writes the chunks of a file under a temporary name beside `place`, and returns that name. The caller syncs the file system, and then
+// calls `adopt_file`.
+Result<std::string> write_unsynced_file(const Place& place, const Entry& entry, Store& store);
 
 // Returns the error for a database whose stored pages are not those of its entry.
 Status pages_do_not_match(const std::string& path);

@@ -8,6 +8,7 @@
 #include "codec/base/log/check_evidence.h"
 #include "extension/programs/files/local/aside_files.h"
 #include "extension/programs/files/local/placement.h"
+#include "extension/programs/files/tree/mounts.h"
 #include "extension/programs/files/waiter/excluded_directories.h"
 #include "extension/programs/files/waiter/patch.h"
 #include "extension/programs/files/waiter/placeholder.h"
@@ -17,6 +18,9 @@ namespace {
 
 constexpr uint64_t kLongWorkBytes = 32 << 20;
 constexpr uint64_t kBytesForEachCreation = 128 << 10;  // take as long as a sync
+// An interrupted update loses the files of one group.
+constexpr size_t kMaxStagedFiles = 8192;
+constexpr uint64_t kMaxStagedBytes = 256 << 20;
 // An update is delayed by at most this time to delete kept files.
 constexpr std::chrono::seconds kExpiryTime{1};
 
@@ -130,7 +134,7 @@ Status Mirror::carry_out() {
   DQLITE_TRY(clear_places());
   deleted_.expire(::time(nullptr), Clock::now() + kExpiryTime, bytes_to_write(plan_, 0));
   DQLITE_TRY(record(false));
-  for (auto& [key, item] : plan_.items) DQLITE_TRY(fill(key, item));
+  DQLITE_TRY(fill_places());
   for (const auto& [key, source] : plan_.put_back) DQLITE_TRY(put_back(key, source));
   DQLITE_TRY(sync_directories());
   DQLITE_TRY(record(true));
@@ -307,6 +311,56 @@ Status Mirror::discard(const std::string& key, const Item& item, const Tree::Fou
 
 // --- the second pass creates ---
 
+bool Mirror::can_be_staged(const std::string& key, const Item& item) const {
+  if (!item.needs_creation() || !item.stored->is_file() || item.stored->is_paged()) return false;
+  return !patched_.contains(key) && !item.is_half_patched && !reusable_.contains(item.stored->digest());
+}
+
+Status Mirror::fill_places() {
+  const auto count = std::ranges::count_if(
+      plan_.items, [this](const auto& each) { return can_be_staged(each.first, each.second); });
+  if (!prefers_one_sync(tree_, static_cast<size_t>(count))) {
+    for (auto& [key, item] : plan_.items) DQLITE_TRY(fill(key, item));
+    return Status::ok();
+  }
+
+  Status outcome = fill_in_groups();
+  // The failure may be a full disk.
+  for (const auto& [key, name] : std::exchange(staged_, {})) {
+    if (const Result<Place> place = tree_.locate(parent_prefix(key) + name); place.is_ok())
+      (void)delete_file(*place);
+  }
+  return outcome;
+}
+
+// A sync takes much longer than writing a small file. So a group of files shares one, which still precedes their names.
+Status Mirror::fill_in_groups() {
+  uint64_t staged_bytes = 0;
+  for (auto& [key, item] : plan_.items) {
+    if (!can_be_staged(key, item)) {
+      DQLITE_TRY(fill(key, item));
+      continue;
+    }
+
+    DQLITE_TRY_VALUE(const Place place, tree_.locate(key));
+    DQLITE_TRY_VALUE(std::string name, write_unsynced_file(place, *item.stored, store_));
+    staged_.emplace(key, std::move(name));
+    staged_bytes += item.stored->size;
+    if (staged_.size() < kMaxStagedFiles && staged_bytes < kMaxStagedBytes) continue;
+
+    DQLITE_TRY(name_staged_files());
+    staged_bytes = 0;
+  }
+  return name_staged_files();
+}
+
+Status Mirror::name_staged_files() {
+  DQLITE_TRY(sync_file_systems(tree_));
+  for (auto each = staged_.begin(); each != staged_.end(); each = staged_.erase(each))
+    DQLITE_TRY(fill(each->first, plan_.items.at(each->first)));
+  return Status::ok();
+}
+
 Status Mirror::fill(const std::string& key, Item& item) {
   if (!item.needs_creation() && !item.needs_attributes) return Status::ok();
 
@@ -339,6 +393,11 @@ Status Mirror::correct_attributes(const Place& place, const Item& item) {
 
 Status Mirror::create(const std::string& key, const Place& place, const Item& item) {
   const Entry& entry = *item.stored;
+  if (const auto staged = staged_.find(key); staged != staged_.end()) {
+    DQLITE_TRY_VALUE(const Place temporary, place.sibling(staged->second));
+    return adopt_file(temporary, place, entry);
+  }
+
   const auto reusable = reusable_.find(entry.digest());
   if (patched_.contains(key) || item.is_half_patched) {
     DQLITE_TRY_VALUE(const Place temporary, patch_place_of(place));
@@ -393,6 +452,8 @@ Status Mirror::create_parents(const std::string& key) {
 }
 
 Status Mirror::sync_directories() {
+  if (prefers_one_sync(tree_, changed_directories_.size())) return sync_file_systems(tree_);
+
   for (const std::string& prefix : changed_directories_) {
     const Result<Descriptor> directory = tree_.open_directory(prefix);
     if (directory.is_ok() && ::fsync(directory->get()) != 0) return failed_to("sync", tree_.path_of(prefix));
@@ -403,6 +464,8 @@ Status Mirror::sync_directories() {
 Status Mirror::record(bool is_complete) {
   return applied_.database().write([&] {
     for (auto& [key, item] : plan_.items) {
+      if (item.is_as_applied && item.stored && !item.differs()) continue;
+
       std::optional<AppliedVersion> version;
       const bool has_signature =
           item.stored && !item.stored->is_directory() && (is_complete || !item.needs_creation());

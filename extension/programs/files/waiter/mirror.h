@@ -50,6 +50,10 @@ class Mirror {
   Status clear(const std::string& key, const Item& item, std::multiset<uint64_t>& wanted_files);
   Status move_aside(const std::string& key, const Item& item, const Place& place);
   Status discard(const std::string& key, const Item& item, const Tree::Found& found);
+  Status fill_places();
+  [[nodiscard]] bool can_be_staged(const std::string& key, const Item& item) const;
+  Status fill_in_groups();
+  Status name_staged_files();
   Status fill(const std::string& key, Item& item);
   Status correct_attributes(const Place& place, const Item& item);
   Status create(const std::string& key, const Place& place, const Item& item);
@@ -72,6 +76,8 @@ class Mirror {
   std::set<std::string> patched_;  // the keys of the files that this update has renamed for a patch
   // The keys of those files, and of the databases that it has deleted before their side files.
   std::set<std::string> displaced_;
+  // By key: the temporary names of the files that are written, and wait for one sync of all.
+  std::map<std::string, std::string> staged_;
   std::set<std::string> changed_directories_;
   std::optional<Directory> aside_;
 };
