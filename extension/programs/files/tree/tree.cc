@@ -280,7 +280,7 @@ Status Tree::walk(const std::string& prefix, const Visitor& visitor) const {
     Status visited = directory.status();
     if (visited.is_ok() && visitor.directory) visited = visitor.directory(current, *directory);
 
-    const Result<std::vector<ListedName>> names =
+    Result<std::vector<ListedName>> names =
         visited.is_ok() ? list_directory(*directory, path_of(current)) : visited;
     if (names.status().code() == Code::kNotFound) continue;
     if (is_unreadable(names.status()) && current != selection_.root_of(current)->prefix) {
@@ -289,6 +289,8 @@ Status Tree::walk(const std::string& prefix, const Visitor& visitor) const {
     }
     DQLITE_TRY(names);
 
+    // Visitors look the keys up in large maps. In the order of a listing, almost each step of such a lookup would miss the cache.
+    std::ranges::sort(*names, {}, &ListedName::name);
     for (const ListedName& each : *names) {
       if (!each.is_directory && !wants_files) continue;
 
