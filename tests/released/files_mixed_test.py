@@ -8,7 +8,7 @@ from encrypted import make_key
 from nodes import NODES
 from processes import EXTENSION
 from releases import PREVIOUS, released
-from replicated_files import FilesTest, write
+from replicated_files import ACCESS_ACL, DEFAULT_ACL, FilesTest, acl, attributes_of, write
 from states import launcher_of
 from supervising import until
 
@@ -118,6 +118,32 @@ class PreviousMixedFilesTest(FilesTest):
 
     def test_the_files_of_a_newer_machine_survive_the_first_start_switchovers_and_a_kill(self):
         self.check_switchovers_and_kill(EXTENSION, self.old)
+
+    def test_acls_survive_an_upgrade_and_older_launchers_give_nobody_more_access(self):
+        attributes = {"kept": {ACCESS_ACL: acl(61001), "user.origin": b"camera"}, "private": {DEFAULT_ACL: acl(61001)}}
+        self.uploads["private/note"] = "existing"
+        for path, content in self.uploads.items():
+            write(self.directory / "n1/uploads" / path, content)
+        for path, values in attributes.items():
+            self.set_attributes(f"n1/uploads/{path}", values)
+
+        def expect_attributes(name):
+            until(lambda: {path: attributes_of(self.directory / name / "uploads" / path) for path in attributes} == attributes, f"{name}'s attributes")
+
+        # The release stores none, so only its machine has them until it runs the program with the present version.
+        self.form(self.old, self.old)
+        self.restart("n2", EXTENSION, self.stop_machines)
+        self.switch_to("n2")
+        self.restart("n1", EXTENSION, self.stop_machines)
+        self.switch_to("n1")
+        expect_attributes("n2")
+        until(lambda: (self.directory / "n3/uploads/kept").stat().st_mode & 0o777 == 0o600, "the older waiter to keep the group out")
+
+        self.switch_to("n3")
+        self.expect_all_current()
+        self.restart("n3", EXTENSION, self.stop_machines)
+        for name in NODES:
+            expect_attributes(name)
 
     def test_a_rolling_upgrade_and_a_downgrade_keep_the_files_and_each_copy_of_the_cluster_key(self):
         make_key(self.directory / "cluster.key")

@@ -59,13 +59,6 @@ const std::string& group_name(gid_t id) {
   });
 }
 
-uid_t user_id(const std::string& name) {
-  return cached(name, [&name] {
-    const passwd* user = ::getpwnam(name.c_str());
-    return user != nullptr ? user->pw_uid : numeric_id(name);
-  });
-}
-
 gid_t group_id(const std::string& name) {
   return cached(name, [&name] {
     const group* found = ::getgrnam(name.c_str());

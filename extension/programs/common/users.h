@@ -23,8 +23,7 @@ struct Credentials {
 // These two return the number if it has no name.
 const std::string& user_name(uid_t id);
 const std::string& group_name(gid_t id);
-// These two take such a result, and return -1 for a name that is unknown on this machine.
-uid_t user_id(const std::string& name);
+// Takes such a result, and returns -1 for a name that is unknown on this machine.
 gid_t group_id(const std::string& name);
 // Takes names or numbers, as in a systemd unit. Returns nothing for an unknown user. `group` may be empty.
 std::optional<Credentials> credentials_of(const std::string& user, const std::string& group);

@@ -1,13 +1,17 @@
 """What the tests of dqlite-run --single --files share. Each machine replicates its node's directory."""
 
 import contextlib
+import errno
+import os
 import pathlib
+import struct
 
 from processes import EXTENSION
 from single import SingleTest, open_plainly
 from supervising import until
 
 TOO_LARGE_BYTES = 5 << 30  # for an ordinary file
+ACCESS_ACL, DEFAULT_ACL = "system.posix_acl_access", "system.posix_acl_default"
 
 
 def write(path, content):
@@ -15,7 +19,28 @@ def write(path, content):
     pathlib.Path(path).write_text(content)
 
 
+def acl(user):
+    """Returns the value of an ACL that lets only the owner and this user read and write. The mode then shows 660."""
+    entries = [(0x01, 6, -1), (0x02, 6, user), (0x04, 0, -1), (0x10, 6, -1), (0x20, 0, -1)]
+    return struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in entries)
+
+
+def attributes_of(path):
+    """Returns None while a waiter replaces the file."""
+    with contextlib.suppress(FileNotFoundError):
+        return {name: os.getxattr(path, name) for name in os.listxattr(path) if not name.startswith("security.")}
+
+
 class FilesTest(SingleTest):
+    def set_attributes(self, path, values):
+        try:
+            for name, value in values.items():
+                os.setxattr(self.directory / path, name, value)
+        except OSError as error:
+            if error.errno != errno.ENOTSUP:
+                raise
+            self.skipTest("the file system has no such attributes")
+
     def launch_with_files(self, name, *options, **settings):
         return self.launch(name, "--files", name, *options, **settings)
 

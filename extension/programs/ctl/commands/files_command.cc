@@ -92,10 +92,13 @@ Result<StoredEntries> entries_below(files::Store& store, const std::string& path
   return entries;
 }
 
+// As in ls -l.
 std::string mode_text(const files::Entry& entry) {
+  const bool has_acl = entry.extended && entry.extended->has_acl();
+  const mode_t mode = has_acl ? entry.extended->mode_with_acl(entry.mode) : entry.mode;
   std::string text = entry.is_directory() ? "d" : entry.is_link() ? "l" : "-";
-  for (int bit = 0; bit < 9; bit++) text += (entry.mode & (S_IRUSR >> bit)) != 0 ? "rwx"[bit % 3] : '-';
-  return text;
+  for (int bit = 0; bit < 9; bit++) text += (mode & (S_IRUSR >> bit)) != 0 ? "rwx"[bit % 3] : '-';
+  return has_acl ? text + "+" : text;
 }
 
 void print_entries(const Invocation& invocation, const StoredEntries& entries) {
@@ -143,6 +146,8 @@ Status extract_entries(const Invocation& invocation, files::Store& store, const 
   DQLITE_TRY_VALUE(const files::Directory directory, new_directory(path));
 
   const files::Sync sync = entries.size() < files::kManyFiles ? files::Sync::kNow : files::Sync::kLater;
+  const files::AttributeSupport support = files::attribute_support_at(directory.descriptor());
+  bool has_warned = false;
   uint64_t bytes = 0;
   for (const auto& [key, entry] : entries) {
     DQLITE_TRY(check_not_stopped());
@@ -156,6 +161,10 @@ Status extract_entries(const Invocation& invocation, files::Store& store, const 
 
     DQLITE_TRY(files::create_entry(*place, entry, store, sync).in(context));
     bytes += entry.size;
+    if (entry.extended && !support.holds(*entry.extended) && !std::exchange(has_warned, true))
+      std::cerr << "dqlite-ctl: warning: "
+                << one_line(files::unsupported_attributes_text(place->path, support, *entry.extended))
+                << "\n";
   }
   if (sync == files::Sync::kLater && ::syncfs(directory.descriptor()) != 0)
     return files::failed_to("sync", path);
@@ -237,6 +246,7 @@ Status extract_database(const Invocation& invocation, const std::string& store_n
       DQLITE_TRY(check_is_whole(store, key, location.database));
 
       entry.mode = S_IFREG | S_IRUSR | S_IWUSR;
+      entry.extended.reset();
       entry.mtime_ns = files::file_clock_ns();  // backups are often pruned by their age
       return files::create_entry(place, entry, store);
     }

@@ -47,10 +47,13 @@ class DatabaseReader::OpenMainFile {
   DatabaseReader& reader_;
 };
 
-std::optional<FileInfo> DatabaseReader::main_file_info() {
+std::optional<Entry> DatabaseReader::main_file_attributes() {
   const OpenMainFile open(*this);
   FileInfo info{};
-  return ::fstat(main_.get(), &info) == 0 ? std::optional(info) : std::nullopt;
+  if (::fstat(main_.get(), &info) != 0) return std::nullopt;
+
+  Result<Entry> entry = attributes_of(info, main_.get(), "");
+  return entry.is_ok() ? std::optional(std::move(*entry)) : std::nullopt;
 }
 
 MainLock DatabaseReader::main_lock() {

@@ -51,7 +51,8 @@ class DatabaseReader {
   [[nodiscard]] const DatabaseSize& size() const { return size_; }
   [[nodiscard]] bool is_too_large() const { return is_too_large_; }
   // Returns nothing if the main file cannot be opened.
-  std::optional<FileInfo> main_file_info();
+  // Returns the entry of the main file without its content, or nothing after a failure.
+  std::optional<Entry> main_file_attributes();
   MainLock main_lock();
   [[nodiscard]] bool has_rollback_journal() const { return has_rollback_journal_; }
   [[nodiscard]] uint64_t unread_pages() const { return unread_.size() + (size_.pages + 1 - first_unread_); }

@@ -277,13 +277,12 @@ Result<bool> FollowedDatabases::complete(const std::string& key, Followed& follo
   DQLITE_TRY_VALUE(const bool is_whole, reader.read_rest(passing_pages_to(*followed.changes)));
   if (!is_whole) return false;
 
-  const std::optional<FileInfo> info = reader.main_file_info();
-  if (!info) return false;
+  std::optional<Entry> entry = reader.main_file_attributes();
+  if (!entry) return false;
 
-  Entry entry = attributes_of(*info);
-  entry.size = reader.size().bytes();
-  DQLITE_TRY_VALUE(entry.pages, followed.changes->resize(reader.size()));
-  take(key, std::move(entry));
+  entry->size = reader.size().bytes();
+  DQLITE_TRY_VALUE(entry->pages, followed.changes->resize(reader.size()));
+  take(key, std::move(*entry));
   followed.is_changed = false;
   return true;
 }

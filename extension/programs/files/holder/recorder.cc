@@ -388,7 +388,16 @@ Status Recorder::read_key(const std::string& key) {
   // The node's key may be in the store. If its deletion were published, other machines would delete their own keys.
   if (tree_.secrets().contains(key)) return Status::ok();
 
-  states_.note_read(key, is_directory ? std::optional(attributes_of(found->info)) : std::nullopt);
+  return read_directory(key, found);
+}
+
+// Anything else counts as missing.
+Status Recorder::read_directory(const std::string& key, const std::optional<Tree::Found>& found) {
+  std::optional<Entry> entry;
+  if (found && S_ISDIR(found->info.st_mode)) {
+    DQLITE_TRY_VALUE(entry, found->place.attributes(found->info));
+  }
+  states_.note_read(key, std::move(entry));
   return Status::ok();
 }
 
@@ -404,8 +413,7 @@ Status Recorder::read_excluded_directory(const std::string& key) {
   DQLITE_TRY_VALUE(const std::optional<Entry> stored, store_.find(key));
   if (S_ISLNK(mode) && stored && stored->is_directory()) return Status::ok();
 
-  states_.note_read(key, S_ISDIR(mode) ? std::optional(attributes_of((*examined)->info)) : std::nullopt);
-  return Status::ok();
+  return read_directory(key, *examined);
 }
 
 Status Recorder::read_link(const std::string& key, const Tree::Found& found) {
@@ -423,6 +431,7 @@ Status Recorder::read_link(const std::string& key, const Tree::Found& found) {
   if (target.status().code() == Code::kNotFound) return Status::ok();
 
   Entry entry = attributes_of(found.info);
+  entry.extended.emplace();  // a link can have none
   DQLITE_TRY_VALUE(entry.target, std::move(target));
   states_.note_read(key, std::move(entry));
   return Status::ok();
@@ -439,7 +448,7 @@ Status Recorder::read_file(const std::string& key, const Place& place) {
   DQLITE_TRY_VALUE(const Entry last, last_content(key, info.st_ino));
   const std::vector<ChunkRef>& likely = last.chunks;
   const size_t unchanged = file.is_ok() ? open_files_.unchanged_chunks(key, *file, info, last) : 0;
-  Entry entry = attributes_of(info);
+  DQLITE_TRY_VALUE(Entry entry, file.is_ok() ? attributes_of(info, file->get(), place.path) : Entry());
   entry.chunks.assign(likely.begin(), likely.begin() + static_cast<ptrdiff_t>(unchanged));
   Status stored;
   const auto store_chunk = [&](ByteView data) {
@@ -703,7 +712,32 @@ Status Recorder::erase_secrets() {
   return Status::ok();
 }
 
+// Version 0.30.0 has stored no extended attributes, and no event tells of those that a file had then. Returns true if more keys are left.
+Result<bool> Recorder::find_unstored_attributes() {
+  if (!surveyed_row_) return false;
+
+  std::vector<std::string> keys;
+  DQLITE_TRY_VALUE(const int64_t row, store_.list_unknown_attributes(*surveyed_row_, keys));
+  for (const std::string& key : keys) {
+    const std::optional<Tree::Found> found = tree_.is_tracked(key) ? tree_.find(key) : std::nullopt;
+    const Result<Entry> local = found ? found->place.attributes(found->info) : Entry();
+    if (local.is_ok() && local->extended && !local->extended->empty()) {
+      databases_.note_event(key, IN_ATTRIB);
+      read_again(key);
+    }
+  }
+
+  surveyed_row_ = row != 0 ? std::optional(row) : std::nullopt;
+  return surveyed_row_.has_value();
+}
+
 Result<bool> Recorder::do_background_work() {
+  DQLITE_TRY_VALUE(const bool is_surveying, find_unstored_attributes());
+  DQLITE_TRY_VALUE(const bool has_more, maintain_store());
+  return is_surveying || has_more;
+}
+
+Result<bool> Recorder::maintain_store() {
   DQLITE_TRY_VALUE(const bool has_written, uploads_.write_some());
   if (has_written || !may_have_garbage_) return has_written;
 

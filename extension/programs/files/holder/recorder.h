@@ -105,6 +105,7 @@ class Recorder {
   Status check_volume(const std::set<std::string>& keys) const;
   Status read_excluded_directory(const std::string& key);
   Status read_key(const std::string& key);
+  Status read_directory(const std::string& key, const std::optional<Tree::Found>& found);
   Status read_link(const std::string& key, const Tree::Found& found);
   Status read_file(const std::string& key, const Place& place);
   Result<Entry> last_content(const std::string& key, ino_t inode);
@@ -116,6 +117,9 @@ class Recorder {
   Result<bool> maybe_hold_back(const std::string& key, const Tree::Found& found);
   Status review_held_files(Changes& taken);
   void hold_back_unstable_files(std::set<std::string> keys);
+
+  Result<bool> find_unstored_attributes();
+  Result<bool> maintain_store();
 
   Tree& tree_;
   Store& store_;
@@ -149,6 +153,7 @@ class Recorder {
   std::map<std::string, Deadline> unstable_since_;
   std::string unstable_key_;  // the last that has changed while it was read
   bool may_have_garbage_ = true;
+  std::optional<int64_t> surveyed_row_ = 0;  // unset once `find_unstored_attributes` has seen all entries
 };
 
 }  // namespace dqlite::launcher::files

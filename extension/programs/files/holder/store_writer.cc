@@ -235,13 +235,14 @@ Status StoreWriter::write_entry(const std::string& key, const std::optional<Entr
   for (const ChunkRef& chunk : before.chunks) uses[chunk.id]--;
   for (const ChunkRef& chunk : after.chunks) uses[chunk.id]++;
   DQLITE_TRY(write_pages(key, before, after, head.position.version));
+  DQLITE_TRY(store_.write_attributes(key, before, after));
 
   const Bytes content = content_of(after);
   return store_.database().run(
       "INSERT INTO entry VALUES(?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8) ON CONFLICT(key) DO UPDATE SET "
       "(version, mode, owner, owner_group, mtime_ns, size, content) = (?2, ?3, ?4, ?5, ?6, ?7, ?8)",
-      {key, head.position.version, int64_t{after.mode}, after.owner, after.group, after.mtime_ns, after.size,
-       ByteView(content)});
+      {key, head.position.version, mode_column_of(after), after.owner, after.group, after.mtime_ns,
+       after.size, ByteView(content)});
 }
 
 // Returns nothing if the store has the right marks.
@@ -338,6 +339,7 @@ Status StoreWriter::erase_entry(const std::string& key, const Entry& entry) {
   SqlDatabase& database = store_.database();
   DQLITE_TRY(check_unchanged());
   DQLITE_TRY(database.run("DELETE FROM entry WHERE key = ?", {key}));
+  DQLITE_TRY(store_.write_attributes(key, entry, Entry()));
   DQLITE_TRY(database.run("UPDATE head SET count = count - 1, bytes = bytes - ?", {entry.size}));
   for (const ChunkRef& chunk : entry.chunks)
     DQLITE_TRY(database.run("UPDATE chunk_use SET uses = uses - 1 WHERE id = ?", {chunk.id}));

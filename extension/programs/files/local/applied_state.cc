@@ -35,6 +35,9 @@ Result<AppliedState> AppliedState::open_once(const std::string& path) {
 
   DQLITE_TRY_VALUE(SqlDatabase database, SqlDatabase::open(path, "vfs=unix", SqlDatabase::Links::kRefuse));
   DQLITE_TRY(database.run_script(kAppliedTables));
+  DQLITE_TRY_VALUE(const int64_t has_time,
+                   database.number("SELECT 1 FROM pragma_table_info('position') WHERE name = 'compared_ns'"));
+  if (has_time == 0) DQLITE_TRY(database.run_script("ALTER TABLE position ADD compared_ns"));
 
   std::string verdict;
   DQLITE_TRY(
@@ -67,8 +70,17 @@ Result<Position> AppliedState::position() {
 }
 
 Status AppliedState::set_position(const Position& position) {
-  return database_.run("REPLACE INTO position(rowid, store_id, version, nonce) VALUES(1, ?, ?, ?)",
-                       {position.store_id, position.version, position.nonce});
+  return database_.run(
+      "REPLACE INTO position(rowid, store_id, version, nonce, compared_ns) VALUES(1, ?, ?, ?, (SELECT compared_ns FROM position))",
+      {position.store_id, position.version, position.nonce});
+}
+
+Result<int64_t> AppliedState::compared_ns() {
+  return database_.number("SELECT compared_ns FROM position");
+}
+
+Status AppliedState::set_compared_ns(int64_t time_ns) {
+  return database_.run("UPDATE position SET compared_ns = ?", {time_ns});
 }
 
 Result<std::optional<AppliedVersion>> AppliedState::find(const std::string& key) {

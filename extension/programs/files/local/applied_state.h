@@ -27,6 +27,11 @@ class AppliedState {
   Result<Position> position();
   Status set_position(const Position& position);
 
+  // The end of the last comparison of all files. 0 if there was none, or if version 0.30.0 has set the position since, because that
+  // ignores extended attributes.
+  Result<int64_t> compared_ns();
+  Status set_compared_ns(int64_t time_ns);
+
   Result<std::optional<AppliedVersion>> find(const std::string& key);
   Status set(const std::string& key, const std::optional<AppliedVersion>& version);
   // In the order of the keys.

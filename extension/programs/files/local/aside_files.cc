@@ -84,6 +84,12 @@ bool is_identical(const AsideParent& parent, const AsideFile& older, const Aside
   const Result<Place> first = parent.locate(older);
   const Result<Place> second = parent.locate(newer);
   if (!first.is_ok() || !second.is_ok()) return false;
+
+  const Result<Entry> first_attributes = first->attributes(older.info);
+  const Result<Entry> second_attributes = second->attributes(newer.info);
+  if (!first_attributes.is_ok() || !second_attributes.is_ok() ||
+      first_attributes->extended != second_attributes->extended)
+    return false;
   if (!S_ISLNK(older.info.st_mode)) return has_durable_copy(*first, *second);
 
   const Result<std::string> first_target = first->read_link();

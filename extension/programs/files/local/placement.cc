@@ -13,6 +13,7 @@
 #include "codec/base/io/posix_io.h"
 #include "codec/base/random.h"
 #include "extension/programs/common/users.h"
+#include "extension/programs/files/tree/owners.h"
 #include "extension/programs/files/tree/selection.h"
 
 namespace dqlite::launcher::files {
@@ -139,7 +140,8 @@ Status copy_place(const Place& from, const Place& to, Sync sync) {
   DQLITE_TRY_VALUE(std::optional<FileInfo> info, from.info());
   if (!info) return Status::ok();
 
-  return create_through_temporary(to, attributes_of(*info), [&](const Place& temporary) {
+  DQLITE_TRY_VALUE(const Entry attributes, from.attributes(*info));
+  return create_through_temporary(to, attributes, [&](const Place& temporary) {
     if (S_ISLNK(info->st_mode)) {
       DQLITE_TRY_VALUE(const std::string target, from.read_link());
       return write_new_link(temporary, to.path, target);
@@ -165,15 +167,36 @@ timespec time_of(int64_t nanoseconds) {
   return {seconds.count(), (std::chrono::nanoseconds(nanoseconds) - seconds).count()};
 }
 
+uid_t user_of(const Entry& entry) {
+  return owner_id(OwnerKind::kUser, entry.owner);
+}
+
+gid_t group_of(const Entry& entry) {
+  return owner_id(OwnerKind::kGroup, entry.group);
+}
+
+// A file that its owner cannot read is readable while its attributes are set.
+Status set_permissions(const Place& place, const FileInfo& file, const Entry& entry) {
+  if (entry.is_link()) return Status::ok();
+  if (!entry.extended) {
+    const bool is_set = has_mode(file, entry) || change_mode(place, entry.permissions()) == 0;
+    return is_set ? Status::ok() : failed_to("change the mode of", place.path);
+  }
+
+  if ((file.st_mode & S_IRUSR) == 0 && ::geteuid() != 0) change_mode(place, S_IRUSR);
+  DQLITE_TRY_VALUE(const Descriptor opened, place.open());
+  return set_extended_attributes(opened.get(), place.path, *entry.extended, entry.permissions());
+}
+
 bool is_id_or_unknown(uint32_t id, uint32_t wanted) {
-  return id == wanted || wanted == UINT32_MAX;
+  return id == wanted || wanted == kUnknownOwner;
 }
 
 // Users other than root can choose only among their own groups.
 bool needs_other_owner(const FileInfo& file, const Entry& entry) {
-  const gid_t group = group_id(entry.group);
+  const gid_t group = group_of(entry);
   const bool needs_group = !is_id_or_unknown(file.st_gid, group);
-  if (::geteuid() == 0) return needs_group || !is_id_or_unknown(file.st_uid, user_id(entry.owner));
+  if (::geteuid() == 0) return needs_group || !is_id_or_unknown(file.st_uid, user_of(entry));
   return needs_group && file.st_uid == ::geteuid() && is_own_group(group);
 }
 
@@ -240,18 +263,35 @@ Status adopt_file(const Place& source, const Place& place, const Entry& entry) {
 }
 
 bool has_mode(const FileInfo& file, const Entry& entry) {
-  return entry.is_link() || (file.st_mode & kPermissionBits) == entry.permissions();
+  const mode_t mode = file.st_mode & kPermissionBits;
+  if (entry.is_link() || mode == entry.permissions()) return true;
+  return entry.extended && mode == entry.extended->mode_with_acl(entry.permissions());
+}
+
+bool has_owners(const FileInfo& file, const Entry& entry) {
+  return file.st_uid == user_of(entry) && file.st_gid == group_of(entry);
+}
+
+bool has_extended_attributes(const Place& place, const FileInfo& file, const Entry& entry) {
+  if (!entry.extended || entry.is_link() || (file.st_mode & S_IFMT) != (entry.mode & S_IFMT)) return true;
+
+  const Result<Descriptor> opened = place.open();
+  if (!opened.is_ok()) return true;
+
+  const Result<bool> has_them =
+      has_extended_attributes(opened->get(), place.path, *entry.extended, entry.permissions());
+  return !has_them.is_ok() || *has_them;
 }
 
 bool has_foreign_owner(const FileInfo& file, const Entry& entry) {
   const uid_t own = ::geteuid();
-  return own != 0 && file.st_uid != own && user_id(entry.owner) == own;
+  return own != 0 && file.st_uid != own && user_of(entry) == own;
 }
 
 bool grants_write(const Entry& entry) {
   const uid_t own = ::geteuid();
-  if (own == 0 || user_id(entry.owner) == own) return (entry.mode & S_IWUSR) != 0;
-  return (entry.mode & (is_own_group(group_id(entry.group)) ? S_IWGRP : S_IWOTH)) != 0;
+  if (own == 0 || user_of(entry) == own) return (entry.mode & S_IWUSR) != 0;
+  return (entry.mode & (is_own_group(group_of(entry)) ? S_IWGRP : S_IWOTH)) != 0;
 }
 
 bool has_attributes(const FileInfo& file, const Entry& entry) {
@@ -268,14 +308,13 @@ Status set_attributes(const Place& place, const Entry& entry) {
   if (::fstatat(parent, name, &file, AT_SYMLINK_NOFOLLOW) != 0) return failed_to("examine", place.path);
 
   // A container may forbid any change.
-  const uid_t owner = ::geteuid() == 0 ? user_id(entry.owner) : static_cast<uid_t>(-1);
+  const uid_t owner = ::geteuid() == 0 ? user_of(entry) : static_cast<uid_t>(-1);
   if (needs_other_owner(file, entry) && may_call_chown() &&
-      ::fchownat(parent, name, owner, group_id(entry.group), AT_SYMLINK_NOFOLLOW) != 0 && errno != EPERM &&
+      ::fchownat(parent, name, owner, group_of(entry), AT_SYMLINK_NOFOLLOW) != 0 && errno != EPERM &&
       errno != EINVAL)
     return failed_to("change the owner of", place.path);
 
-  if (!has_mode(file, entry) && change_mode(place, entry.permissions()) != 0)
-    return failed_to("change the mode of", place.path);
+  DQLITE_TRY(set_permissions(place, file, entry));
   if (entry.is_directory() || mtime_ns_of(file) == entry.mtime_ns) return Status::ok();
 
   const std::array<timespec, 2> times{timespec{0, UTIME_OMIT}, time_of(entry.mtime_ns)};

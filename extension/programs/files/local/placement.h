@@ -32,7 +32,11 @@ Result<std::string> write_unsynced_file(const Place& place, const Entry& entry, 
 // Returns the error for a database whose stored pages are not those of its entry.
 Status pages_do_not_match(const std::string& path);
 
+// Accepts the mode both with and without the entry's ACL, between which only `has_extended_attributes` decides.
 bool has_mode(const FileInfo& file, const Entry& entry);
+bool has_owners(const FileInfo& file, const Entry& entry);
+// Opens the file, so `has_attributes` does not include this. True also if they are unknown, in the entry or in the file.
+bool has_extended_attributes(const Place& place, const FileInfo& file, const Entry& entry);
 // True if the entry belongs to this user, who is not root, and the file does not.
 bool has_foreign_owner(const FileInfo& file, const Entry& entry);
 // True if the entry's owner, group and mode let this user write.

@@ -52,6 +52,14 @@ constexpr const char* kPageTables = R"(
     CREATE TABLE page(file, number, chunk, checksum, PRIMARY KEY(file, number)) WITHOUT ROWID;
     CREATE TABLE page_change(version, file, numbers, PRIMARY KEY(version, file)) WITHOUT ROWID)";
 
+// `content` is an ExtendedAttributes as in codec/fields.h. The table exists once an entry has had any.
+constexpr const char* kAttributeTable =
+    "CREATE TABLE IF NOT EXISTS attribute(key BLOB PRIMARY KEY, content) WITHOUT ROWID";
+// Flags in `entry.mode`. Version 0.30.0 reads only the lower 32 bits, and clears the flags when it writes the entry. So no row of
+// `attribute` counts for another version of its file.
+constexpr int64_t kKnownAttributes = int64_t{1} << 32;
+constexpr int64_t kAttributeRow = int64_t{1} << 33;
+
 constexpr const char* kHasNoTables = "SELECT count(*) = 0 FROM sqlite_schema";
 
 // Takes a row of `entry`. One with malformed content is not `is_valid`.
@@ -59,6 +67,7 @@ std::optional<Entry> entry_in(const SqlRow& row) {
   Entry entry{static_cast<uint32_t>(row.number(2)), row.text(3), row.text(4), row.number(5)};
   if (entry.mode == 0) return std::nullopt;
 
+  if ((row.number(2) & kKnownAttributes) != 0) entry.extended.emplace();
   if (entry.is_link()) entry.target = row.text(7);
   if (!entry.is_file()) return entry;
 
@@ -80,15 +89,70 @@ Status changed_in_store(const std::string& part) {
   return {Code::kCorrupt, part + " is missing or was changed; restore the stored files from a backup"};
 }
 
-std::function<void(const SqlRow&)> passing_entries_to(const Store::TakeEntry& take) {
-  return [&take](const SqlRow& row) { take(row.text(0), entry_in(row)); };
-}
-
 }  // namespace
 
 Bytes content_of(const Entry& entry) {
   if (entry.pages) return write_fields(entry.chunks, *entry.pages);
   return entry.is_file() ? write_fields(entry.chunks) : Bytes(entry.target.begin(), entry.target.end());
+}
+
+int64_t mode_column_of(const Entry& entry) {
+  if (!entry.extended) return entry.mode;
+  return entry.mode | kKnownAttributes | (entry.extended->empty() ? 0 : kAttributeRow);
+}
+
+// `sql` selects rows of `entry`.
+Status Store::select(const char* sql, std::initializer_list<SqlValue> values, const TakeEntry& take) {
+  Status outcome;
+  DQLITE_TRY(database_.run(sql, values, [&](const SqlRow& row) {
+    const std::string key = row.text(0);
+    std::optional<Entry> entry = entry_in(row);
+    if (outcome.is_ok() && entry && (row.number(2) & kAttributeRow) != 0)
+      outcome = read_attributes(key, *entry);
+    if (outcome.is_ok()) take(key, std::move(entry));
+  }));
+  return outcome;
+}
+
+// If the row is missing or malformed, the entry is not `is_valid`.
+Status Store::read_attributes(const std::string& key, Entry& entry) {
+  entry.extended = ExtendedAttributes{.user = {UserAttribute()}};
+  return database_.run("SELECT content FROM attribute WHERE key = ?", {key}, [&entry](const SqlRow& row) {
+    if (ExtendedAttributes stored; read_fields(row.bytes(0), stored)) entry.extended = std::move(stored);
+  });
+}
+
+Status Store::write_attributes(const std::string& key, const Entry& before, const Entry& after) {
+  if (before.extended == after.extended) return Status::ok();
+
+  if ((mode_column_of(after) & kAttributeRow) != 0) {
+    const Bytes content = write_fields(*after.extended);
+    DQLITE_TRY(database_.run(kAttributeTable));
+    return database_.run("REPLACE INTO attribute VALUES(?, ?)", {key, ByteView(content)});
+  }
+
+  const bool had_row = (mode_column_of(before) & kAttributeRow) != 0;
+  return had_row ? database_.run("DELETE FROM attribute WHERE key = ?", {key}) : Status::ok();
+}
+
+Status Store::list_with_attributes(const TakeEntry& take) {
+  DQLITE_TRY_VALUE(const bool has_any, has_table("attribute"));
+  if (!has_any) return Status::ok();
+  return select("SELECT entry.* FROM attribute CROSS JOIN entry USING(key)", {}, take);
+}
+
+Result<int64_t> Store::list_unknown_attributes(int64_t after_row, std::vector<std::string>& keys) {
+  constexpr int64_t kRowsAtOnce = 256;
+  int64_t count = 0;
+  int64_t last_row = 0;
+  DQLITE_TRY(database_.run("SELECT rowid, key, mode FROM entry WHERE rowid > ? ORDER BY rowid LIMIT ?",
+                           {after_row, kRowsAtOnce}, [&](const SqlRow& row) {
+                             count++;
+                             last_row = row.number(0);
+                             if (row.number(2) != 0 && (row.number(2) & kKnownAttributes) == 0)
+                               keys.push_back(row.text(1));
+                           }));
+  return count == kRowsAtOnce ? last_row : 0;
 }
 
 Result<bool> Store::exists() {
@@ -183,15 +247,15 @@ Result<Store::Ancestry> Store::ancestry_of(const Position& position, const Head&
 
 Result<std::optional<Entry>> Store::find(const std::string& key) {
   std::optional<Entry> entry;
-  DQLITE_TRY(database_.run("SELECT * FROM entry WHERE key = ?", {key},
-                           [&entry](const SqlRow& row) { entry = entry_in(row); }));
+  DQLITE_TRY(select("SELECT * FROM entry WHERE key = ?", {key},
+                    [&entry](const std::string&, std::optional<Entry> found) { entry = std::move(found); }));
   return entry;
 }
 
 Status Store::list(const std::string& prefix, const TakeEntry& take) {
   const std::string end = end_of_prefix(prefix);
-  return database_.run("SELECT * FROM entry WHERE key >= ? AND key < ? AND mode != 0 ORDER BY key",
-                       {prefix, end}, passing_entries_to(take));
+  return select("SELECT * FROM entry WHERE key >= ? AND key < ? AND mode != 0 ORDER BY key", {prefix, end},
+                take);
 }
 
 Result<bool> Store::has_entries_below(const std::string& prefix) {
@@ -203,16 +267,15 @@ Result<bool> Store::has_entries_below(const std::string& prefix) {
 }
 
 Status Store::list_with_size(uint64_t size, const TakeEntry& take) {
-  return database_.run("SELECT * FROM entry WHERE size = ?", {size}, passing_entries_to(take));
+  return select("SELECT * FROM entry WHERE size = ?", {size}, take);
 }
 
 Status Store::list_directories(const TakeEntry& take) {
-  return database_.run("SELECT * FROM entry WHERE mode & ? = ?", {int64_t{S_IFMT}, int64_t{S_IFDIR}},
-                       passing_entries_to(take));
+  return select("SELECT * FROM entry WHERE mode & ? = ?", {int64_t{S_IFMT}, int64_t{S_IFDIR}}, take);
 }
 
 Status Store::changes_since(int64_t version, const TakeEntry& take) {
-  return database_.run("SELECT * FROM entry WHERE version > ?", {version}, passing_entries_to(take));
+  return select("SELECT * FROM entry WHERE version > ?", {version}, take);
 }
 
 Result<Bytes> Store::read_data(int64_t chunk) {

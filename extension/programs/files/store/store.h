@@ -8,6 +8,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <vector>
 
 #include "extension/programs/files/store/decisions.h"
 #include "extension/programs/files/store/sql_database.h"
@@ -81,6 +82,12 @@ class Store {
   Status list_with_size(uint64_t size, const TakeEntry& take);
   Status list_directories(const TakeEntry& take);
   Status changes_since(int64_t version, const TakeEntry& take);
+  // Passes at least the entries that have extended attributes.
+  Status list_with_attributes(const TakeEntry& take);
+  // Adds the keys whose extended attributes are unknown, of a few rows. Returns the next argument, or 0 at the end. Begins at 0.
+  Result<int64_t> list_unknown_attributes(int64_t after_row, std::vector<std::string>& keys);
+  // Must be called in the transaction that replaces or deletes the entry.
+  Status write_attributes(const std::string& key, const Entry& before, const Entry& after);
   // Returns kCorrupt if the chunk is missing, or has another checksum.
   Result<Bytes> read_chunk(const ChunkRef& chunk);
 
@@ -105,12 +112,15 @@ class Store {
   Status register_page_reader(uint64_t member);
 
  private:
+  Status select(const char* sql, std::initializer_list<SqlValue> values, const TakeEntry& take);
+  Status read_attributes(const std::string& key, Entry& entry);
   Result<Bytes> read_data(int64_t chunk);
 
   SqlDatabase& database_;
 };
 
-// Returns the column `content` of an entry.
+// These two return the columns `mode` and `content` of an entry.
+int64_t mode_column_of(const Entry& entry);
 Bytes content_of(const Entry& entry);
 
 }  // namespace dqlite::launcher::files

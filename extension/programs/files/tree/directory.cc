@@ -21,6 +21,7 @@
 #include "codec/base/io/posix_io.h"
 #include "codec/checksum.h"
 #include "extension/programs/common/users.h"
+#include "extension/programs/files/tree/owners.h"
 #include "extension/programs/files/tree/selection.h"
 
 namespace dqlite::launcher::files {
@@ -118,8 +119,15 @@ uint64_t identity_of(const FileInfo& file) {
 }
 
 Entry attributes_of(const FileInfo& file) {
-  return {file.st_mode, user_name(file.st_uid), group_name(file.st_gid),
+  return {file.st_mode, owner_text(OwnerKind::kUser, file.st_uid), owner_text(OwnerKind::kGroup, file.st_gid),
           S_ISDIR(file.st_mode) ? 0 : mtime_ns_of(file)};
+}
+
+Result<Entry> attributes_of(const FileInfo& file, int descriptor, const std::string& path) {
+  Entry entry = attributes_of(file);
+  DQLITE_TRY_VALUE(entry.extended, read_extended_attributes(descriptor, path));
+  entry.mode = entry.extended->mode_without_acl(entry.mode);
+  return entry;
 }
 
 // --- Place ---
@@ -131,10 +139,24 @@ Result<std::optional<FileInfo>> Place::info() const {
   return failed_to("examine", path);
 }
 
-Result<Descriptor> Place::open_file(FileInfo& file) const {
+Result<Descriptor> Place::open() const {
   Descriptor opened(
       ::openat(parent.get(), name.c_str(), O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC));
   if (!opened.is_open()) return failed_to_find("read", path);
+  return opened;
+}
+
+Result<Entry> Place::attributes(const FileInfo& file) const {
+  if (S_ISLNK(file.st_mode)) return attributes_of(file);
+
+  const Result<Descriptor> opened = open();
+  if (opened.status().code() == Code::kNotFound || is_unreadable(opened.status())) return attributes_of(file);
+  DQLITE_TRY(opened);
+  return attributes_of(file, opened->get(), path);
+}
+
+Result<Descriptor> Place::open_file(FileInfo& file) const {
+  DQLITE_TRY_VALUE(Descriptor opened, open());
   if (::fstat(opened.get(), &file) != 0) return failed_to("examine", path);
   if (!S_ISREG(file.st_mode)) return Status(Code::kNotFound, path + " is no longer a regular file");
   return opened;

@@ -40,8 +40,10 @@ int64_t file_clock_ns();
 uint64_t signature_of(const FileInfo& file);
 // Unlike a signature, this survives the deletion of another hard link.
 uint64_t identity_of(const FileInfo& file);
-// Returns the entry of a file, but without its content.
+// Returns the entry of a file, but without its content and its extended attributes.
 Entry attributes_of(const FileInfo& file);
+// Includes those of an open file or directory. `path` is for messages.
+Result<Entry> attributes_of(const FileInfo& file, int descriptor, const std::string& path);
 
 // Tells a file from an earlier one at its path. File systems reuse inodes at once.
 struct Birth {
@@ -65,6 +67,10 @@ struct Place {
   [[nodiscard]] Birth birth() const { return birth_of(parent.get(), name); }
   // Returns kNotFound if nothing, or no regular file, has the name now. Sets `file`.
   [[nodiscard]] Result<Descriptor> open_file(FileInfo& file) const;
+  // Opens a file or directory for its attributes. Returns kNotFound like `open_file`.
+  [[nodiscard]] Result<Descriptor> open() const;
+  // Like `attributes_of`, for any type. The extended attributes stay unknown if this user cannot open the file, or if it has vanished.
+  [[nodiscard]] Result<Entry> attributes(const FileInfo& file) const;
   // Returns kNotFound if it is no link now.
   [[nodiscard]] Result<std::string> read_link() const;
   // Returns the place of another name in the same directory.

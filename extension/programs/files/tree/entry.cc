@@ -12,6 +12,7 @@ uint64_t page_checksum(uint64_t number, ByteView page) {
 }
 
 bool Entry::is_valid() const {
+  if (extended && !extended->is_valid(mode)) return false;
   if (pages)
     return codec::is_page_size(pages->page_size) && size != 0 && size % pages->page_size == 0 &&
            page_count() <= UINT32_MAX;

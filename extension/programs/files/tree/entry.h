@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "codec/bytes.h"
+#include "extension/programs/files/tree/extended_attributes.h"
 
 namespace dqlite::launcher::files {
 
@@ -41,14 +42,16 @@ struct Pages {
 uint64_t page_checksum(uint64_t number, ByteView page);
 
 struct Entry {
-  uint32_t mode = 0;    // with the type
-  std::string owner{};  // a name, or else a number
+  uint32_t mode = 0;  // with the type; as ExtendedAttributes::mode_without_acl, so that it is safe by itself
+  std::string owner{};  // as in owners.h
   std::string group{};
   int64_t mtime_ns = 0;  // 0 for a directory
   uint64_t size = 0;     // of a file
   std::vector<ChunkRef> chunks{};
   std::string target{};          // of a link
   std::optional<Pages> pages{};  // instead of chunks
+  // Unset if they are unknown, as in the entries of version 0.30.0. A file then keeps those that it has or inherits.
+  std::optional<ExtendedAttributes> extended{};
 
   [[nodiscard]] bool is_file() const { return S_ISREG(mode); }
   [[nodiscard]] bool is_directory() const { return S_ISDIR(mode); }
@@ -57,7 +60,7 @@ struct Entry {
   [[nodiscard]] uint64_t page_count() const {
     return pages && pages->page_size != 0 ? size / pages->page_size : 0;
   }
-  // False for a device or another special file, and if the chunks do not match the size.
+  // False for a device or another special file, if the chunks do not match the size, and for invalid attributes.
   [[nodiscard]] bool is_valid() const;
   // Returns the permissions without setuid and, unless it is a directory, without setgid.
   [[nodiscard]] mode_t permissions() const { return mode & (is_directory() ? 03777 : 0777); }

@@ -317,11 +317,11 @@ class ChoiceFinder {
 
     DQLITE_TRY_VALUE(const std::optional<Entry> stored, store_->find(file.key));
     if (!stored || file.base != stored->digest()) return false;
-    if (!has_mode(found->info, *stored)) return true;
+    if (!has_mode(found->info, *stored) || !has_extended_attributes(found->place, found->info, *stored))
+      return true;
 
     // A directory has no signature that would show a change, and its owner may differ between the machines.
-    const Entry local = attributes_of(found->info);
-    return stored->is_file() && (local.owner != stored->owner || local.group != stored->group);
+    return stored->is_file() && !has_owners(found->info, *stored);
   }
 
   Result<bool> has_no_files(const std::string& prefix) {

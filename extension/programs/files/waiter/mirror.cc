@@ -436,7 +436,7 @@ Status Mirror::put_back(const std::string& key, const std::string& source) {
   return Status::ok();
 }
 
-// Directories are not moved aside, so a missing one gets the owner and the mode of its own parent.
+// Directories are not moved aside, so a missing one gets the owner, the mode and the ACLs of its own parent.
 Status Mirror::create_parents(const std::string& key) {
   const std::string parent = tree_.selection().parent_of(key);
   if (parent.empty() || tree_.find(parent)) return Status::ok();
@@ -448,7 +448,9 @@ Status Mirror::create_parents(const std::string& key) {
 
   plan_.kept.insert(parent);
   changed_directories_.insert(parent_prefix(parent));
-  return create_entry(place, attributes_of(above), store_);
+  DQLITE_TRY_VALUE(Entry entry, attributes_of(above, place.parent.get(), parent_prefix(place.path)));
+  entry.extended->user.clear();
+  return create_entry(place, entry, store_);
 }
 
 Status Mirror::sync_directories() {
@@ -467,8 +469,8 @@ Status Mirror::record(bool is_complete) {
       if (item.is_as_applied && item.stored && !item.differs()) continue;
 
       std::optional<AppliedVersion> version;
-      const bool has_signature =
-          item.stored && !item.stored->is_directory() && (is_complete || !item.needs_creation());
+      const bool has_signature = item.stored && !item.stored->is_directory() &&
+                                 (is_complete || !(item.needs_creation() || item.needs_attributes));
       if (item.stored) version = {item.stored->digest(), has_signature ? item.signature : 0};
       if (std::exchange(item.applied, version) != version) DQLITE_TRY(applied_.set(key, version));
     }
@@ -479,7 +481,8 @@ Status Mirror::record(bool is_complete) {
 
     // Only a comparison of all files finds all that an earlier update has left undone.
     if (plan_.is_complete || !follows_unfinished_update_) DQLITE_TRY(applied_.set_unfinished_update(false));
-    return applied_.set_position(plan_.head.position);
+    DQLITE_TRY(applied_.set_position(plan_.head.position));
+    return plan_.is_complete ? applied_.set_compared_ns(file_clock_ns()) : Status::ok();
   });
 }
 

@@ -181,7 +181,11 @@ Status patch_file(const Descriptor& file, const std::string& path, const Entry& 
   // The new content may be for fewer users.
   FileInfo info{};
   if (::fstat(file.get(), &info) != 0) return failed_to("examine", path);
-  if ((info.st_mode & 07777) != stored.permissions() && ::fchmod(file.get(), S_IRUSR | S_IWUSR) != 0)
+  DQLITE_TRY_VALUE(const bool has_permissions,
+                   stored.extended
+                       ? has_extended_attributes(file.get(), path, *stored.extended, stored.permissions())
+                       : Result(has_mode(info, stored)));
+  if (!has_permissions && ::fchmod(file.get(), S_IRUSR | S_IWUSR) != 0)
     return failed_to("change the mode of", path);
 
   Patch patch(file, path, stored, store);

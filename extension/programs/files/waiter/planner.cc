@@ -9,6 +9,7 @@
 #include "extension/programs/files/local/shared_storage.h"
 #include "extension/programs/files/tree/local_content.h"
 #include "extension/programs/files/tree/mounts.h"
+#include "extension/programs/files/tree/owners.h"
 #include "extension/programs/files/waiter/own_changes.h"
 #include "extension/programs/files/waiter/patch.h"
 
@@ -58,6 +59,7 @@ void take_if_as_applied(const FileInfo& info, Plan::Item& item) {
 
 Result<Plan> Planner::make(Comparison comparison) {
   tree_.refresh_mounts();
+  forget_owners();
   DQLITE_TRY(read_position());
   DQLITE_TRY(read_record());
   DQLITE_TRY(read_own_marks());
@@ -125,6 +127,7 @@ Status Planner::read_position() {
   DQLITE_TRY_VALUE(const Position position, applied_.position());
   DQLITE_TRY_VALUE(ancestry_, store_.ancestry_of(position, *head));
   applied_version_ = position.version;
+  DQLITE_TRY_VALUE(compared_ns_, applied_.compared_ns());
   if (ancestry_ != Store::Ancestry::kUnrelated) return Status::ok();
 
   // Marks count only for the run that the store names, also after a restore.
@@ -308,10 +311,24 @@ Status Planner::walk_directories() {
   };
 
   size_t files_to_read = 0;
-  Tree::Visitor visitor{.directory = settings_.watch_directory, .excluded = note_unverified};
+  std::set<std::string>
+      changed_directories;  // by prefix; their attributes are compared once the walk has opened them
+  Tree::Visitor visitor{.excluded = note_unverified};
+  visitor.directory = [&](const std::string& prefix, const Descriptor& directory) {
+    if (settings_.watch_directory) DQLITE_TRY(settings_.watch_directory(prefix, directory));
+    if (changed_directories.erase(prefix) == 0) return Status::ok();
+
+    Item& item = plan_.items.at(prefix.substr(0, prefix.size() - 1));
+    const Result<bool> is_same =
+        has_extended_attributes(directory.get(), prefix, *item.stored->extended, item.stored->permissions());
+    item.is_as_applied = is_same.is_ok() && *is_same;
+    return Status::ok();
+  };
   visitor.examined = [&](const std::string& key, const std::optional<FileInfo>& info) {
     Item& item = plan_.items[key];
-    if (info) take_if_as_applied(*info, item);
+    const bool may_differ = info && may_have_other_attributes(*info, item);
+    if (info && (!may_differ || S_ISDIR(info->st_mode))) take_if_as_applied(*info, item);
+    if (may_differ && item.is_as_applied) changed_directories.insert(key + "/");
     if (info && S_ISREG(info->st_mode) && item.stored && !item.is_as_applied) files_to_read++;
     if (!info || !item.is_as_applied || S_ISLNK(info->st_mode)) note_unverified(key);
   };
@@ -405,6 +422,14 @@ bool Planner::take_vacant_name(const Tree::Found& found, const Item& item) {
   return is_placeholder(found.place, found.info) && (is_paged || delete_file(found.place).is_ok());
 }
 
+// Each change of an attribute sets the ctime, so an unchanged file costs no system call. The record has no signature of a directory.
+bool Planner::may_have_other_attributes(const FileInfo& info, const Item& item) const {
+  if (!item.stored || !item.stored->extended) return false;
+  if (compared_ns_ == 0 || !item.applied || item.is_new_in_store) return true;
+  return S_ISDIR(info.st_mode) ? ctime_ns_of(info) >= compared_ns_
+                               : item.applied->signature != signature_of(info);
+}
+
 Status Planner::examine(const std::string& key, Item& item) {
   DQLITE_TRY_VALUE(item.applied, applied_.find(key));
   DQLITE_TRY_VALUE(const std::optional<Tree::Found> found, tree_.examine(key));
@@ -412,6 +437,11 @@ Status Planner::examine(const std::string& key, Item& item) {
 
   const FileInfo& info = found->info;
   describe_local_file(info, item);
+
+  if (may_have_other_attributes(info, item) && !has_extended_attributes(found->place, info, *item.stored)) {
+    item.needs_attributes = true;
+    item.local.has_conflicting_link = !S_ISDIR(info.st_mode) && info.st_nlink > 1;
+  }
 
   // A machine with held files must be ready before its lock expires. So only its takeover reads the files that its program has written.
   const bool was_written_here =

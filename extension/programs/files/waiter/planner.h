@@ -64,6 +64,7 @@ class Planner {
   void take_entry(const std::string& key, std::optional<Entry> entry, bool has_all_parents);
   Status walk_directories();
   Status examine(const std::string& key, Item& item);
+  [[nodiscard]] bool may_have_other_attributes(const FileInfo& info, const Item& item) const;
   void read_local_digest(const Tree::Found& found, Item& item) const;
   bool is_half_patched(const std::string& temporary_key);
   Status examine_databases();
@@ -89,6 +90,7 @@ class Planner {
   bool has_crashed_ = false;
   int64_t applied_version_ = 0;
   int64_t synced_ns_ = INT64_MIN;  // all earlier changes of the files are on the disk
+  int64_t compared_ns_ = 0;        // as in AppliedState
   Store::Ancestry ancestry_ = Store::Ancestry::kUnrelated;
   std::optional<RunMarker> stop_;  // set if it applies
   HeldFiles held_;

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <cerrno>
 
+#include "extension/programs/files/local/attribute_check.h"
 #include "extension/programs/files/local/placement.h"
 #include "extension/programs/files/local/shared_storage.h"
 #include "extension/programs/files/local/watch_limit.h"
@@ -38,7 +39,11 @@ Result<TakeoverObstacle> TakeoverCheck::run(const Position& position) {
     if (remote.contains(key)) continue;
     if (const Status usable = check_excluded(key); !usable.is_ok()) return TakeoverObstacle{usable.message()};
   }
-  return TakeoverObstacle{check_writable(tree_).message()};
+  if (const Status writable = check_writable(tree_); !writable.is_ok())
+    return TakeoverObstacle{writable.message()};
+
+  DQLITE_TRY_VALUE(std::string unsupported, find_unsupported_attributes(tree_, store_));
+  return TakeoverObstacle{std::move(unsupported)};
 }
 
 Status TakeoverCheck::list_directories() {

@@ -8,6 +8,7 @@
 #include <array>
 
 #include "codec/base/io/node_names.h"
+#include "codec/base/io/small_file.h"
 #include "codec/base/system/large_blocks.h"
 #include "codec/base/text/amount_text.h"
 #include "codec/base/text/lists.h"
@@ -19,9 +20,12 @@
 #include "extension/programs/files/holder/program_files.h"
 #include "extension/programs/files/holder/recorder.h"
 #include "extension/programs/files/local/aside_files.h"
+#include "extension/programs/files/local/attribute_check.h"
 #include "extension/programs/files/local/shared_storage.h"
+#include "extension/programs/files/local/state_file.h"
 #include "extension/programs/files/local/write_check.h"
 #include "extension/programs/files/tree/mounts.h"
+#include "extension/programs/files/tree/owners.h"
 #include "extension/programs/run/files/status_file.h"
 #include "extension/programs/run/files/unreached_database.h"
 #include "extension/programs/run/messages.h"
@@ -53,6 +57,7 @@ constexpr std::chrono::seconds kCreationTime{10};
 // Each process is hidden for a moment between a change of its user and exec(), and another may have just exited.
 constexpr milliseconds kHiddenProcessTime{500};
 constexpr size_t kMaxNamedPaths = 3;
+constexpr const char* kOwnersEnding = ".owners";
 
 bool is_temporary(const Status& failure) {
   return failure.code() == Code::kBusy || failure.code() == Code::kTimeout;
@@ -109,11 +114,21 @@ class Holder {
 
   // Without a `plan`, this machine's files replace the stored ones.
   Status prepare(const std::optional<Plan>& plan) {
+    saved_owners_ =
+        base::read_small_file(task_.state_path(kOwnersEnding),
+                              {.most_bytes = 1 << 20, .must_be_regular = true, .follows_link = false})
+            .bytes;
+    watch_owners(saved_owners_);
+
     DQLITE_TRY(plan ? recorder_.begin(plan->kept, plan->unverified) : recorder_.begin_with_own_files());
     DQLITE_TRY(recorder_.erase_secrets());
     DQLITE_TRY(unreached_.load());
     DQLITE_TRY(flush_with_retries());
     DQLITE_TRY(session_.list_paged_databases());
+    DQLITE_TRY_VALUE(const std::string unsupported,
+                     find_unsupported_attributes(session_.tree(), session_.store()));
+    if (!unsupported.empty()) print_warning(unsupported);
+
     session_.forget_choice();
     mark_start();
     overflows_ = watch_.overflows();  // a large update causes one
@@ -147,6 +162,14 @@ class Holder {
   void mark_start() {
     if (recorder_.mark_start(session_.details().lineage).is_ok())
       write_program_end(task_.state_path(kNotKilledEnding), ProgramEnd::kUnseen);
+  }
+
+  // After a failure, the next check retries.
+  void save_changed_owners() {
+    Bytes record = record_changed_owners();
+    if (record != saved_owners_ &&
+        replace_state_file(task_.directory, task_.lock, kOwnersEnding, record).is_ok())
+      saved_owners_ = std::move(record);
   }
 
   // Files are put back only while the program is stopped. After a failure, the next check retries.
@@ -264,6 +287,7 @@ class Holder {
   Status finish() {
     barrier_.set_state(base::BarrierState::kBusy);
     const int64_t stopped_ns = file_clock_ns();
+    save_changed_owners();
     recorder_.close_files();
     DQLITE_TRY(flush_with_retries().in("the last changes of the files are not stored"));
     save_marks();
@@ -322,6 +346,7 @@ class Holder {
       session_.describe_tree();
     }
     check_order();
+    save_changed_owners();
     if (now >= find_mappings_at_) find_mappings(Clock::now());
     unreached_.review();
     poll_named_database();
@@ -434,6 +459,7 @@ class Holder {
   std::map<pid_t, Deadline> hidden_since_;
   std::string hidden_notice_;
   bool has_warned_of_hidden_ = false;
+  Bytes saved_owners_;
   size_t overflows_ = 0;
   Deadline database_due_at_ = Deadline::max();
 };

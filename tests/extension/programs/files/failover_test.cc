@@ -2,6 +2,7 @@
 // DQLITE_FILES_SEEDS sets the number of seeds, and DQLITE_FILES_FIRST_SEED the first.
 #include <CppUTest/TestHarness.h>
 #include <fcntl.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -57,6 +58,20 @@ class RandomProgram {
     return std::string(random_() % 6 == 0 ? 2 * kChunkBytes : 0, word[0]) + word;
   }
 
+  void change_attribute(const fs::path& path) {
+    const std::array names{"user.a", "user.b", "system.posix_acl_access", "system.posix_acl_default"};
+    const size_t index = random_() % names.size();
+    const auto bits = static_cast<unsigned>(random_());
+    const std::string value(bits % 400, 'v');
+    if (random_() % 4 == 0) {
+      ::removexattr(path.c_str(), names[index]);
+    } else if (index < 2) {
+      ::setxattr(path.c_str(), names[index], value.data(), value.size(), 0);
+    } else {
+      set_acl(path, index == 3, bits & 7, bits >> 3 & 7, bits >> 6 & 7);
+    }
+  }
+
   void attempt(const fs::path& path, const fs::path& other) {
     std::error_code ignored;
     const fs::file_status status = fs::symlink_status(path, ignored);
@@ -64,7 +79,7 @@ class RandomProgram {
     const bool is_sole_name = fs::is_regular_file(status) && fs::hard_link_count(path) == 1;
     const bool may_write = is_sole_name || !fs::exists(status);
 
-    switch (random_() % 12) {
+    switch (random_() % 14) {
       case 0:
       case 1:
         if (may_write) write_file(path, random_content());
@@ -93,6 +108,10 @@ class RandomProgram {
         break;
       case 10:
         if (is_sole_name) fs::last_write_time(path, fs::last_write_time(path) - std::chrono::hours(1));
+        break;
+      case 11:
+      case 12:
+        if (is_sole_name || fs::is_directory(status)) change_attribute(path);
         break;
       default:
         if (random_() % 2 == 0) fs::remove(path, ignored);

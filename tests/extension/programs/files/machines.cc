@@ -1,14 +1,21 @@
 #include "tests/extension/programs/files/machines.h"
 
 #include <CppUTest/TestHarness.h>
+#include <linux/posix_acl.h>
 #include <poll.h>
 #include <sqlite3.h>
 #include <sys/syscall.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
+#include <algorithm>
+#include <array>
 #include <cstdlib>
 #include <fstream>
 #include <numeric>
+
+#include "codec/base/text/lists.h"
+#include "codec/fields.h"
 
 namespace {
 unsigned syncfs_calls = 0;
@@ -123,6 +130,43 @@ Contents contents_of(const Files& files) {
   return contents;
 }
 
+bool set_acl(const fs::path& path, bool is_default, unsigned of_user, unsigned of_group, unsigned of_others) {
+  Bytes value = write_fields(uint32_t{2});
+  const auto add = [&value](uint16_t tag, unsigned permissions, uint32_t id = UINT32_MAX) {
+    const Bytes entry = write_fields(tag, static_cast<uint16_t>(permissions), id);
+    value.insert(value.end(), entry.begin(), entry.end());
+  };
+  add(ACL_USER_OBJ, 7);
+  add(ACL_USER, of_user, 61001);
+  add(ACL_GROUP_OBJ, of_group);
+  add(ACL_MASK, of_user | of_group);
+  add(ACL_OTHER, of_others);
+  const char* name = is_default ? "system.posix_acl_default" : "system.posix_acl_access";
+  return ::lsetxattr(path.c_str(), name, value.data(), value.size(), 0) == 0;
+}
+
+namespace {
+
+std::string extended_attributes_text(const fs::path& path) {
+  std::array<char, 4096> buffer;
+  const auto text_of = [&buffer](ssize_t size) {
+    return std::string(buffer.data(), static_cast<size_t>(std::max<ssize_t>(size, 0)));
+  };
+  std::vector<std::string> names =
+      base::parts_of(text_of(::llistxattr(path.c_str(), buffer.data(), buffer.size())), {"", 1});
+  std::ranges::sort(names);
+
+  std::string text;
+  for (const std::string& name : names) {
+    const std::string value = text_of(::lgetxattr(path.c_str(), name.c_str(), buffer.data(), buffer.size()));
+    if (!name.starts_with("security."))
+      text.append(" ").append(name).append(std::to_string(std::hash<std::string>()(value)));
+  }
+  return text;
+}
+
+}  // namespace
+
 Snapshot snapshot_of(const fs::path& directory) {
   Snapshot snapshot;
   for (const fs::directory_entry& each : fs::recursive_directory_iterator(directory)) {
@@ -133,6 +177,7 @@ Snapshot snapshot_of(const fs::path& directory) {
            std::to_string(S_ISDIR(info.st_mode) ? 0 : mtime_ns_of(info)) + " ";
     if (S_ISREG(info.st_mode)) text += std::to_string(std::hash<std::string>()(content_at(each.path())));
     if (S_ISLNK(info.st_mode)) text += fs::read_symlink(each.path());
+    text += extended_attributes_text(each.path());
   }
   return snapshot;
 }

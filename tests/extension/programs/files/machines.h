@@ -16,7 +16,7 @@ namespace dqlite::launcher::files::test {
 
 namespace fs = std::filesystem;
 
-// By path: the type, mode, time and content.
+// By path: the type, mode, time, content and extended attributes.
 using Snapshot = std::map<std::string, std::string>;
 
 using Contents = std::multiset<std::string>;
@@ -37,6 +37,9 @@ std::vector<unsigned> seeds();
 Snapshot snapshot_of(const fs::path& directory);
 std::string content_at(const fs::path& path);
 void write_file(const fs::path& path, const std::string& content);
+// Gives the user 61001 an entry in the access or default ACL, with which the owner may do everything. Returns false after a failure.
+bool set_acl(const fs::path& path, bool is_default, unsigned of_user, unsigned of_group = 0,
+             unsigned of_others = 0);
 void must_work(const Status& status);
 
 template <typename T>

@@ -1,0 +1,14 @@
+// Finds stored ACLs and `user.` attributes that this machine's file systems cannot hold. One thread; calls block on the disk.
+#pragma once
+
+#include <string>
+
+#include "extension/programs/files/store/store.h"
+#include "extension/programs/files/tree/tree.h"
+
+namespace dqlite::launcher::files {
+
+// Returns the warning for one such file, or an empty text. Reads the store only if a file system lacks support.
+Result<std::string> find_unsupported_attributes(const Tree& tree, Store& store);
+
+}  // namespace dqlite::launcher::files
