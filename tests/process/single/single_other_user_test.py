@@ -9,7 +9,7 @@ from processes import NOBODY, confined
 from replicated_files import FilesTest
 from supervising import SERVE, stat_of, until
 
-WITHOUT_CAPABILITIES = ["setpriv", "--bounding-set=-all,+chown,+setuid,+setgid,+dac_override,+fowner", "--inh-caps=-all"]
+WITHOUT_CAPABILITIES = ["setpriv", "--bounding-set=-all,+chown,+setuid,+setgid,+dac_override", "--inh-caps=-all"]
 # The program can still call setuid(), but the launcher cannot send a signal as another user.
 WITHOUT_OTHER_USERS = [*WITHOUT_CAPABILITIES, *confined(refused=["setresuid", "setresuid32"])]
 LARGE_BYTES = 9 << 20

@@ -1,6 +1,7 @@
 #include "extension/programs/files/local/placement.h"
 
 #include <fcntl.h>
+#include <linux/capability.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -10,6 +11,7 @@
 #include <chrono>
 #include <cstdio>
 
+#include "codec/base/io/acting_user.h"
 #include "codec/base/io/posix_io.h"
 #include "codec/base/random.h"
 #include "extension/programs/common/users.h"
@@ -188,6 +190,23 @@ Status set_permissions(const Place& place, const FileInfo& file, const Entry& en
   return set_extended_attributes(opened.get(), place.path, *entry.extended, entry.permissions());
 }
 
+Status set_time(const Place& place, const FileInfo& file, const Entry& entry) {
+  if (entry.is_directory() || mtime_ns_of(file) == entry.mtime_ns) return Status::ok();
+
+  const std::array<timespec, 2> times{timespec{0, UTIME_OMIT}, time_of(entry.mtime_ns)};
+  return ::utimensat(place.parent.get(), place.name.c_str(), times.data(), AT_SYMLINK_NOFOLLOW) == 0
+             ? Status::ok()
+             : failed_to("change the time of", place.path);
+}
+
+// A container may forbid any change.
+Status change_owner(const Place& place, uid_t user, gid_t group) {
+  if (!may_call_chown() ||
+      ::fchownat(place.parent.get(), place.name.c_str(), user, group, AT_SYMLINK_NOFOLLOW) == 0)
+    return Status::ok();
+  return errno == EPERM || errno == EINVAL ? Status::ok() : failed_to("change the owner of", place.path);
+}
+
 bool is_id_or_unknown(uint32_t id, uint32_t wanted) {
   return id == wanted || wanted == kUnknownOwner;
 }
@@ -302,25 +321,21 @@ bool has_attributes(const FileInfo& file, const Entry& entry) {
 
 Status set_attributes(const Place& place, const Entry& entry) {
   begin_step();
-  const int parent = place.parent.get();
-  const char* name = place.name.c_str();
   FileInfo file{};
-  if (::fstatat(parent, name, &file, AT_SYMLINK_NOFOLLOW) != 0) return failed_to("examine", place.path);
+  if (::fstatat(place.parent.get(), place.name.c_str(), &file, AT_SYMLINK_NOFOLLOW) != 0)
+    return failed_to("examine", place.path);
 
-  // A container may forbid any change.
-  const uid_t owner = ::geteuid() == 0 ? user_of(entry) : static_cast<uid_t>(-1);
-  if (needs_other_owner(file, entry) && may_call_chown() &&
-      ::fchownat(parent, name, owner, group_of(entry), AT_SYMLINK_NOFOLLOW) != 0 && errno != EPERM &&
-      errno != EINVAL)
-    return failed_to("change the owner of", place.path);
+  // Without CAP_FOWNER, which a container may lack, root can change only its own files. So it gives the file away last.
+  const bool is_root = ::geteuid() == 0;
+  const uid_t owner = is_root && user_of(entry) != kUnknownOwner ? user_of(entry) : file.st_uid;
+  const uid_t first_owner = is_root && !base::has_capability(CAP_FOWNER) ? 0 : owner;
+  if (first_owner != file.st_uid || needs_other_owner(file, entry))
+    DQLITE_TRY(change_owner(place, is_root ? first_owner : kUnknownOwner, group_of(entry)));
 
-  DQLITE_TRY(set_permissions(place, file, entry));
-  if (entry.is_directory() || mtime_ns_of(file) == entry.mtime_ns) return Status::ok();
-
-  const std::array<timespec, 2> times{timespec{0, UTIME_OMIT}, time_of(entry.mtime_ns)};
-  return ::utimensat(parent, name, times.data(), AT_SYMLINK_NOFOLLOW) == 0
-             ? Status::ok()
-             : failed_to("change the time of", place.path);
+  Status outcome = set_permissions(place, file, entry);
+  if (outcome.is_ok()) outcome = set_time(place, file, entry);
+  if (first_owner != owner) DQLITE_TRY(change_owner(place, owner, kUnknownOwner));
+  return outcome;
 }
 
 Result<Descriptor> create_private_file(const Place& place) {

@@ -2,6 +2,7 @@
 
 #include <dirent.h>
 #include <fcntl.h>
+#include <linux/capability.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 #ifndef STATX_BTIME  // musl declares statx from 1.2.5 on
@@ -17,6 +18,7 @@
 #include <filesystem>
 #include <memory>
 
+#include "codec/base/io/acting_user.h"
 #include "codec/base/io/file_error.h"
 #include "codec/base/io/posix_io.h"
 #include "codec/checksum.h"
@@ -78,6 +80,11 @@ Result<Descriptor> enter_directory(const Descriptor& parent, const std::string& 
 Status failed_to(const char* action, const std::string& path) {
   const int error = errno;
   if (error != EACCES) return base::file_failure(action, path, error);
+
+  if (::geteuid() == 0 && !base::has_capability(CAP_DAC_OVERRIDE))
+    return base::file_failure(
+        action, path, error,
+        "root needs CAP_DAC_OVERRIDE for the files of other users; in Docker, add --cap-add DAC_OVERRIDE");
 
   const std::string remedy = "give the user " + user_name(::geteuid()) + " access to it and to its directory";
   return base::file_failure(action, path, error, remedy);
