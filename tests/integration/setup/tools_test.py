@@ -1,9 +1,9 @@
 """The manual's upgrade of a package that migrates its database, and tools beside several services."""
 
+from app_service import ALONE, DATABASE, AppTest
 from machines import JOIN
 from transcripts import USER, TranscriptTest
 
-DATABASE = "/var/lib/app/app.db"
 UNIT = """[Service]
 User=www-data
 SupplementaryGroups=adm
@@ -75,10 +75,20 @@ class PackageTest(TranscriptTest):
         job = "runuser -u www-data -- dqlite-ctl run --if-active -- echo job"
         self.assertEqual(["job", ""], [first.said(job), second.said(job)])
 
-        first.write("/etc/systemd/system/other.service", "[Service]\nUser=nobody\nStateDirectory=other\nExecStart=sleep 999\n")
-        first.run("systemctl start other; runuser -u nobody -- sqlite3 /var/lib/other/o.db 'CREATE TABLE t(x)'")
-        self.assertIn("sudo dqlite-ctl run --service other.service -- TOOL", first.said("dqlite-ctl setup other --database /var/lib/other/o.db --yes"))
-        self.assertIn("--service other.service", self.refusal(first, "dqlite-ctl run -- true", status=2))
-        self.assertEqual("nobody", first.run("dqlite-ctl run --service other -- id -un"))
-        first.run("systemctl stop other dqlite-other")
-        self.assertIn("systemctl start dqlite-other", self.refusal(first, "dqlite-ctl run --service other -- true"))
+
+class SeveralServicesTest(AppTest):
+    def test_a_tool_needs_the_name_of_its_service_and_a_running_node(self):
+        machine, = self.boot(1)
+        self.install(machine)
+        self.assertIn("sudo dqlite-ctl run -- TOOL", machine.said(ALONE))
+
+        machine.write("/etc/systemd/system/other.service", "[Service]\nUser=daemon\nStateDirectory=other\nExecStart=app /var/lib/other/other.db\n")
+        machine.run("systemctl start other; install -d -o daemon /var/tmp/other")
+        self.wait_for_runs(machine, 1, "/var/lib/other/other.db")
+        self.assertIn("sudo dqlite-ctl run --service other.service -- TOOL",
+                      machine.said("dqlite-ctl setup other --database /var/lib/other/other.db --archive /var/tmp/other --yes"))
+        self.assertIn("--service other.service", self.refusal(machine, "dqlite-ctl run -- true", status=2))
+        self.assertEqual("daemon", machine.run("dqlite-ctl run --service other -- id -un"))
+
+        machine.run("systemctl stop other dqlite-other")
+        self.assertIn("systemctl start dqlite-other", self.refusal(machine, "dqlite-ctl run --service other -- true"))

@@ -97,7 +97,7 @@ class CtlTimeoutTest(ExistingDataTest):
 
     def test_the_table_has_every_subcommand_that_is_given_a_node(self):
         listed = re.findall(r"^  ([a-z]+)  ", self.start_ctl("--help").communicate()[0], re.MULTILINE)
-        # These two have no --timeout. ctl_run_test.py has the waits of the second.
+        # These two have no --timeout.
         self.assertEqual(set(listed) - {"setup", "run"}, {command.split()[0] for command in ALL})
 
     def test_waiting_for_the_machines_of_the_list(self):

@@ -63,7 +63,7 @@ class LinkedProgramTest(SingleTest):
         program = self.link()
 
         def start(takeover, *steps):
-            command = [RUN, "--single", "--files=off", "--takeover", takeover, "--database", "n1/app.db", "--timeout", "60s", "--may-host", "0", "--", program,
+            command = [RUN, "--single=job", "--takeover", takeover, "--database", "n1/app.db", "--timeout", "60s", "--may-host", "0", "--", program,
                        "clearenv", "register", "open file:n1/app.db?vfs=dqlite", *steps]
             launcher = self.enterContext(subprocess.Popen(command, cwd=self.directory, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE))
             self.addCleanup(self.signal_all, signal.SIGKILL)
