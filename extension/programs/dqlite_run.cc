@@ -505,6 +505,7 @@ int run(const std::vector<std::string>& words) {
   if (options->follows_run()) follow_run(*options, *preloaded);
   const std::optional<Reachability> reach = launcher::examine_command(options->program, false);
   if (options->tool) {
+    launcher::omit_progress();
     if (!reach) return refuse_program(*options);
     if (const Status admitted = admit_tool(*reach, launcher::paging_of_tool(*options)); !admitted)
       return fail(1, admitted.message());

@@ -12,6 +12,7 @@
 #include "codec/base/io/posix_io.h"
 #include "codec/base/io/small_file.h"
 #include "codec/bytes.h"
+#include "codec/checksum.h"
 #include "codec/cluster_lock.h"
 #include "codec/fields.h"
 
@@ -50,14 +51,9 @@ bool is_range_locked(const Descriptor& file, uint64_t start, uint64_t length) {
 
 }  // namespace
 
-// This is FNV-1a, reduced to a valid offset above 0.
+// The result is reduced to a valid offset above 0.
 uint64_t command_checksum(const std::vector<std::string>& command) {
-  uint64_t hash = 0xcbf29ce484222325;
-  for (const std::string& word : command) {
-    for (const char byte : std::string_view(word.c_str(), word.size() + 1))
-      hash = (hash ^ static_cast<uint8_t>(byte)) * 0x100000001b3;
-  }
-  return (hash >> 2) + 1;
+  return (codec::checksum(write_fields(command)) >> 2) + 1;
 }
 
 std::optional<LauncherRecord> read_launcher_record(const std::string& directory, const std::string& lock) {

@@ -16,6 +16,7 @@ constexpr int kFullStreamWaitMs = 20;
 
 bool prints_warnings = true;
 bool may_block = true;
+bool prints_progress = true;
 
 bool is_stream_full() {
   pollfd stream{.fd = STDERR_FILENO, .events = POLLOUT, .revents = 0};
@@ -32,6 +33,14 @@ void print_problem(int priority, const std::string& message) {
 
 void print_warning(const std::string& message) {
   print_problem(LOG_WARNING, "warning: " + message);
+}
+
+void print_progress(const std::string& message) {
+  if (prints_progress) std::cerr << "dqlite-run: " + base::one_line(message) + "\n";
+}
+
+void omit_progress() {
+  prints_progress = false;
 }
 
 void drop_messages_that_would_block() {

@@ -11,6 +11,9 @@ namespace dqlite::launcher {
 // Prints one line, whatever `message` contains. `priority` is LOG_ERR or another level of syslog.
 void print_problem(int priority, const std::string& message);
 void print_warning(const std::string& message);
+// Prints a line that says only that all is well. `omit_progress` is for a tool, whose output cron would mail.
+void print_progress(const std::string& message);
+void omit_progress();
 // From now on, a message is dropped if standard error is a full pipe or socket, whose reader may never return.
 void drop_messages_that_would_block();
 // Discards the warnings of the extension in this process. Must be called before the extension is loaded.

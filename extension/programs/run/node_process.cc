@@ -120,7 +120,7 @@ void open_database(const std::string& database, NodeUse use, const std::shared_p
     return;
   }
 
-  std::cerr << "dqlite-run: the node of " + base::one_line(is_store ? directory : database) + " is running\n";
+  print_progress("the node of " + (is_store ? directory : database) + " is running");
   ::eventfd_write(outcome->done, 1);
   if (awaits_readiness) loaded_planner()->await_readiness(was_member);
   if (use == NodeUse::kBesideProgram) report(NodeProgress::kReady);

@@ -109,8 +109,7 @@ class StaticProgramTest(ToolTest, StaticMachinesTest):
         self.stop_machines("n1")
 
         self.assertIn("there is no node", self.run_tool("n1", "true", code=1))
-        done = self.execute(*self.tool_line("n1", static_server(), "n1/app.db", "INSERT INTO t VALUES('stopped')", options=["--node-directory", "node"]))
-        self.assertEqual(0, done.returncode, done.stderr)
+        self.run_tool("n1", static_server(), "n1/app.db", "INSERT INTO t VALUES('stopped')", options=["--node-directory", "node"])
         shutil.rmtree(self.directory / "n1")
         os.mkdir(self.directory / "n1")
         self.launch_server("n1", "--node-directory", "node", alone=True)
