@@ -1,10 +1,11 @@
 """Other people's images under --single, with the lines of docs/containers.md: static programs in small images, and entry points."""
 
 import json
+import os
 import platform
 import re
 
-from engines import DockerTest, attempt, build_image, shell, start_docker, until, until_success
+from engines import CLONE, DockerTest, attempt, build_image, shell, start_docker, until, until_success
 from load import warnings_in
 from manual import blocks
 from static_program import WAL, Client
@@ -14,7 +15,7 @@ NAMES = ("db1", "db2", "db3")
 DATABASE = "/var/lib/app/app.db"
 SERVER = ["wiki", DATABASE, f"{WAL}; CREATE TABLE IF NOT EXISTS t(x)", "8000"]
 LOCKED_DOWN = "--read-only --cap-drop ALL --security-opt no-new-privileges"
-MAY_CHANGE_USER = f"{LOCKED_DOWN} --cap-add CHOWN --cap-add FOWNER --cap-add DAC_OVERRIDE --cap-add SETUID --cap-add SETGID"
+USER_CAPABILITIES = "--cap-add CHOWN --cap-add DAC_OVERRIDE --cap-add FOWNER --cap-add SETGID --cap-add SETUID"
 MUSL = f"ld-musl-{platform.machine()}.so.1"
 
 
@@ -89,6 +90,12 @@ class SingleTest(DockerTest):
         self.assertEqual(warnings_of_start, self.warnings())
         return active
 
+    def check_tool(self, prefix):
+        """Adds a row. `prefix` runs a command in the active container, or on its volumes."""
+        count, = self.ask("SELECT count(*) + 1 FROM t")
+        self.assertEqual("ok\n", shell(f"{prefix} dqlite-ctl run -- wiki {DATABASE} 'INSERT INTO t VALUES(1)'"))
+        self.assertEqual([count], self.ask("SELECT count(*) FROM t"))
+
     def warnings(self):
         return [line for name in NAMES for line in warnings_in(self.logs(name))]
 
@@ -100,8 +107,9 @@ class StaticTest(SingleTest):
     def check_static(self, options):
         self.start_cluster(f"-v $name-node:/var/lib/dqlite -e DQLITE_NODE_DIRECTORY=/var/lib/dqlite {options}")
         active = self.check_moves()
+        self.check_tool(f"docker exec {active}")
         shell(f"docker exec {active} dqlite-ctl backup - >../backup.db")
-        self.assertEqual("ok\t2\n", shell("context/static ../backup.db 'SELECT count(*) FROM t'"))
+        self.assertEqual("ok\t3\n", shell("context/static ../backup.db 'SELECT count(*) FROM t'"))
 
     def test_scratch(self):
         self.build("FROM scratch\nCOPY static /bin/wiki")
@@ -136,7 +144,7 @@ class StaticTest(SingleTest):
 
     def test_alpine_with_an_entry_point_that_changes_its_user(self):
         self.build_alpine(["--paged"])
-        self.check_static(MAY_CHANGE_USER)
+        self.check_static(f"{LOCKED_DOWN} {USER_CAPABILITIES}")
         self.assertRegex(self.process_file(self.active(), "status"), r"Uid:\s+1000")
         self.assertEqual(["LD_PRELOAD=/usr/lib/libsqlite3.so.0"], re.findall(r"\w*LD_[^\0]*", self.process_file(self.active(), "environ")))
 
@@ -152,7 +160,7 @@ class DynamicTest(SingleTest):
         """Its SQLite needs a newer glibc than the commands bring, so they could not start with that one."""
         self.build("FROM trixie\nCOPY dynamic /bin/wiki\nENV LD_PRELOAD=libsqlite3.so.0")
         self.start_cluster(LOCKED_DOWN)
-        self.check_moves()
+        self.check_tool(f"docker exec {self.check_moves()}")
         version, = self.ask("SELECT sqlite_version()")
         self.assertRegex(version, r"^3\.46\.")
         self.assertIn(version, shell("docker exec db1 dqlite-ctl sql 'SELECT sqlite_version()'"))
@@ -185,3 +193,49 @@ class DynamicTest(SingleTest):
         self.start_cluster()
         self.assertIn("installed\n", self.logs(self.check_moves()))
         until(lambda: len(shell("docker ps -qf health=healthy").split()) == len(NAMES), "all containers to be healthy")
+
+
+class EntryPointTest(SingleTest):
+    """The entry point changes its user's ID, gives that user only the directory, and drops root. A settings file is mounted into --files."""
+
+    def setUp(self):
+        super().setUp()
+        entry_point = ["sh", "-ec", 'usermod -u "$PUID" app; chown app /var/lib/app; cat /var/lib/app/config.yml; exec gosu app "$@"', "sh"]
+        self.build("""FROM debian:12-slim
+            RUN apt-get update && apt-get install -y gosu libsqlite3-0 && useradd -u 911 app
+            COPY dynamic /usr/bin/wiki""", entry_point)
+
+        self.config = CLONE / "context" / "config.yml"
+        self.config.write_text("color: red\n")
+        self.options = f"--cap-drop ALL {USER_CAPABILITIES} -e PUID=1234 -v {self.config}:/var/lib/app/config.yml:ro"
+        self.start_cluster(self.options)
+
+    def upload_of(self, name):
+        return shell(f"docker volume inspect -f '{{{{.Mountpoint}}}}' {name}").strip() + "/upload"
+
+    def test_owners_attributes_and_a_mounted_file(self):
+        os.setxattr(self.upload_of(self.check_moves()), "user.tag", b"kept")
+        self.ask("INSERT INTO t VALUES(1)")
+        upload = self.upload_of(self.move())
+        self.assertEqual((1234, b"kept"), (os.stat(upload).st_uid, os.getxattr(upload, "user.tag")))
+
+        shell(f"docker stop {' '.join(NAMES)}")
+        self.config.write_text("color: blue\n")
+        shell(f"docker start {' '.join(NAMES)}")
+        self.wait_for_failover()
+        self.assertEqual(["3"], self.ask("SELECT count(*) FROM t"))
+        self.assertIn("color: blue", self.logs(self.active()))
+
+    def test_tools(self):
+        active = self.active()
+        waiting = min(set(NAMES) - {active})
+        self.check_tool(f"docker exec {active}")
+        self.assertEqual("1234\n", shell(f"docker exec {active} dqlite-ctl run -- id -u"))
+        self.assertEqual(7, attempt(f"docker exec {active} dqlite-ctl run -- sh -c 'exit 7'").returncode)
+        self.assertIn(f"{active}:9001", attempt(f"docker exec {waiting} dqlite-ctl run -- true").stderr)
+
+        # As `docker compose run` does.
+        refused = attempt(f"docker run --rm -i {self.settings(waiting)} {self.options} wiki touch /var/lib/app/later")
+        self.assertEqual(2, refused.returncode, refused.stderr)
+        self.assertRegex(refused.stderr, "dqlite-ctl run .*touch /var/lib/app/later")
+        self.check_tool(f"docker run --rm -i {self.settings(active)} {self.options} wiki")

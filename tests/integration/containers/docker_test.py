@@ -78,7 +78,7 @@ class ComposeTest(DockerTest):
         self.assertEqual([], warnings_in(log))
 
     def test_other_commands_are_replicated(self):
-        for note, prefix in ("run", f"{COMPOSE} run --rm db1"), ("exec", "docker exec notes-db2-1 dqlite-run --"):
+        for note, prefix in ("run", f"{COMPOSE} run --rm db1"), ("exec", "docker exec notes-db2-1 dqlite-ctl run --"):
             shell(f"""{prefix} python3 -c 'import app; app.answer("POST", "/", "{note}")'""")
             self.expect_note(note)
 
