@@ -38,6 +38,7 @@ class PostfixTest(MachinesTest):
         for machine in self.machines:
             self.install(machine)
         first.write("/etc/cron.d/mail", f"0 4 * * * root sqlite3 {DATABASE} VACUUM\n")
+        first.run("echo '@daily root true' >/etc/cron.d/shipped; echo /etc/cron.d/shipped >>/var/lib/dpkg/info/postfix.list")
         self.set_up_all(f"{UNIT} --database {DATABASE} --join {JOIN} --single --files off --takeover 4s --forward 2525:25")
         self.add("replicated", self.machines)
 
@@ -45,7 +46,7 @@ class PostfixTest(MachinesTest):
         said = active.said(f"dqlite-ctl setup {UNIT} --yes; dqlite-ctl status")
         self.assertIn("Not checked: the database belongs to root", said)
         self.assertNotIn("chown", said)
-        self.assertRegex(first.said(f"dqlite-ctl setup {UNIT} --yes"), r"(?s)/etc/cron.d/mail:1\n.*--if-active --\n.*waiting machine")
+        self.assertRegex(first.said(f"dqlite-ctl setup {UNIT} --yes"), r"(?s):\n  /etc/cron.d/mail:1\n  /etc/cron.d/shipped:1\nIf .*--if-active --\n.*waiting machine")
 
         for machine in self.machines:
             machine.run("systemctl reload postfix")

@@ -17,6 +17,19 @@ signal.sigwait([signal.SIGTERM])
 time.sleep(1.5)
 database.executescript(f"INSERT INTO {sys.argv[2]} VALUES(1)")
 """
+# Opens the database as root, and then reads it as another user. It ignores a reload.
+READER = """import os, sqlite3, sys, time
+database = sqlite3.connect(sys.argv[1], timeout=1)
+database.execute("SELECT * FROM t").fetchall()
+os.setgid(33)
+os.setuid(33)
+while True:
+    try:
+        print("rows:", *database.execute("SELECT count(*) FROM t").fetchone(), flush=True)
+    except sqlite3.Error as error:
+        print(error, flush=True)
+    time.sleep(0.5)
+"""
 WORKER = f"[Service]\nUser=www-data\nExecStart=saver {DATABASE} worker\n[Install]\nWantedBy=multi-user.target\n"
 
 
@@ -103,3 +116,12 @@ class StopOrderTest(AppTest):
         first.run("systemctl restart dqlite-app app")
         self.assertEqual("success", first.show("app", "Result"))
         second.wait_for(f"sqlite3 -readonly {DATABASE} 'SELECT arguments FROM run' | grep 12345")
+
+    def test_a_program_that_has_dropped_root_is_restarted_if_a_reload_does_not_renew_it(self):
+        machine, = self.boot(1)
+        machine.write("/srv/reader.py", READER)
+        machine.run(f"mkdir /var/lib/app; umask 077; sqlite3 {DATABASE} 'CREATE TABLE t(x)'")
+        self.install(machine, "User=", "StateDirectory=", "ExecStart=", f"ExecStart=python3 /srv/reader.py {DATABASE}", "ExecReload=true", start=False)
+        machine.run(ALONE)
+        machine.run("systemctl restart dqlite-app; dqlite-ctl sql 'INSERT INTO t VALUES(1)'")
+        machine.wait_for("journalctl -u app | grep 'rows: 1'")
