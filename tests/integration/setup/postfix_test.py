@@ -39,6 +39,7 @@ class PostfixTest(MachinesTest):
             self.install(machine)
         first.write("/etc/cron.d/mail", f"0 4 * * * root sqlite3 {DATABASE} VACUUM\n")
         first.run("echo '@daily root true' >/etc/cron.d/shipped; echo /etc/cron.d/shipped >>/var/lib/dpkg/info/postfix.list")
+        self.assertIn(f"{UNIT}.service", self.refusal(first, f"dqlite-ctl setup postfix --database {DATABASE} --join {JOIN} --yes", UNIT))
         self.set_up_all(f"{UNIT} --database {DATABASE} --join {JOIN} --single --files off --takeover 4s --forward 2525:25")
         self.add("replicated", self.machines)
 

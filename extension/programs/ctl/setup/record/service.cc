@@ -58,6 +58,10 @@ bool is_set_to_number(const Service& service, std::string_view setting) {
 }
 
 std::string obstacle_to_role(const Service& service, bool is_main) {
+  // Such a unit only groups others, as postfix.service does with its instances.
+  const std::string parts = service.property("ConsistsOf");
+  if (is_main && service.is_job() && !parts.empty())
+    return "it has Type=oneshot; name the service that keeps running instead, among: " + parts;
   if (is_main && service.is_job())
     return "it has Type=oneshot; name the service that keeps running first, and this unit after it";
 
