@@ -90,6 +90,12 @@ class StopOrderTest(AppTest):
     def test_on_the_active_machine(self):
         self.install_savers(3)
         self.set_up_all(f"app worker --database {DATABASE} --join {JOIN} --single --files /var/lib/app --forward off")
+        active = self.active()
+        program = active.wait_for("pgrep -f '^/usr/bin/python3 .*saver .* app$'")
+        active.run("systemctl restart dqlite-app")
+        self.assertIs(active, self.active())
+        active.run(f"kill -0 {program}")
+
         for command in ("systemctl restart dqlite-app app worker", "systemctl stop dqlite-app app", "systemctl stop dqlite-app"):
             active = self.active()
             self.stop(active, command)
