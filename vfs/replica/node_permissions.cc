@@ -278,10 +278,12 @@ std::string NodePermissions::warning() {
 Status check_permissions(const std::string& database_path, const std::string& node_directory) {
   const std::string user = "user " + std::to_string(::geteuid());
   if (is_denied(database_path, R_OK | W_OK)) {
-    return {Code::kRefused,
-            "permission denied: " + user + " cannot write to " + database_path +
-                ", and every process that uses the node needs write permission, even to read; change the "
-                "file's owner, group or mode, or read it with plain SQLite"};
+    return {
+        Code::kRefused,
+        "permission denied: " + user + " cannot write to " + database_path +
+            ", and every process that uses the node needs write permission, even to read; run the "
+            "program as the file's owner, or read it with plain SQLite; change the file's owner, group or mode "
+            "only if this user may read and change all its data"};
   }
   if (!is_denied(node_directory, R_OK | W_OK | X_OK)) return Status::ok();
   return {Code::kBusy,

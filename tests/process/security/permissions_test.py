@@ -48,7 +48,7 @@ class SharedByGroup(SharingTest):
 
     def check_kept_out(self, user, **how):
         program = self.user(user, **how)
-        self.assertIn(f"user {user} cannot write", program.fails(child.enter, URI)[1])
+        self.assertRegex(program.fails(child.enter, URI)[1], f"user {user} cannot write.*; run the program as the file's owner")
         self.assertFalse(program.run(lambda: any(os.access("n1/dqlite-node", wanted) for wanted in (os.R_OK, os.W_OK, os.X_OK))))
 
     def require_access_control_lists(self):
