@@ -215,6 +215,15 @@ class OtherCommandTest(ToolTest):
         self.stop_machines("n1")
         self.assertEqual("new\n", self.execute(*launcher, "echo", "new").stdout)
 
+    def test_a_launcher_that_still_waits_for_its_cluster_is_the_service(self):
+        self.launch_with_files("n1", program=IDLE)
+        until((self.directory / "n1/dqlite-node/service-default").exists, "the launcher's record")
+        refused = self.execute(RUN, "--single", "--files", "n1", "--forward", "off", *self.node_options("n1"), "--", "true")
+        self.assertIn("has another command", refused.stderr)
+
+        (self.directory / "n1/dqlite-node/service-default").unlink()  # version 0.30.0 writes none
+        self.assertIn("its options are unknown", self.run_tool("n1", "touch", "n1/early", code=1))
+
 
 @unittest.skipUnless(os.geteuid() == 0, "only root can enter a container, and become another user")
 class ContainerTest(ToolTest):

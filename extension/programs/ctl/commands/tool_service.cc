@@ -108,11 +108,14 @@ Status add_recorded_options(ToolService& service, const std::optional<RunningLau
   const bool is_separate = options.has("paged") && directory == service.directory;
   const bool is_valid = options.has("database") &&
                         (is_separate || directory_of_database(options.value("database")) == directory);
-  if (!is_valid && std::ranges::any_of(base::names_in(service.directory), codec::is_file_store)) {
+  const bool lacks_files =
+      running && running->options.is_on("files") && !(is_valid && options.is_on("files"));
+  if (lacks_files ||
+      (!is_valid && std::ranges::any_of(base::names_in(service.directory), codec::is_file_store))) {
     return {Code::kRefused,
-            "the tool was not started: the node of " + service.directory +
-                " has stored files, but the options of their service are unknown; start that service "
-                "once on this machine, with this version of dqlite-run"};
+            "the tool was not started: the service of " + service.directory +
+                " has --files, but its options are unknown; start that service once on this machine, with "
+                "this version of dqlite-run"};
   }
   if (!record || !is_valid) return Status::ok();
 

@@ -127,7 +127,6 @@ void SingleProgram::handle_child(pid_t child, int status) {
 void SingleProgram::handle_answer(const codec::LockAnswer& answer) {
   if (is_waiting() && failure_class(answer.status.code()) == FailureClass::kCaller)
     fail(answer.status.message());
-  if (const Status announced = command_.announce(); !announced.is_ok()) fail(announced.message());
   if (options_.is_tool && is_waiting()) {
     last_answer_ = answer;
     if (const Status here = check_not_held_elsewhere(answer); !here.is_ok()) fail(here.message());
@@ -278,6 +277,7 @@ void SingleProgram::pass_stop_on() {
 // --- each turn of the loop ---
 
 bool SingleProgram::has_ended(pid_t node) {
+  if (const Status announced = command_.announce(); !announced.is_ok()) fail(announced.message());
   handle_decision(claimant_->advance(boot_time()));
   if (watch_ && claimant_->state() == Claimant::State::kRunning) watch_->advance(*claimant_, boot_time());
   if (const std::optional<codec::LockAnswer> answer = node_.take_answer()) handle_answer(*answer);
