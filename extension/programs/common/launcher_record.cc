@@ -64,20 +64,14 @@ std::optional<LauncherRecord> read_launcher_record(const std::string& directory,
 
   Bytes content(static_cast<size_t>(found.st_size));
   std::string format;
-  LauncherRecord record{.author = found.st_uid};
+  LauncherRecord record{.author = found.st_uid, .is_shared = (found.st_mode & (S_IWGRP | S_IWOTH)) != 0};
   if (::pread(file.get(), content.data(), content.size(), 0) != found.st_size ||
       !read_fields(content, format, record.command, record.has_input, record.options) ||
       format != kRecordFormat)
     return std::nullopt;
-  if (found.st_uid != 0 || (found.st_mode & (S_IWGRP | S_IWOTH)) == 0) return record;
-
-  // The node has shared its files with a group, so root need not have written this.
-  if (::stat(base::node_directory_in(directory).c_str(), &found) != 0) return std::nullopt;
-  record.author = found.st_uid;
   return record;
 }
 
-// Unlike the node's files, the record stays its writer's.
 void write_launcher_record(const std::string& directory, const std::string& lock,
                            const LauncherRecord& record) {
   constexpr mode_t kRecordMode = 0644;
@@ -86,7 +80,12 @@ void write_launcher_record(const std::string& directory, const std::string& lock
   const Descriptor file(::open(temporary.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, kRecordMode));
   if (!file.is_open()) return;
 
+  // The record must stay its writer's. The node gives its files to the databases' users, except those with a second name.
+  const std::string second_name = base::node_file_in(directory, "own-service-" + lock);
+  ::unlink(second_name.c_str());
+  (void)!::link(temporary.c_str(), second_name.c_str());
   ::fchmod(file.get(), kRecordMode);
+
   const Bytes content =
       write_fields(std::string(kRecordFormat), record.command, record.has_input, record.options);
   (void)base::rename_or_discard(base::write_durably(file.get(), content), AT_FDCWD, temporary,

@@ -20,6 +20,7 @@ struct LauncherRecord {
   bool has_input = false;              // true if its standard input was a terminal or a pipe
   std::vector<std::string> options{};  // words such as "--files=/srv/uploads", with absolute paths
   uid_t author = 0;                    // set by reading; the options must not be used with more privileges
+  bool is_shared = false;              // set by reading; true if users besides `author` may have changed it
 };
 
 // The words themselves are not stored, because they may contain secrets.

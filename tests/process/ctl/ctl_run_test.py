@@ -271,6 +271,19 @@ class ContainerTest(ToolTest):
             self.assertEqual("0\n", self.exec("--as-root", "id", "-u"))
             self.stop_container()
 
+    def test_the_record_of_a_launcher_that_is_root_keeps_its_owner_and_mode(self):
+        (self.directory / "n1/secret").touch(0o600)
+        self.stock("n1/app.db", "CREATE TABLE t(x)")
+        os.chown(self.directory / "n1/app.db", NOBODY, NOBODY)
+        for _ in range(2):
+            self.assertEqual(0, self.execute("./dqlite-run", *self.OPTIONS, *self.AS_NOBODY, "true").returncode)
+        done = self.execute("./dqlite-ctl", "run", "--database", "n1/app.db", "id", "-u")
+        self.assertEqual((f"{NOBODY}\n", ""), (done.stdout, done.stderr))
+
+        self.output("chown", "-R", "0", "n1")
+        self.output("chmod", "-R", "g+w", "n1")
+        self.assertIn("other users can change the service's options", self.run_tool("n1", "true", code=1))
+
     def test_an_interactive_container_does_not_take_the_place_of_a_stopped_one(self):
         self.start_container("./dqlite-run", *self.OPTIONS, *self.AS_NOBODY)
         os.kill(self.init, signal.SIGTERM)

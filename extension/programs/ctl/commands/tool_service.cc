@@ -125,12 +125,18 @@ Status add_recorded_options(ToolService& service, const std::optional<RunningLau
   service.options = service.options.with(options.is_on("files") ? recorded : recorded.without({"database"}));
   if (options.has("paged") && !service.options.has("node_directory"))
     service.options.add("node_directory", service.directory);
-  if (record->author == 0 && !is_recorded_running) service.launcher_user = {};
+  if (record->author == 0 && !record->is_shared && !is_recorded_running) service.launcher_user = {};
 
   // Whoever can write the record must not make root work for another user.
   if (record->author != 0 && record->author != service.user.user && ::geteuid() == 0) {
     service.user = launcher::credentials_of(std::to_string(record->author), "").value_or(service.user);
     service.launcher_user = service.user;
+  }
+  if (record->is_shared && options.is_on("files") && service.launcher_user.user == 0 && ::geteuid() == 0) {
+    return {Code::kRefused,
+            "the tool was not started: other users can change the service's options in " +
+                base::node_directory_in(service.directory) +
+                ", so root does not use them; restart the service, and do not run chmod -R there"};
   }
   return Status::ok();
 }
