@@ -284,6 +284,16 @@ class ContainerTest(ToolTest):
         self.output("chmod", "-R", "g+w", "n1")
         self.assertIn("other users can change the service's options", self.run_tool("n1", "true", code=1))
 
+    def test_a_process_with_another_effective_user_is_no_launcher(self):
+        self.start_container("./dqlite-run", *self.OPTIONS, *self.AS_NOBODY)
+        other = subprocess.Popen(["nsenter", f"--target={self.init}", "--pid", "setpriv", "--ruid=4242", "env", "DQLITE_EXTENSION=none",
+                                  f"DQLITE_DATABASE={self.directory}/n2/app.db", "sh", "-pc", "echo; exec cat"],
+                                 stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        self.addCleanup(other.communicate)
+        other.stdout.readline()
+        self.assertEqual(f"{NOBODY}\n", self.output("nsenter", f"--target={self.init}", "--pid", "--mount", "--wd=/", CTL, "run",
+                                                    "--as-root", "stat", "-c%u", self.directory / "n1"))
+
     def test_an_interactive_container_does_not_take_the_place_of_a_stopped_one(self):
         self.start_container("./dqlite-run", *self.OPTIONS, *self.AS_NOBODY)
         os.kill(self.init, signal.SIGTERM)

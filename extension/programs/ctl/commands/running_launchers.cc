@@ -66,6 +66,9 @@ ProcessTable processes_of_own_namespace() {
 }
 
 std::optional<RunningLauncher> launcher_in(const ProcessStatus& process) {
+  // The name, arguments and variables of a set-user-ID program are those that its caller has chosen.
+  if (process.real_user != 0 && process.real_user != process.credentials.user) return std::nullopt;
+
   ProcessStart start = start_of(process);
   RunningLauncher found{.is_supervisor = process.name == "dqlite-run"};
   if (start.directory.empty() || start.arguments.empty()) return std::nullopt;
