@@ -294,6 +294,12 @@ class ContainerTest(ToolTest):
         self.assertEqual(f"{NOBODY}\n", self.output("nsenter", f"--target={self.init}", "--pid", "--mount", "--wd=/", CTL, "run",
                                                     "--as-root", "stat", "-c%u", self.directory / "n1"))
 
+    def test_another_user_is_told_to_use_sudo(self):
+        self.start_container(*self.AS_NOBODY, "./dqlite-run", *self.OPTIONS)
+        for options in ([], ["--database", "n1/app.db"]):
+            done = self.execute("setpriv", "--reuid=4343", "--regid=4343", "--clear-groups", "./dqlite-ctl", "run", *options, "true")
+            self.assertIn("; use sudo", done.stderr)
+
     def test_an_interactive_container_does_not_take_the_place_of_a_stopped_one(self):
         self.start_container("./dqlite-run", *self.OPTIONS, *self.AS_NOBODY)
         os.kill(self.init, signal.SIGTERM)

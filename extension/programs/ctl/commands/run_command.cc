@@ -42,7 +42,8 @@ Result<RunOptions> options_of_tool(const ToolService& service, bool needs_progra
   if (needs_program && !all.has("single")) {
     return Status(
         Code::kInvalid,
-        "--if-active requires a service under --single, but this one runs on every machine; omit the option");
+        "--if-active requires a service under --single, but this version of dqlite-run has not started one here; restart "
+        "such a service, or omit the option");
   }
 
   RunOptions options = all.without_single().without({"log"});

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <filesystem>
 
 #include "codec/base/io/acting_user.h"
@@ -166,6 +167,10 @@ Result<ToolService> service_without_setup(const RunOptions& named,
                                                          : no_node_in(location);
   };
   const bool is_denied = ::access(base::node_directory_in(service.directory).c_str(), R_OK | X_OK) != 0;
+  if (is_denied && errno == EACCES && ::geteuid() != 0) {
+    return Status(Code::kRefused, "the tool was not started: this user may not use the node in " +
+                                      service.directory + "; use sudo");
+  }
   if (!is_denied || !base::access_files_as(service.user.user, service.user.group, read_node)) read_node();
   DQLITE_TRY(found);
   return service;
@@ -189,9 +194,11 @@ Result<ToolService> service_of_only_launcher(const RunOptions& named) {
   const std::vector<RunningLauncher> launchers = running_launchers();
   if (launchers.size() == 1) return service_without_setup(named, launchers.front());
   if (launchers.empty()) {
+    const char* const rest =
+        ::geteuid() == 0 ? "; give --database FILE" : " as this user; use sudo, or give --database FILE";
     return Status(
         Code::kInvalid,
-        "no service was found: this machine has no setup, and no dqlite-run is running; give --database FILE");
+        std::string("no service was found: this machine has no setup, and no dqlite-run is running") + rest);
   }
 
   std::vector<std::string> choices;
