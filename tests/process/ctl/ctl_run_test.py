@@ -155,6 +155,13 @@ class StoredFilesTest(ToolTest, SiteTest):
         self.stop_machines("n1")
         self.assertIn("cannot be stored", self.run_tool("n1", "truncate", "-s", str(TOO_LARGE_BYTES), "n1/large", code=1))
 
+    def test_the_end_of_a_background_process_is_reported(self):
+        self.start_site()
+        for _ in ("beside the program", "with its own lock"):
+            done = self.execute(*self.tool_line("n1", "sh", "-c", "sleep 1000 &"))
+            self.assertEqual((0, 1), (done.returncode, done.stderr.count("the tool has left running")), done.stderr)
+            self.stop_machines("n1")
+
     def test_a_move_and_a_lost_lock_are_failures_although_the_tool_succeeds(self):
         nodes = {name: self.sidecar(name) for name in NODES}
         (self.directory / "n1/first").touch()

@@ -286,6 +286,7 @@ bool SingleProgram::has_ended(pid_t node) {
   maybe_pass_stop_on();
   if (child_ && child_->has_ended_except({node, forwarder_.relay(), files_ ? files_->pid() : 0}))
     handle_program_end();
+  if (options_.is_tool && child_ && child_->has_exited() && exit_status_ == 0) warn_of_tool_leftovers();
   if (files_) handle_files_reports();
 
   // The ports are closed first, because the last release must list the connections that this returns.

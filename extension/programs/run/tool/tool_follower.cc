@@ -27,13 +27,16 @@ constexpr std::chrono::hours kToolFlushTimeout{1};
 }
 
 void supervise_tool(ChildProgram& tool, int signals, const std::optional<ActiveRun>& run) {
-  while (!tool.has_ended(/*node=*/0)) {
+  for (bool has_succeeded = false; !tool.has_ended(/*node=*/0);) {
+    if (has_succeeded) warn_of_tool_leftovers();
     is_readable(signals, kToolPollMs);
     for (signalfd_siginfo signal{}; ::read(signals, &signal, sizeof signal) > 0;) tool.handle_signal(signal);
 
     int status = 0;
-    for (pid_t child = 0; (child = ::waitpid(-1, &status, WNOHANG | WUNTRACED)) > 0;)
+    for (pid_t child = 0; (child = ::waitpid(-1, &status, WNOHANG | WUNTRACED)) > 0;) {
       tool.handle_child(child, status);
+      has_succeeded |= child == tool.pid() && status == 0;
+    }
 
     if (run && !run->is_active()) tool.terminate();
     if (run && run->has_expired()) tool.kill();

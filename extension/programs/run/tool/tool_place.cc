@@ -7,6 +7,7 @@
 #include <cstdlib>
 #include <functional>
 #include <thread>
+#include <utility>
 
 #include "codec/base/clock.h"
 #include "codec/base/io/node_names.h"
@@ -146,6 +147,14 @@ Status run_ended_before_tool() {
       Code::kRefused,
       "the tool's changes may not be replicated: the program has moved or stopped, or the lock was lost, before they were "
       "stored; check the result on the active machine, and repeat the command there"};
+}
+
+void warn_of_tool_leftovers() {
+  static bool has_warned = false;
+  if (std::exchange(has_warned, true)) return;
+  print_warning(
+      "ending the processes that the tool has left running, because their later changes might not be replicated; make the "
+      "tool wait for them, or run it in the foreground");
 }
 
 }  // namespace dqlite::launcher

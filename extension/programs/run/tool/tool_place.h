@@ -30,5 +30,7 @@ Status check_not_held_elsewhere(const codec::LockAnswer& answer);
 // Returns the error after kToolWaitTime. `obstacle` is that of this machine's files, and may be empty.
 Status tool_wait_failure(const codec::LockAnswer& answer, const std::string& obstacle);
 Status run_ended_before_tool();
+// Called while the processes that a successful tool has left behind are being ended. Prints only once.
+void warn_of_tool_leftovers();
 
 }  // namespace dqlite::launcher
