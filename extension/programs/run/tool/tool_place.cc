@@ -82,7 +82,8 @@ Status await_run_or_free_lock(const ToolLock& lock, const AskHolder& ask) {
     if (Clock::now() >= deadline) {
       return tool_wait_failure(
           answer,
-          "no machine runs the program, but its launcher waits here; stop the service on this machine");
+          "the service's launcher on this machine waits for its cluster or for the lock; dqlite-ctl status shows why; "
+          "repeat the command when the program runs, or stop the service first");
     }
     std::this_thread::sleep_for(codec::kClaimInterval);
   }
