@@ -339,10 +339,10 @@ int run_single(const Options& options, const std::string& extension, const std::
   if (const Status chosen = launcher::check_required_choices(options); !chosen)
     return fail(kUsage, chosen.message());
 
+  if (const Status placed = place_node(options, paging); !placed) return fail(1, placed.message());
   launcher::ServiceCommand command(options, paging == Paging::kRequired);
   if (const Status announced = command.announce(); !announced) return fail(kUsage, announced.message());
 
-  if (const Status placed = place_node(options, paging); !placed) return fail(1, placed.message());
   for (const std::string& line : launcher::paged_notices(options, paging))
     launcher::print_problem(LOG_INFO, line);
   launcher::warn_if_paged_for_c_library(options, paging, *reach);
