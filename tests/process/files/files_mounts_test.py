@@ -157,6 +157,21 @@ class MountsTest(FilesTest):
         self.assertNotEqual(MARKED_FORMAT, self.store_format("n1"))
         self.assertIn("config", self.stored())
 
+    def test_mounting_the_directory_ends_the_mark_also_after_a_run_without_a_write(self):
+        write(self.directory / "host/data/config", "red")
+        (self.directory / "n1/data").mkdir()
+        writable = self.mounting("data/config", "n1/data/config", "rw")
+        program = self.start_alone(writable)
+        program.run(write, "n1/data/config", "saved")
+        program.insert(1)
+        self.stop_machines("n1")
+        self.start_alone(writable)
+        self.stop_machines("n1")
+
+        self.assertEqual("saved", self.start_alone(self.mounting("data", "n1/data", "rw")).run(read, "n1/data/config"))
+        self.assertNotEqual(MARKED_FORMAT, self.store_format("n1"))
+        self.assertIn("data/config", self.stored())
+
     def test_a_commit_to_the_wal_of_a_mounted_database_is_marked_and_the_wal_is_not_stored(self):
         self.stock("host/other.db", "PRAGMA journal_mode = WAL; CREATE TABLE t(x)")
         (self.directory / "n1/data").mkdir()

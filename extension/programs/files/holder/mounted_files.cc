@@ -1,5 +1,7 @@
 #include "extension/programs/files/holder/mounted_files.h"
 
+#include <utility>
+
 #include "extension/programs/files/local/unprotected.h"
 
 namespace dqlite::launcher::files {
@@ -8,7 +10,10 @@ Status MountedFiles::begin(ChangeWatch& watch, const Marks& stored) {
   for (const auto& [key, mount] : tree_.unstored_mounts()) {
     if (!mount.is_file) continue;
 
-    if (stored.contains(key)) add_mark(key);
+    if (const auto mark = stored.find(key); mark != stored.end()) {
+      add_mark(key);
+      if (mark->second.cause == Cause::kMountedFile) marks_.at(key).detail = mark->second.detail;
+    }
 
     // A device or a socket has no content to lose.
     const std::optional<Tree::Found> found = mount.is_read_only ? std::nullopt : tree_.find(key);
@@ -26,14 +31,14 @@ bool MountedFiles::note_write(const std::string& key) {
   return add_mark(*file);
 }
 
-// `has_marked_file` reads the detail.
+// The detail is the start of the last run in which the file was written. `has_marked_file` reads it.
 bool MountedFiles::add_mark(const std::string& key) {
   const codec::UnprotectedPath mark{tree_.path_of(key), Cause::kMountedFile, std::to_string(began_ns_)};
-  return marks_.try_emplace(key, mark).second;
+  return std::exchange(marks_[key], mark) != mark;
 }
 
 bool MountedFiles::find_writes() {
-  const size_t former_count = marks_.size();
+  const Marks former = marks_;
   for (const auto& [key, mount] : tree_.unstored_mounts()) {
     if (mount.is_read_only) continue;
 
@@ -42,7 +47,7 @@ bool MountedFiles::find_writes() {
       if (found && S_ISREG(found->info.st_mode) && ctime_ns_of(found->info) >= began_ns_) note_write(member);
     }
   }
-  return marks_.size() != former_count;
+  return marks_ != former;
 }
 
 }  // namespace dqlite::launcher::files

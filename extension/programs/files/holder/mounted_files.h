@@ -17,9 +17,9 @@ class MountedFiles {
 
   // Must be called first. A mark of an earlier run stays as long as its file is mounted.
   Status begin(ChangeWatch& watch, const Marks& stored);
-  // Takes any key. Returns true if there is a new mark.
+  // Takes any key. Returns true if the marks have changed.
   bool note_write(const std::string& key);
-  // Called when events were lost. Returns true if there is a new mark.
+  // Called when events were lost. Returns true if the marks have changed.
   bool find_writes();
 
   [[nodiscard]] const Marks& marks() const { return marks_; }
