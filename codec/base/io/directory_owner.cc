@@ -53,8 +53,12 @@ std::optional<Writers> DirectoryOwner::successor() const {
 // Uses O_PATH, because closing any other descriptor would drop the application's locks on the file [V-C6].
 void DirectoryOwner::hand_over(const std::string& name, const Writers& successor) const {
   int current = open_file(directory_, O_PATH | O_DIRECTORY);
+
+  // Whoever may write to a directory above may have put one of their own at that path for a moment.
+  struct stat directory {};
+  const bool is_of_successor = ::fstat(current, &directory) == 0 && directory.st_uid == successor.owner;
   for (const std::filesystem::path& part : std::filesystem::path(name)) {
-    if (current < 0) return;
+    if (current < 0 || !is_of_successor) break;
 
     const int next = open_file_at(current, part, O_PATH | O_NOFOLLOW);
     close_file(std::exchange(current, next));

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "codec/base/io/descriptors.h"
+#include "codec/base/io/directory_owner.h"
 #include "tests/lib/sanitizers.h"
 #include "tests/lib/skip.h"
 #include "tests/lib/temporary_directory.h"
@@ -59,6 +60,24 @@ TEST(NodeFiles, what_root_makes_belongs_to_the_owner_of_the_directory) {
     CHECK_EQUAL(kSomebody, status_of(path(name)).st_uid);
     CHECK_EQUAL(kSomebody, status_of(path(name)).st_gid);
   }
+}
+
+TEST(NodeFiles, a_user_who_has_replaced_the_directory_for_a_moment_gets_no_database) {
+  CHECK_EQUAL(0, base::make_directory(path("data"), 0755));
+  CHECK_EQUAL(0, base::make_directory(path("data/dqlite-node"), 0700));
+  base::close_file(create("data/app.db"));
+  base::DirectoryOwner owner(path("data"));
+  owner.load(/*has_databases=*/false);
+
+  give_directory_away();
+  std::filesystem::rename(path("data"), path("real"));
+  CHECK_EQUAL(0, base::make_directory(path("data"), 0755));
+  const std::optional<base::Writers> successor = owner.successor();
+  std::filesystem::rename(path("real"), path("data"));
+
+  CHECK(successor.has_value());
+  if (successor) owner.hand_over("app.db", *successor);
+  CHECK_EQUAL(0, status_of(path("data/app.db")).st_uid);
 }
 
 TEST(NodeFiles, a_link_at_the_path_of_a_new_file_does_not_change_the_owner_of_its_target) {
