@@ -107,6 +107,40 @@ class OtherUserTest(FilesTest):
         store("later")
         self.assertEqual(os.fstat(held).st_ino, copy.stat().st_ino)
 
+    def test_a_waiter_follows_a_large_file_of_another_user_whose_mode_has_changed_too(self):
+        active, program = self.start_machines(NODES, prefix=WITHOUT_CAPABILITIES)
+        copy = self.directory / next(name for name in NODES if name != active) / "large"
+
+        for text, mode in ("public", 0o644), ("private", 0o600):
+            new = self.directory / "new"
+            write_as_nobody(new, LARGE_BYTES, text)
+            new.chmod(mode)
+            new.rename(self.directory / active / "large")
+            program.insert(1)
+            until(lambda: (self.content(copy) or "").endswith(text), "the waiter to have the change")
+            self.assertEqual(mode, copy.stat().st_mode & 0o777)
+
+    def test_a_waiter_keeps_the_setgid_bit_and_names_the_capability_for_the_sticky_bit(self):
+        active, program = self.start_machines(NODES, prefix=WITHOUT_CAPABILITIES)
+        waiter = next(name for name in NODES if name != active)
+        copy = self.directory / waiter / "setgid/file"
+
+        def store_directory(name, mode):
+            new = self.directory / "new"
+            new.mkdir()
+            os.chown(new, NOBODY, NOBODY)
+            new.chmod(mode)
+            write_as_nobody(new / "file", 0, "content")
+            new.rename(self.directory / active / name)
+            program.insert(1)
+
+        store_directory("setgid", 0o2775)
+        self.expect_content(copy, "content")
+        self.assertEqual(0o2775, copy.parent.stat().st_mode & 0o7777)
+
+        store_directory("sticky", 0o1777)
+        self.expect_error_output(waiter, "--cap-add FOWNER")
+
     def test_a_process_whose_mappings_stay_hidden_is_named(self):
         _, program = self.start_machines(["n1"], alone=True, prefix=WITHOUT_CAPABILITIES)
         worker = program.run(start_worker_as_nobody)

@@ -332,7 +332,12 @@ Status set_attributes(const Place& place, const Entry& entry) {
   if (first_owner != file.st_uid || needs_other_owner(file, entry))
     DQLITE_TRY(change_owner(place, is_root ? first_owner : kUnknownOwner, group_of(entry)));
 
-  Status outcome = set_permissions(place, file, entry);
+  // Without CAP_FSETID, the kernel silently clears the setgid bit unless the caller is in the directory's group.
+  Status outcome;
+  const auto set = [&] { outcome = set_permissions(place, file, entry); };
+  const bool needs_group =
+      is_root && (entry.permissions() & S_ISGID) != 0 && !base::has_capability(CAP_FSETID);
+  if (!needs_group || !base::access_files_as(0, group_of(entry), set)) set();
   if (outcome.is_ok()) outcome = set_time(place, file, entry);
   if (first_owner != owner) DQLITE_TRY(change_owner(place, owner, kUnknownOwner));
   return outcome;

@@ -79,6 +79,10 @@ Result<Descriptor> enter_directory(const Descriptor& parent, const std::string& 
 
 Status failed_to(const char* action, const std::string& path) {
   const int error = errno;
+  if (error == EPERM && ::geteuid() == 0 && !base::has_capability(CAP_FOWNER))
+    return base::file_failure(
+        action, path, error,
+        "root needs CAP_FOWNER for the files of other users; in Docker, add --cap-add FOWNER");
   if (error != EACCES) return base::file_failure(action, path, error);
 
   if (::geteuid() == 0 && !base::has_capability(CAP_DAC_OVERRIDE))

@@ -403,7 +403,7 @@ Status Mirror::create(const std::string& key, const Place& place, const Item& it
     DQLITE_TRY_VALUE(const Place temporary, patch_place_of(place));
     FileInfo info{};
     const Descriptor file = reusable == reusable_.end() ? open_for_patch(temporary, info) : Descriptor();
-    if (file.is_open()) {
+    if (file.is_open() && restrict_for_patch(file, info, entry)) {
       // SQLite would apply a side file that a power failure brings back.
       if (::fsync(place.parent.get()) != 0) return failed_to("sync", place.path);
 

@@ -176,17 +176,17 @@ Descriptor open_for_patch(const Place& place, FileInfo& info) {
   return is_own && info.st_nlink == 1 && is_sole_user(file) ? std::move(file) : Descriptor();
 }
 
+bool restrict_for_patch(const Descriptor& file, const FileInfo& info, const Entry& stored) {
+  const Result<bool> has_permissions =
+      stored.extended ? has_extended_attributes(file.get(), "", *stored.extended, stored.permissions())
+                      : Result(has_mode(info, stored));
+  return (has_permissions.is_ok() && *has_permissions) || ::fchmod(file.get(), S_IRUSR | S_IWUSR) == 0;
+}
+
 Status patch_file(const Descriptor& file, const std::string& path, const Entry& stored,
                   const KnownVersion& known, Store& store) {
-  // The new content may be for fewer users.
   FileInfo info{};
   if (::fstat(file.get(), &info) != 0) return failed_to("examine", path);
-  DQLITE_TRY_VALUE(const bool has_permissions,
-                   stored.extended
-                       ? has_extended_attributes(file.get(), path, *stored.extended, stored.permissions())
-                       : Result(has_mode(info, stored)));
-  if (!has_permissions && ::fchmod(file.get(), S_IRUSR | S_IWUSR) != 0)
-    return failed_to("change the mode of", path);
 
   Patch patch(file, path, stored, store);
   bool is_done = false;

@@ -23,6 +23,9 @@ Result<Place> patch_place_of(const Place& place);
 // Returns no descriptor if the file must be replaced instead: it has several links, another process has it open or runs it, or this user
 // may not change it. Sets `info`.
 Descriptor open_for_patch(const Place& place, FileInfo& info);
+// The new content may be for fewer users, so this makes the file private unless it has the stored permissions. Returns false if the file
+// must be replaced instead.
+bool restrict_for_patch(const Descriptor& file, const FileInfo& info, const Entry& stored);
 
 // What the file has before its patch. If this is wrong, all of the file is compared.
 struct KnownVersion {
