@@ -59,6 +59,21 @@ class OwnersTest(FilesTest):
         self.assertEqual({ACCESS_ACL: acl(pwd.getpwnam("daemon").pw_uid)}, attributes_of(self.directory / "stored/album/photo"))
         self.assertIn("-rw-rw----+", self.ctl("n1", "files").stdout)
 
+    def test_an_acl_gets_the_entry_of_a_user_who_is_added_to_the_machine_later(self):
+        write(self.directory / "n1/photo", "content")
+        self.set_attributes("n1/photo", {ACCESS_ACL: acl(61001)})
+        self.launch_with_users("n1", app=61001)
+        self.launch_with_users("n2")
+        self.launch_with_users("n3")
+        self.run_number(1)
+        self.expect_content("n2/photo", "content")
+        self.wait_for_waiters("n1", 2)
+
+        write(self.directory / "n2.passwd", passwd(app=61002))
+        self.assertEqual(0, self.ctl("n1", "switchover", self.addresses["n2"]).returncode)
+        self.assertEqual("n2", self.run_number(2).launcher)
+        self.assertEqual({ACCESS_ACL: acl(61002)}, attributes_of(self.directory / "n2/photo"))
+
     def test_an_id_that_the_entry_point_has_changed_counts_also_after_a_restart_of_its_container(self):
         write(self.directory / "n1/seed", "")
         self.launch_with_users("n1", app=911)

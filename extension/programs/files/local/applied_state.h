@@ -27,8 +27,8 @@ class AppliedState {
   Result<Position> position();
   Status set_position(const Position& position);
 
-  // The end of the last comparison of all files. 0 if there was none, or if version 0.30.0 has set the position since, because that
-  // ignores extended attributes.
+  // The start of the last comparison of all files. 0 if the next one must read all extended attributes: because there was none, because
+  // an ACL names somebody whom this machine does not know, or because version 0.30.0, which ignores them, has set the position since.
   Result<int64_t> compared_ns();
   Status set_compared_ns(int64_t time_ns);
 

@@ -177,6 +177,13 @@ Status change_attribute(int file, const std::string& path, const std::string& na
 
 }  // namespace
 
+bool ExtendedAttributes::has_unknown_name() const {
+  const auto is_unknown = [](const AclEntry& entry) {
+    return is_named(entry) && owner_id(kind_of(entry), entry.owner) == kUnknownOwner;
+  };
+  return std::ranges::any_of(access_acl, is_unknown) || std::ranges::any_of(default_acl, is_unknown);
+}
+
 bool ExtendedAttributes::is_valid(mode_t mode) const {
   const auto is_user_attribute = [](const UserAttribute& each) {
     return each.name.starts_with(kUserNamespace) && each.name.size() > kUserNamespace.size() &&

@@ -39,6 +39,8 @@ struct ExtendedAttributes {
 
   [[nodiscard]] bool has_acl() const { return !access_acl.empty() || !default_acl.empty(); }
   [[nodiscard]] bool empty() const { return !has_acl() && user.empty(); }
+  // True if an ACL names a user or group that this machine does not know.
+  [[nodiscard]] bool has_unknown_name() const;
   // False for any attribute in another namespace, which could grant privileges, and for a malformed ACL. `mode` has the type.
   [[nodiscard]] bool is_valid(mode_t mode) const;
   // With an ACL, the group's bits of a mode are its mask. The first function returns that mode. The second returns the widest mode that,

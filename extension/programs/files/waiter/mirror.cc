@@ -71,6 +71,10 @@ bool has_applied_content(const Plan::Item& item) {
   return item.applied && item.local.digest == item.applied->digest;
 }
 
+bool has_unknown_name_in_acl(const Plan::Item& item) {
+  return item.stored && item.stored->extended && item.stored->extended->has_unknown_name();
+}
+
 // Returns ChoiceEvidence::base. A version without a signature may only have been about to be written by an update.
 uint64_t base_of(const Plan::Item& item, bool follows_unfinished_update) {
   if (!item.applied) return 0;
@@ -482,7 +486,12 @@ Status Mirror::record(bool is_complete) {
     // Only a comparison of all files finds all that an earlier update has left undone.
     if (plan_.is_complete || !follows_unfinished_update_) DQLITE_TRY(applied_.set_unfinished_update(false));
     DQLITE_TRY(applied_.set_position(plan_.head.position));
-    return plan_.is_complete ? applied_.set_compared_ns(file_clock_ns()) : Status::ok();
+
+    // No ctime tells that this machine has got a user or group that an ACL had to leave out.
+    if (std::ranges::any_of(plan_.items,
+                            [](const auto& each) { return has_unknown_name_in_acl(each.second); }))
+      return applied_.set_compared_ns(0);
+    return plan_.is_complete ? applied_.set_compared_ns(began_ns_) : Status::ok();
   });
 }
 

@@ -67,6 +67,7 @@ class Mirror {
   AppliedState& applied_;
   const MirrorSettings settings_;
   const DeletedFiles deleted_{settings_.deleted_directory};
+  const int64_t began_ns_ = file_clock_ns();
 
   Plan plan_;
   bool follows_unfinished_update_ = false;

@@ -40,6 +40,10 @@ Disposal disposal_of(const Plan::Item& item) {
                     item.applied ? std::optional(item.applied->digest) : std::nullopt);
 }
 
+bool has_applied_signature(const FileInfo& info, const Plan::Item& item) {
+  return item.applied && item.applied->signature == signature_of(info);
+}
+
 // Does what Planner::examine would do, if the status proves that the file has its applied version. That is so for almost all files, and
 // the program waits for their comparison.
 void take_if_as_applied(const FileInfo& info, Plan::Item& item) {
@@ -47,7 +51,7 @@ void take_if_as_applied(const FileInfo& info, Plan::Item& item) {
   if (!item.stored || item.stored->is_paged() || !item.applied) return;
 
   item.is_as_applied = S_ISDIR(info.st_mode) ? *item.applied == AppliedVersion{kDirectoryDigest}
-                                             : item.applied->signature == signature_of(info);
+                                             : has_applied_signature(info, item);
   if (!item.is_as_applied) return;
 
   describe_local_file(info, item);
@@ -329,7 +333,7 @@ Status Planner::walk_directories() {
     const bool may_differ = info && may_have_other_attributes(*info, item);
     if (info && (!may_differ || S_ISDIR(info->st_mode))) take_if_as_applied(*info, item);
     if (may_differ && item.is_as_applied) changed_directories.insert(key + "/");
-    if (info && S_ISREG(info->st_mode) && item.stored && !item.is_as_applied) files_to_read++;
+    if (info && S_ISREG(info->st_mode) && item.stored && !has_applied_signature(*info, item)) files_to_read++;
     if (!info || !item.is_as_applied || S_ISLNK(info->st_mode)) note_unverified(key);
   };
   visitor.unreadable = [this](const std::string& key) {
@@ -426,8 +430,7 @@ bool Planner::take_vacant_name(const Tree::Found& found, const Item& item) {
 bool Planner::may_have_other_attributes(const FileInfo& info, const Item& item) const {
   if (!item.stored || !item.stored->extended) return false;
   if (compared_ns_ == 0 || !item.applied || item.is_new_in_store) return true;
-  return S_ISDIR(info.st_mode) ? ctime_ns_of(info) >= compared_ns_
-                               : item.applied->signature != signature_of(info);
+  return S_ISDIR(info.st_mode) ? ctime_ns_of(info) >= compared_ns_ : !has_applied_signature(info, item);
 }
 
 Status Planner::examine(const std::string& key, Item& item) {

@@ -48,6 +48,25 @@ TEST(FilesAttributes, a_waiter_undoes_its_own_changes_of_acls_that_leave_the_mod
   CHECK(second.snapshot() == first.snapshot());
 }
 
+TEST(FilesAttributes, a_change_of_a_directory_just_after_its_comparison_is_undone_by_the_next) {
+  Process(first).hold();
+  must_work(Process(second).update());
+
+  Process waiter(second);
+  Mirror mirror(waiter.tree, waiter.store, waiter.applied,
+                {second.aside, second.deleted, {.lineage = second.lineage}});
+  must_work(mirror
+                .update(Comparison::kAll,
+                        [this](const Plan&) {
+                          CHECK(set_acl(second.files / "album", true, 5));
+                          wait_for_file_clock();
+                        })
+                .status());
+
+  must_work(waiter.update());
+  CHECK(second.snapshot() == first.snapshot());
+}
+
 TEST(FilesAttributes, an_edit_of_an_acl_after_a_stop_is_published) {
   {
     Process holder(first);
