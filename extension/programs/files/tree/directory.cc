@@ -2,7 +2,6 @@
 
 #include <dirent.h>
 #include <fcntl.h>
-#include <linux/capability.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 #ifndef STATX_BTIME  // musl declares statx from 1.2.5 on
@@ -18,8 +17,6 @@
 #include <filesystem>
 #include <memory>
 
-#include "codec/base/io/acting_user.h"
-#include "codec/base/io/file_error.h"
 #include "codec/base/io/posix_io.h"
 #include "codec/checksum.h"
 #include "extension/programs/common/users.h"
@@ -76,23 +73,6 @@ Result<Descriptor> enter_directory(const Descriptor& parent, const std::string& 
 }
 
 }  // namespace
-
-Status failed_to(const char* action, const std::string& path) {
-  const int error = errno;
-  if (error == EPERM && ::geteuid() == 0 && !base::has_capability(CAP_FOWNER))
-    return base::file_failure(
-        action, path, error,
-        "root needs CAP_FOWNER for the files of other users; in Docker, add --cap-add FOWNER");
-  if (error != EACCES) return base::file_failure(action, path, error);
-
-  if (::geteuid() == 0 && !base::has_capability(CAP_DAC_OVERRIDE))
-    return base::file_failure(
-        action, path, error,
-        "root needs CAP_DAC_OVERRIDE for the files of other users; in Docker, add --cap-add DAC_OVERRIDE");
-
-  const std::string remedy = "give the user " + user_name(::geteuid()) + " access to it and to its directory";
-  return base::file_failure(action, path, error, remedy);
-}
 
 int64_t mtime_ns_of(const FileInfo& file) {
   return nanoseconds_of(file.st_mtim);

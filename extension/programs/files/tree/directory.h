@@ -13,22 +13,9 @@
 #include "codec/base/status.h"
 #include "extension/programs/common/descriptor.h"
 #include "extension/programs/files/tree/entry.h"
+#include "extension/programs/files/tree/file_calls.h"
 
 namespace dqlite::launcher::files {
-
-// Called before each step that a crash or a change of the files may precede. Only tests set it.
-inline std::function<void()> before_step;
-
-inline void begin_step() {
-  if (before_step) before_step();
-}
-
-// Returns "cannot ACTION PATH" with the cause in errno.
-Status failed_to(const char* action, const std::string& path);
-// True if a call of this header has failed because of the file itself, for example because of its permissions.
-inline bool is_unreadable(const Status& failure) {
-  return failure.code() == Code::kRefused || failure.code() == Code::kIo;
-}
 
 using FileInfo = struct stat;
 

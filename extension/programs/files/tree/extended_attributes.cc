@@ -16,7 +16,7 @@
 #include "codec/base/io/file_error.h"
 #include "codec/base/text/lists.h"
 #include "codec/bytes.h"
-#include "extension/programs/files/tree/directory.h"
+#include "extension/programs/files/tree/file_calls.h"
 #include "extension/programs/files/tree/owners.h"
 
 namespace dqlite::launcher::files {
@@ -147,7 +147,7 @@ LocalAttributes local_form_of(int file, const ExtendedAttributes& wanted, mode_t
 }
 
 Result<mode_t> mode_of_open_file(int file, const std::string& path) {
-  FileInfo info{};
+  struct stat info {};
   if (::fstat(file, &info) != 0) return failed_to("examine", path);
   return static_cast<mode_t>(info.st_mode & 07777);
 }
