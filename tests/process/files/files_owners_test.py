@@ -67,10 +67,12 @@ class OwnersTest(FilesTest):
         self.launch_with_users("n3")
         self.run_number(1)
         self.expect_content("n2/photo", "content")
+        self.wait_for_voters("n1")
         self.wait_for_waiters("n1", 2)
 
         write(self.directory / "n2.passwd", passwd(app=61002))
-        self.assertEqual(0, self.ctl("n1", "switchover", self.addresses["n2"]).returncode)
+        done = self.ctl("n1", "switchover", self.addresses["n2"])
+        self.assertEqual(0, done.returncode, done.stderr)
         self.assertEqual("n2", self.run_number(2).launcher)
         self.assertEqual({ACCESS_ACL: acl(61002)}, attributes_of(self.directory / "n2/photo"))
 
@@ -105,11 +107,14 @@ class OwnersTest(FilesTest):
         for name in NODES:
             self.launch_with_files(name, prefix=in_namespace("-t ramfs none n2/album") if name == "n2" else ())
         self.run_number(1)
+        self.wait_for_voters("n1")
+        self.wait_for_waiters("n1", 2)
 
         self.expect_status("n1", "n2/album/photo: its file system has no ACLs")
         copy = f"/proc/{self.launchers['n2'].pid}/root{self.directory}/n2/album/photo"
         self.assertEqual(("content", 0o600), (self.content(copy), os.stat(copy).st_mode & 0o777))
 
-        self.assertEqual(0, self.ctl("n1", "switchover", self.addresses["n2"]).returncode)
+        done = self.ctl("n1", "switchover", self.addresses["n2"])
+        self.assertEqual(0, done.returncode, done.stderr)
         self.assertEqual("n2", self.run_number(2).launcher)
         self.assertEqual({ACCESS_ACL: acl(61001)}, attributes_of(self.directory / "n3/album/photo"))
