@@ -210,8 +210,8 @@ assert b"<success" in exchange(f"<auth xmlns='urn:ietf:params:xml:ns:xmpp-sasl' 
         machine.wait_for("ss -Hltn sport 5222 | grep .")
 
     def write(self, machine, name):
-        tool = machine.said("dqlite-ctl setup prosody 2>&1 | grep ' PROGRAM$'") if self.is_set_up else "PROGRAM"
-        machine.run(tool.replace("PROGRAM", f"prosodyctl register {name} localhost password"))
+        tool = machine.said("dqlite-ctl setup prosody 2>&1 | grep ' TOOL$'") if self.is_set_up else "TOOL"
+        machine.run(tool.replace("TOOL", f"prosodyctl register {name} localhost password"))
 
     def read(self, machine, name):
         machine.wait_for(f"python3 /srv/login.py {5333 if self.is_set_up else 5222} {name}")

@@ -205,7 +205,7 @@ class LifeCycleTest(AppTest):
         machine, = self.boot(1)
         self.install(machine)
         self.add_further_units(machine)
-        tool = machine.said(ALONE).splitlines()[-1].replace("PROGRAM", f"app {DATABASE} once")
+        tool = machine.said(ALONE).splitlines()[-1].replace("TOOL", f"app {DATABASE} once")
         machine.run(f"PATH=$PATH:/usr/local/bin; {tool}; {self.count(machine, 'once')} = 1")
 
         starts = "systemctl show -p InvocationID app dqlite-app"
