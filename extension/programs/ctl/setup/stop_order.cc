@@ -82,7 +82,7 @@ std::vector<std::string> locked_out_processes(const Setup& setup, const std::str
   const std::string directory = base::node_directory_in(ServiceData(setup.options).node_directory());
   std::vector<std::string> ids;
   for (const LocalProcess& process : local_processes()) {
-    if (process.is_program_of(unit) && process.files.contains(directory) &&
+    if (process.is_program_of(unit) && !process.opened_file({directory}).empty() &&
         !may_write(process.credentials, directory))
       ids.push_back(process.id);
   }
