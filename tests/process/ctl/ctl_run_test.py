@@ -291,6 +291,25 @@ class ContainerTest(ToolTest):
         self.output("chmod", "-R", "g+w", "n1")
         self.assertIn("other users can change the service's options", self.run_tool("n1", "true", code=1))
 
+    def test_root_is_told_if_it_leaves_a_file_that_cannot_be_stored(self):
+        def run_as_root(script):
+            return self.execute("./dqlite-ctl", "run", "--database", "n1/app.db", "--as-root", "sh", "-c", f"umask 077; {script}")
+
+        def check(name):
+            self.assertEqual(0, run_as_root(f"echo a >n1/given; sleep 0.2; chown {NOBODY} n1/given").returncode)
+            done = run_as_root(f"echo a >n1/{name}")
+            self.assertEqual(1, done.returncode)
+            self.assertIn("that the service's user cannot read", done.stderr)
+            until(lambda: run_as_root("true").returncode == 0, "a tool that changes nothing")
+            self.assertEqual(1, run_as_root(f"echo b >>n1/{name}").returncode)
+            self.assertEqual(0, run_as_root(f"chown {NOBODY} n1/{name}").returncode)
+
+        self.start_container(*self.AS_NOBODY, "./dqlite-run", *self.OPTIONS)
+        check("beside-the-program")
+        os.kill(self.init, signal.SIGTERM)
+        self.container.wait(TIMEOUT_S)
+        check("with-the-lock")
+
     def test_a_process_with_another_effective_user_is_no_launcher(self):
         self.start_container("./dqlite-run", *self.OPTIONS, *self.AS_NOBODY)
         other = subprocess.Popen(["nsenter", f"--target={self.init}", "--pid", "setpriv", "--ruid=4242", "env", "DQLITE_EXTENSION=none",

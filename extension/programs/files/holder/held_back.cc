@@ -37,6 +37,12 @@ void HeldBack::note_held(const std::string& key, Cause cause) {
   hold.cause = cause;
   hold.since = std::min(hold.since, Clock::now());
   unsaved_.insert(main_file_of(key));
+  unreadable_change_ns_.reset();
+}
+
+void HeldBack::note_released(const std::string& key) {
+  unsaved_.insert(main_file_of(key));
+  unreadable_change_ns_.reset();
 }
 
 bool HeldBack::covers(const std::string& key) const {
@@ -215,6 +221,18 @@ void HeldBack::add_to(UnprotectedList& list, Deadline now) const {
     }
   }
   for (const std::string& key : mapped_) list.add(tree_, key, Cause::kMapped);
+}
+
+int64_t HeldBack::unreadable_change_ns() {
+  if (unreadable_change_ns_) return *unreadable_change_ns_;
+
+  int64_t latest = 0;
+  for (const std::string& key : states_.keys_in(FileStates::kHolds)) {
+    if (states_.at(key).hold.cause != Cause::kUnreadable || !tree_.is_tracked(key)) continue;
+    if (const std::optional<Tree::Found> found = tree_.find(key))
+      latest = std::max(latest, ctime_ns_of(found->info));
+  }
+  return unreadable_change_ns_.emplace(latest);
 }
 
 }  // namespace dqlite::launcher::files

@@ -23,7 +23,7 @@ class HeldBack {
 
   // Called after each event that holds a key back, and after the event that ends its hold.
   void note_held(const std::string& key, Cause cause);
-  void note_released(const std::string& key) { unsaved_.insert(main_file_of(key)); }
+  void note_released(const std::string& key);
   // True if the key is held back by itself, with a directory above it, or with another file of its database.
   [[nodiscard]] bool covers(const std::string& key) const;
 
@@ -38,6 +38,8 @@ class HeldBack {
   // Updates the RunRecord. Called after each publication.
   Status save();
   void add_to(UnprotectedList& list, Deadline now) const;
+  // Returns the latest ctime among the paths that are held back because they are unreadable, or 0.
+  int64_t unreadable_change_ns();
 
  private:
   [[nodiscard]] std::string database_or_file(const std::string& key) const;
@@ -57,7 +59,8 @@ class HeldBack {
   std::set<std::string> mapped_;
   std::map<std::string, std::string> links_;  // by key: the target
   HeldFiles recorded_;
-  std::set<std::string> unsaved_;  // the main files whose records may be out of date
+  std::set<std::string> unsaved_;                // the main files whose records may be out of date
+  std::optional<int64_t> unreadable_change_ns_;  // unset after a change of the holds
 };
 
 }  // namespace dqlite::launcher::files

@@ -83,6 +83,7 @@ class Recorder {
   [[nodiscard]] UnprotectedList unprotected(Deadline now) const;
   // True if the last publication had marks, including those whose loss is accepted.
   [[nodiscard]] bool has_marks() const { return has_marks_; }
+  int64_t unreadable_change_ns() { return held_.unreadable_change_ns(); }
   [[nodiscard]] const FollowedDatabases& databases() const { return databases_; }
 
  private:

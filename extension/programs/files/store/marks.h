@@ -34,7 +34,7 @@ Status accept_loss(Store& store, const std::string& key, const Limits& limits = 
 // publishes anything, or starts again.
 inline constexpr const char* kForcedEnding = ".forced";
 std::string forced_choice_text(const Head& head);
-// The launcher's file with this ending begins with kMarkedByte on the marked machine.
+// The launcher's file with this ending begins with kMarkedByte on the marked machine. HeldBack::unreadable_change_ns follows, in decimal.
 inline constexpr const char* kMarkedEnding = ".marked";
 inline constexpr char kMarkedByte = '1';
 

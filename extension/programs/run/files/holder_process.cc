@@ -218,7 +218,9 @@ class Holder {
     set_problem(outcome.is_ok() || (may_pass && now < failing_since_ + kProblemDelay) ? ""
                                                                                       : outcome.message());
 
-    if (outcome.is_ok() && recorder_.has_marks() == marks_problem_.empty()) save_marks();
+    const bool has_unreadable_change = status_.set_unreadable_change(recorder_.unreadable_change_ns());
+    if (has_unreadable_change || (outcome.is_ok() && recorder_.has_marks() == marks_problem_.empty()))
+      save_marks();
     barrier_.answer(outcome, may_pass ? now - kBarrierTimeout : Deadline::max());
     flush_at_ = recorder_.has_changes() ? now + (outcome.is_ok() || may_pass ? kFlushDelay : kCheckInterval)
                                         : Deadline::max();
@@ -311,8 +313,6 @@ class Holder {
   }
 
   void warn_of_data_left_behind() {
-    status_.set_unprotected(unprotected());
-
     const UnprotectedList list = recorder_.unprotected(Clock::now());
     std::vector<std::string> paths;
     for (const auto& [key, each] : list.by_key()) paths.push_back(each.path);
@@ -395,10 +395,12 @@ class Holder {
                   problem.empty() ? "other machines may run the program again" : "warning: " + problem);
   }
 
-  // A tool reads that file as soon as its flush has ended (check_no_marks), so it cannot wait for the next check.
+  // A tool reads that file as soon as its flush has ended (check_tool_changes), so it cannot wait for the next check.
   void save_marks() {
     review_marks();
     status_.set_marked_machine(!marks_problem_.empty());
+    status_.set_unreadable_change(recorder_.unreadable_change_ns());
+    status_.set_unprotected(unprotected());
     status_.save();
   }
 

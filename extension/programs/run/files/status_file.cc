@@ -2,6 +2,8 @@
 
 #include <fcntl.h>
 
+#include <cstdlib>
+
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
 #include "codec/base/io/posix_io.h"
@@ -69,16 +71,26 @@ bool StatusFile::write(const char* ending, const Bytes& content) const {
 }
 
 void StatusFile::save() {
-  if (is_marked_ != saved_marked_ && write(kMarkedEnding, Bytes(1, is_marked_ == true ? kMarkedByte : '0')))
-    saved_marked_ = is_marked_;
+  // The line end parts the number from the rest of a longer content.
+  const std::string marked =
+      (is_marked_ == true ? kMarkedByte : '0') + std::to_string(unreadable_change_ns_) + "\n";
+  if (is_marked_ && marked != saved_marked_ && write(kMarkedEnding, Bytes(marked.begin(), marked.end())))
+    saved_marked_ = marked;
   if (risks_ != saved_risks_ && write(base::kRisksEnding, write_fields(risks_))) saved_risks_ = risks_;
   if (watches_ != saved_watches_ && write(base::kWatchesEnding, write_fields(watches_)))
     saved_watches_ = watches_;
   if (status_ != saved_status_ && write(base::kStatusEnding, write_fields(status_))) saved_status_ = status_;
 }
 
-Status check_no_marks(const FilesTask& task) {
-  if (!base::read_note(task.state_path(kMarkedEnding)).starts_with(kMarkedByte)) return Status::ok();
+Status check_tool_changes(const FilesTask& task, int64_t began_ns) {
+  const std::string note = base::read_note(task.state_path(kMarkedEnding));
+  if (!note.starts_with(kMarkedByte)) {
+    if (note.empty() || std::strtoll(note.c_str() + 1, nullptr, 10) < began_ns) return Status::ok();
+    return {
+        Code::kRefused,
+        "the tool's changes are not all replicated: it has left a file or directory that the service's user cannot read; "
+        "give that path to this user, or exclude it; to list such paths while the service runs: dqlite-ctl files unprotected"};
+  }
   return {
       Code::kRefused,
       "the tool's changes may not be replicated: this machine has changes that cannot be stored; for the paths and the "

@@ -418,6 +418,7 @@ void SingleProgram::begin_claim() {
 void SingleProgram::start_program() {
   if (!options_.is_tool) report_.report_start(claimant_->fence().epoch);
   runtime_directories_.begin_run();
+  tool_began_ns_ = files::file_clock_ns();
 
   const pid_t supervisor = ::getpid();
   const std::vector<ProcessInfo> lineage = own_lineage();
@@ -459,9 +460,9 @@ void SingleProgram::end_run() {
     if (lifecycle_.must_exit()) has_failed_ = true;
   }
   if (options_.is_tool && is_syncing_files()) {
-    const Status unmarked = files::check_no_marks(files_->task());
-    if (!unmarked.is_ok()) print_problem(LOG_ERR, unmarked.message());
-    has_failed_ |= !unmarked.is_ok();
+    const Status stored = files::check_tool_changes(files_->task(), tool_began_ns_);
+    if (!stored.is_ok()) print_problem(LOG_ERR, stored.message());
+    has_failed_ |= !stored.is_ok();
   }
 
   // After a complete flush, the process of the files still syncs them and records a clean stop. It then exits by itself.

@@ -95,6 +95,7 @@ class SingleProgram : public Program {
   codec::LockAnswer last_answer_{{Code::kTimeout, "the node does not answer; see dqlite-ctl status"}};
   std::string own_address_;  // of the node
   Deadline tool_waits_until_;
+  int64_t tool_began_ns_ = 0;  // by `file_clock_ns`
 
   std::optional<signalfd_siginfo> delayed_signal_;
   bool is_termination_delayed_ = false;

@@ -43,10 +43,10 @@ void supervise_tool(ChildProgram& tool, int signals, const std::optional<ActiveR
   }
 }
 
-Status await_stored_changes(const files::FilesTask& files) {
+Status await_stored_changes(const files::FilesTask& files, int64_t began_ns) {
   base::FileBarrier barrier(files.state_path(base::kBarrierSocketEnding));
   DQLITE_TRY(barrier.wait(kToolFlushTimeout).in("the tool's changes may not be replicated"));
-  return files::check_no_marks(files);
+  return files::check_tool_changes(files, began_ns);
 }
 
 }  // namespace
@@ -69,6 +69,7 @@ void follow_with_tool(const FollowedTool& tool, const std::optional<ActiveRun>& 
   ::prctl(PR_SET_CHILD_SUBREAPER, 1);
   if (run) run->follow();
 
+  const int64_t began_ns = files::file_clock_ns();
   const pid_t supervisor = ::getpid();
   const std::vector<ProcessInfo> lineage = own_lineage();
   std::vector<ProcessInfo> inherited = own_children().value_or(std::vector<ProcessInfo>());
@@ -88,7 +89,7 @@ void follow_with_tool(const FollowedTool& tool, const std::optional<ActiveRun>& 
   supervise_tool(program, signals.descriptor(), run);
   signals.restore();  // so that Ctrl-C ends the waits below
 
-  const Status stored = tool.files ? await_stored_changes(*tool.files) : Status::ok();
+  const Status stored = tool.files ? await_stored_changes(*tool.files, began_ns) : Status::ok();
   // After the run, the barrier passes every request, so the run is checked last.
   if (run && !run->is_active()) exit_with_failure(run_ended_before_tool());
   if (!stored.is_ok()) exit_with_failure(stored);
