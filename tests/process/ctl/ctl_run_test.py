@@ -8,7 +8,7 @@ import unittest
 
 from launching import RUN
 from nodes import NODES, TIMEOUT_S
-from processes import EXTENSION, NOBODY, PYTHON, SUPPORT
+from processes import EXTENSION, NOBODY, PYTHON, SUPPORT, free_port
 from replicated_files import TOO_LARGE_BYTES, FilesTest
 from single import CTL
 from site_machines import SiteTest
@@ -277,6 +277,11 @@ class ContainerTest(ToolTest):
             self.assertEqual(expected, self.exec("--", "sh", "-c", script), entry_point)
             self.assertEqual("0\n", self.exec("--as-root", "id", "-u"))
             self.stop_container()
+
+    def test_exec_reaches_a_separate_node_that_only_root_may_use(self):
+        self.start_container("./dqlite-run", "--paged", "--node-directory", "node", "--single", "--database", "n1/app.db", "--files", "n1",
+                             "--forward", f"127.0.0.1:{free_port()}:{free_port()}", "--", *self.AS_NOBODY)
+        self.assertEqual(f"{NOBODY}\n", self.exec("--", "id", "-u"))
 
     def test_the_record_of_a_launcher_that_is_root_keeps_its_owner_and_mode(self):
         (self.directory / "n1/secret").touch(0o600)

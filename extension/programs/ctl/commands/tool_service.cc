@@ -126,7 +126,7 @@ Status add_recorded_options(ToolService& service, const std::optional<RunningLau
   service.options = service.options.with(options.is_on("files") ? recorded : recorded.without({"database"}));
   if (options.has("paged") && !service.options.has("node_directory"))
     service.options.add("node_directory", service.directory);
-  if (record->author == 0 && !record->is_shared && !is_recorded_running) service.launcher_user = {};
+  if (record->author == 0 && !record->is_shared) service.launcher_user = {};
 
   // Whoever can write the record must not make root work for another user.
   if (record->author != 0 && record->author != service.user.user && ::geteuid() == 0) {
