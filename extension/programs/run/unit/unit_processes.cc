@@ -23,6 +23,8 @@ namespace {
 
 // The interval at which a wait with a deadline checks what no descriptor reports.
 constexpr int kUnitPollMs = 50;
+// What waitpid() reports for the exit status 1.
+constexpr int kFailedWaitStatus = 1 << 8;
 
 pid_t process_id_in(const std::string& text) {
   return static_cast<pid_t>(std::strtol(text.c_str(), nullptr, 10));
@@ -198,7 +200,7 @@ void UnitProcesses::check_main() {
 
   read_notifications();
   if (process_exists(main_)) return;
-  if (predecessor_ == 0) return handle_main_exit(stop_request_ != 0 ? 0 : W_EXITCODE(1, 0));
+  if (predecessor_ == 0) return handle_main_exit(stop_request_ != 0 ? 0 : kFailedWaitStatus);
 
   // The predecessor is a script that is about to report the status, or a server whose upgrade has failed.
   main_ = std::exchange(predecessor_, 0);

@@ -57,7 +57,7 @@ void UnitProgram::run(const std::string& directory, const std::optional<RunDetai
 
   // systemd would take this status of the program for the launcher's request, and so for a success.
   const int status = processes_.main_status().value_or(0);
-  if (!unit_.inputs.empty() && status == W_EXITCODE(kUnitRestartStatus, 0)) ::_exit(1);
+  if (!unit_.inputs.empty() && WIFEXITED(status) && WEXITSTATUS(status) == kUnitRestartStatus) ::_exit(1);
   exit_like(status);
 }
 
