@@ -117,7 +117,7 @@ class ImageTest(DockerTest):
         print(f"\nthe image has {size / 1e6:.1f} MB")
         self.assertLess(size, 32e6)
         shell("docker cp $(docker create sqlite-quorum none):/usr/local ../image")
-        self.assertNotIn(".symtab", shell("readelf -S ../image/{bin,lib,libexec}/dqlite-{run,ctl} ../image/lib/*.so"))
+        self.assertNotIn(".symtab", shell("readelf -S ../image/{bin,lib}/dqlite-{run,ctl} ../image/libexec/*/dqlite-{run,ctl} ../image/lib/*.so"))
         self.assertRegex(shell("cd ../image/share/doc/sqlite-quorum; cat NOTICES LGPL-2.1 glibc-copyright"), r"Debian's package glibc 2\.36-")
 
     def test_image_without_sqlite(self):
@@ -139,7 +139,8 @@ class ImageTest(DockerTest):
             COPY --chmod=755 docker-entrypoint.sh /
             ENTRYPOINT ["/docker-entrypoint.sh"]
             CMD ["wiki"]""")
-        build_image("wiki", blocks(PAGE, "Somebody else's image", "dockerfile")[0].replace("/var/lib/app", "/data"))
+        lines = blocks(PAGE, "Somebody else's image", "dockerfile")[0]
+        build_image("wiki", lines.replace("/var/lib/app", "/data").replace("8080:8000", "off"))  # this program has no port
 
         self.start_cluster("wiki")
         self.expect_count("n1", "start", 1)

@@ -47,7 +47,8 @@ class PostfixTest(MachinesTest):
         said = active.said(f"dqlite-ctl setup {UNIT} --yes; dqlite-ctl status")
         self.assertIn("Not checked: the database belongs to root", said)
         self.assertNotIn("chown", said)
-        self.assertRegex(first.said(f"dqlite-ctl setup {UNIT} --yes"), r"(?s):\n  /etc/cron.d/mail:1\n  /etc/cron.d/shipped:1\nIf .*--if-active --\n.*waiting machine")
+        self.assertRegex(first.said(f"dqlite-ctl setup {UNIT} --yes"),
+                         r"(?s):\n  /etc/cron.d/mail:1\n  /etc/cron.d/shipped:1\nIf .*--if-active --\n.*waiting machine")
 
         for machine in self.machines:
             machine.run("systemctl reload postfix")
