@@ -47,10 +47,10 @@ bool has_applied_signature(const FileInfo& info, const Plan::Item& item) {
 // Does what Planner::examine would do, if the status proves that the file has its applied version. That is so for almost all files, and
 // the program waits for their comparison.
 void take_if_as_applied(const FileInfo& info, Plan::Item& item) {
-  static const uint64_t kDirectoryDigest = Entry{S_IFDIR}.digest();
+  static const uint64_t directory_digest = Entry{S_IFDIR}.digest();
   if (!item.stored || item.stored->is_paged() || !item.applied) return;
 
-  item.is_as_applied = S_ISDIR(info.st_mode) ? *item.applied == AppliedVersion{kDirectoryDigest}
+  item.is_as_applied = S_ISDIR(info.st_mode) ? *item.applied == AppliedVersion{directory_digest}
                                              : has_applied_signature(info, item);
   if (!item.is_as_applied) return;
 

@@ -258,8 +258,8 @@ class Holder {
   }
 
   void find_mappings(Deadline began) {
-    MappedFiles found = mapped_files(session_.tree(), launcher_);
-    recorder_.set_mapped(std::move(found.keys));
+    const MappedFiles found = mapped_files(session_.tree(), launcher_);
+    recorder_.set_mapped(found.keys);
     note_hidden_processes(found.hidden_processes, began);
 
     may_find_mappings_at_ = next_scan_time(began, {});

@@ -153,7 +153,7 @@ std::string extended_attributes_text(const fs::path& path) {
     return std::string(buffer.data(), static_cast<size_t>(std::max<ssize_t>(size, 0)));
   };
   std::vector<std::string> names =
-      base::parts_of(text_of(::llistxattr(path.c_str(), buffer.data(), buffer.size())), {"", 1});
+      base::parts_of(text_of(::llistxattr(path.c_str(), buffer.data(), buffer.size())), std::string(1, '\0'));
   std::ranges::sort(names);
 
   std::string text;
