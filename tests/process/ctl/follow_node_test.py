@@ -15,6 +15,7 @@ SYSTEMD = r"""#!/bin/sh
 for last; do :; done
 case $1 in
   show) cat "state/$last" 2>/dev/null || true ;;
+  list-unit-files) ;;
   list-jobs) cat state/jobs; [ ! -e state/later-jobs ] || { [ ! -e state/asked ] || cat state/later-jobs; touch state/asked; } ;;
   *) echo "$*" >>calls ;;
 esac

@@ -74,6 +74,7 @@ class FaultTest(FilesTest):
         """Both waiters get their faults at once, because each check takes seconds to come."""
         write(self.directory / "n1/files/uploads/photo", "existing")
         (self.directory / "n1/files/settings").mkdir()
+        (self.directory / "n1/files/third").mkdir()  # the waiters do not watch their read-only mount
         for name in NODES:
             setup = f"mount -t tmpfs -o size=4m,nr_inodes=50 none {name}/files; mkdir {name}/files/settings" if name != "n1" else ":"
             (self.directory / name / "files").mkdir(exist_ok=True)
