@@ -259,7 +259,8 @@ class ReplicaTest(ControllingTest):
 
     def test_the_replica_of_the_manual_and_the_advice_about_it(self):
         node, *_ = self.form()
-        replica = self.run_from_manual("n4", blocks("deploy.md", "Read replicas")[0])
+        token = "--database /var/lib/app/app.db --listen 10.0.0.4:9001 --join 10.0.0.1:9001,10.0.0.2:9001,10.0.0.3:9001 --tls /etc/dqlite/notes.key"
+        replica = self.run_from_manual("n4", blocks("deploy.md", "Read replicas")[0].replace("sudo dqlite-ctl setup --token", f"dqlite-run {token}"))
         self.expect_member(node, "n4", "remove_after_ms", 3600000)
         replica.kill()
         advice = wait_until(lambda: re.search(".*removed automatically.*dqlite-ctl remove", self.ctl("status", *self.here("n1"), code=None)), "advice")
