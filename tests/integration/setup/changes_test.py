@@ -4,6 +4,7 @@ import re
 
 from app_service import ALONE, DATABASE, PAIR, AppTest
 from machines import JOIN, type_command
+from manual import blocks
 
 
 class ChangesTest(AppTest):
@@ -38,6 +39,28 @@ class ChangesTest(AppTest):
         self.assertIn("has forgotten the service 'default'", said)
         for machine in self.machines:
             self.assertNotRegex(machine.run("pgrep -x web; systemctl cat app dqlite-app; dqlite-ctl status | grep -v ^feature"), "single|files|forward")
+
+    def test_tls_is_enabled_and_disabled_as_the_manual_says(self):
+        first, second, third = self.boot(3)
+        for machine in self.machines:
+            self.install(machine)
+        self.set_up_all(f"{PAIR},10.0.0.3 --tls off")
+        create, *rounds = [block.replace("notes.service", "app") for block in blocks("security.md", "Enable TLS in a running cluster")]
+        key = first.run(f"({create}) >&2; cat /etc/dqlite/notes.key")
+        for machine in (second, third):
+            machine.run("install -D -o www-data -m 600 /dev/stdin /etc/dqlite/notes.key", key + "\n")
+
+        def run_rounds(rounds, encryption):
+            for commands in rounds:
+                for machine in self.machines:
+                    machine.run(commands)
+            self.wait_for_health()
+            for machine in self.machines:
+                machine.run(f"dqlite-ctl sql \"SELECT value FROM dqlite_status WHERE name = 'encryption'\" | grep -x '{encryption}'")
+
+        run_rounds(rounds, "on")
+        first.run("cd /root\n" + blocks("security.md", "Client keys")[0] + "dqlite-ctl sql 'SELECT 1' --node 10.0.0.2:9001 --tls report.pem")
+        run_rounds([f"dqlite-ctl setup app {options} --yes; dqlite-ctl wait" for options in ("--plaintext 1", "--tls off --unset plaintext")], "off.*")
 
     def test_a_cluster_that_was_set_up_by_hand_is_taken_over(self):
         first, second, third = self.boot(3)

@@ -39,7 +39,7 @@ class OperateTest(ControllingTest):
     def test_daily_work_an_accident_and_a_dead_machine(self):
         self.assertEqual(2, self.follow("operate.md", "Run SQL").count(" kept\n"))
         self.assertEqual(3, self.follow("operate.md", "Monitor").count(" ok\n"))
-        self.run_commands(next(block for block in blocks("security.md") if "dqlite-ctl" in block))
+        self.run_commands("export DQLITE_DATABASE=n1/app.db\n" + blocks("security.md", "Client keys")[0].replace("sudo ", ""))
         self.assertEqual("n\n0\n", self.run_commands(next(block for block in blocks("clients.md") if "dqlite-ctl" in block).strip() + " --tls report.pem"))
         self.follow("backup.md", "Back up")
         self.run_commands(blocks("backup.md", "Back up", "text")[0].split(" root ")[1].replace("\\%", "%").strip() + " --database n1/app.db")

@@ -15,8 +15,8 @@ class RotationRecipeTest(ControllingTest):
         return done.stdout
 
     def distribute(self):
-        """Copies cluster.key to all machines, and returns its content."""
-        keys = (self.directory / "cluster.key").read_bytes()
+        """Copies notes.key to all machines, and returns its content."""
+        keys = (self.directory / "notes.key").read_bytes()
         for name in NAMES:
             put(self.directory / f"{name}.key", keys)
         return keys
@@ -24,7 +24,7 @@ class RotationRecipeTest(ControllingTest):
     def test_the_manual_rotates_the_cluster_key(self):
         self.form()
         add_new_key, list_keys, remove_old_key = blocks("security.md", "Rotate the cluster key")
-        shutil.copy(self.directory / "n1.key", self.directory / "cluster.key")
+        shutil.copy(self.directory / "n1.key", self.directory / "notes.key")
         printed = self.run_commands(add_new_key)
         new = fingerprint(self.distribute())
         self.assertNotEqual(fingerprint(self.key), new)
