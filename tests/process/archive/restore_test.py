@@ -152,7 +152,7 @@ class CommandTest(ArchivingTest, ControllingTest):
         self.assertIn("the archive may lack the newest transactions", self.run_ctl("sql", sql, *place).stdout)
 
     def test_the_first_steps_of_the_manual(self):
-        done = self.shell("mkdir first && cd first\n" + blocks("archive.md", "One server")[0])
+        done = self.shell("mkdir first && cd first\n" + blocks("archive.md", "Try it in a shell")[0])
         self.assertEqual((0, "hello\n"), (done.returncode, done.stdout), done.stderr)
 
     def test_the_manual_finds_an_accident(self):
@@ -172,10 +172,9 @@ class CommandTest(ArchivingTest, ControllingTest):
     def test_the_commands_of_the_manual(self):
         host = self.found_with_archive()
         host.sql("CREATE TABLE note(id INTEGER PRIMARY KEY)")
-        for heading in ("A cluster", "Restoring"):
-            for commands in blocks("archive.md", heading):
-                done = self.shell(commands.replace("/mnt/backup/app", "archive"))
-                self.assertEqual(0, done.returncode, commands + done.stderr)
+        for commands in ("dqlite-ctl archive --database /var/lib/app/app.db", *blocks("archive.md", "Restoring")):
+            done = self.shell(commands.replace("/mnt/backup/app", "archive"))
+            self.assertEqual(0, done.returncode, commands + done.stderr)
 
     def test_a_machine_with_only_the_archive_lists_and_restores(self):
         self.assertIn("nothing can be restored", self.ctl("archive", "--archive", "archive", code=1))

@@ -65,7 +65,7 @@ class ReadmeTest(NetworkMachinesTest):
 
     def test_one_server_starts_again_from_its_archive_and_undoes_an_accident(self):
         machine, = self.installed(1)
-        lose_the_disk, restore = blocks("archive.md", "One server")
+        lose_the_disk, restore = blocks("archive.md", "Try it in a shell")
         self.assertEqual("hello\n", machine.run(lose_the_disk))
         self.assertRegex(machine.run(restore), r" t +0 +0 +1 ")
         self.assertEqual("hello\n", machine.run("sqlite3 before.db 'SELECT x FROM t'"))
