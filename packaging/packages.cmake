@@ -24,7 +24,7 @@ endforeach()
 set(documents ${CMAKE_INSTALL_DATADIR}/doc/sqlite-quorum)
 install(FILES LICENSE DESTINATION ${documents} RENAME copyright)
 install(FILES packaging/NOTICES README.md DESTINATION ${documents})
-install(DIRECTORY docs DESTINATION ${documents})
+install(DIRECTORY docs DESTINATION ${documents} PATTERN contributing EXCLUDE)
 install(FILES packaging/debian/app.service DESTINATION ${documents}/examples)
 install(DIRECTORY examples/deploy examples/languages examples/link examples/web DESTINATION ${documents}/examples
   PATTERN __pycache__ EXCLUDE)

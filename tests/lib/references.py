@@ -6,7 +6,8 @@ test begins with its tags, as in `A8_...` or `V_C6_...`.
 Files: a path such as `raft/node.h` starts at the root, at the folder of the file that names it, or at one above. A
 source may be named without its folder.
 Links in pages: the file must exist, and the heading behind the #.
-The index: a table of the README must link to each page in docs/.
+The index: a table of the README must link to each page in docs/, and CONTRIBUTING.md to each page in docs/contributing/.
+That folder is not installed, so the README and the other pages must not link into it.
 """
 
 import functools
@@ -21,6 +22,7 @@ from collections.abc import Iterator
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 HAZARDS = ROOT / "tests" / "HAZARDS.md"
 SCENARIOS = ROOT / "tests" / "SCENARIOS.md"
+FOR_CONTRIBUTORS = ROOT / "docs" / "contributing"
 
 TAG = r"(?:V-)?[A-Z][0-9]+"
 TAGS = re.compile(rf"(?<![\w)\]])\[({TAG}(?: [ivx]+)?(?:, (?:{TAG}|[ivx]+))*)\]")
@@ -101,6 +103,10 @@ def anchors(page: pathlib.Path) -> set[str]:
     return found
 
 
+def is_installed(page: pathlib.Path) -> bool:
+    return page == ROOT / "README.md" or page.is_relative_to(ROOT / "docs") and not page.is_relative_to(FOR_CONTRIBUTORS)
+
+
 def broken_links(path: pathlib.Path, text: str) -> Iterator[str]:
     for link in LINK.findall(CODE.sub("", text)):
         if re.match(r"[a-z]+:", link):
@@ -111,6 +117,8 @@ def broken_links(path: pathlib.Path, text: str) -> Iterator[str]:
             yield f"links to {link}: there is no such file"
         elif anchor and anchor not in anchors(target):
             yield f"links to {link}: there is no such heading"
+        elif is_installed(path) and target.is_relative_to(FOR_CONTRIBUTORS):
+            yield f"links to {link}, which is not installed"
 
 
 def problems_of(path: pathlib.Path, tags: set[str]) -> Iterator[str]:
@@ -134,6 +142,7 @@ def problems_of(path: pathlib.Path, tags: set[str]) -> Iterator[str]:
 def unindexed_pages() -> list[str]:
     rows = re.findall(r"^\|.*", (ROOT / "README.md").read_text(), re.MULTILINE)
     indexed = {link.partition("#")[0] for row in rows for link in LINK.findall(row)}
+    indexed |= {link for link in LINK.findall((ROOT / "CONTRIBUTING.md").read_text()) if not is_installed(ROOT / link)}
     pages = {str(path.relative_to(ROOT)) for path in (ROOT / "docs").rglob("*.md")}
     return sorted(pages - indexed)
 
@@ -142,7 +151,7 @@ def main() -> int:
     hazards, scenarios = defined_tags()
     shared = {tag[0] for tag in hazards} & {tag[0] for tag in scenarios}
     problems = [f"hazards and scenarios share the letter {letter}" for letter in sorted(shared)]
-    problems += [f"{page} is not in the index; link to it from the table of pages in README.md" for page in unindexed_pages()]
+    problems += [f"{page} is not in the index; link to it from the table of pages in README.md, or from CONTRIBUTING.md" for page in unindexed_pages()]
     checked = files()
     for path in checked:
         problems += [f"{path.relative_to(ROOT)}:{problem}" for problem in problems_of(path, hazards | scenarios)]

@@ -34,6 +34,7 @@ class DebianTest(InstalledTest):
         for command in ("dqlite-run", "dqlite-ctl"):
             self.check_completion(self.usr / "share/bash-completion/completions" / command, self.usr / "bin/dqlite-ctl")
         self.assertTrue((self.usr / "share/man/man1/dqlite-ctl.1.gz").is_file())
+        self.assertEqual([True, False], [(self.usr / "share/doc/sqlite-quorum/docs" / name).exists() for name in ("setup.md", "contributing")])
         self.environment["LD_LIBRARY_PATH"] = str(self.usr / "lib" / sysconfig.get_config_var("MULTIARCH"))
         self.assertEqual(f"{VERSION}\n", self.output("sqlite3", ":memory:", ".load dqlite", "SELECT dqlite_version()"))
 

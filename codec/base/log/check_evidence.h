@@ -1,4 +1,4 @@
-// The form of DQLITE_CHECK that precedes a call that destroys data (docs/data-destruction.md). It needs no `Checks`, because
+// The form of DQLITE_CHECK that precedes a call that destroys data (docs/contributing/data-destruction.md). It needs no `Checks`, because
 // a failure stops only that operation. The failure is returned, and is written to the event log and SQLite's error log.
 //
 //   DQLITE_TRY(DQLITE_CHECK_EVIDENCE(object.time <= oldest_kept));
