@@ -226,10 +226,10 @@ class SingleStatusTest(SingleTest):
         self.assertIn("did you mean --yes?", self.control("remove", "9", "--force", "--database", active, code=2))
 
     def test_the_commands_of_the_manual_and_the_units_have_valid_options(self):
-        texts = [*blocks("single.md"), *(path.read_text() for path in (REPOSITORY / "examples/deploy").glob("app-*.service"))]
+        texts = [*blocks("without-setup.md", "One instance"), *(path.read_text() for path in (REPOSITORY / "examples/deploy").glob("app-*.service"))]
         commands = re.findall(r"dqlite-run (--(?:single|database).*?)(?: -- .*)?$", "\n".join(texts).replace("\\\n", ""), re.M)
         self.assertEqual(5, len(commands))
         make_key(self.directory / "n1.key")
         for options in commands:
-            options = options.replace("/var/lib/app", "n1").replace("10.0.0.", "127.0.0.").replace("/etc/app/cluster.key", "n1.key")
+            options = options.replace("/var/lib/app", "n1").replace("10.0.0.", "127.0.0.").replace("/etc/dqlite/notes.key", "n1.key")
             self.output(CTL.with_name("dqlite-run"), "--check", *options.split(), "--", "sqlite3", DQLITE_DATABASE="n1/app.db")
