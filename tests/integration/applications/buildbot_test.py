@@ -3,11 +3,17 @@
 import concurrent.futures
 import itertools
 
-from failover import DEBIAN
-from manual import code_blocks
-from single_instance import PAGE, VARIABLES, SingleInstanceTest
+from failover import DEBIAN, VARIABLES
+from recipes import SETUP, launcher, program_of, recipe
+from single_instance import SingleInstanceTest
 
-INSTALL, SETTINGS, SCRIPT, COMMAND, HAPROXY = code_blocks(PAGE, "Buildbot")
+SET_NAME, SCRIPT, UNIT, HAPROXY = recipe("Buildbot")
+INSTALL = f"buildbot create-master --db sqlite:// /etc/app/master\n{SET_NAME}"  # that --db creates no local database
+SETTINGS = """
+c["db"] = {"db_url": "sqlite:////var/lib/app/buildbot.db"}
+c["protocols"] = {"pb": {"port": 9989}}
+c["buildbotNetUsageData"] = None
+"""
 PREFIX = DEBIAN.with_name("buildbot") / "usr"  # filled by run
 SEARCH_PATHS = f"export PATH={PREFIX}/bin:{PREFIX}/sbin:$PATH PYTHONPATH={PREFIX}/lib/python3/dist-packages\n"
 NEWER_SEARCH_PATHS = f"export PATH={DEBIAN.with_name('buildbot-newer')}/command:$PATH\n"
@@ -37,7 +43,7 @@ class Buildbot(SingleInstanceTest):
     search_paths = SEARCH_PATHS  # for the next launcher
 
     def launch(self, machine):
-        command = COMMAND.replace("--stop-timeout 20s", f"--stop-timeout {self.TIMEOUT_S}s")  # the longest build
+        command = launcher(SETUP["Buildbot"], program_of(UNIT), f"--stop-timeout {self.TIMEOUT_S}s")  # the longest build
         return machine.start(command, VARIABLES + self.search_paths)
 
     def is_serving(self, machine):

@@ -7,18 +7,15 @@ import http.client
 import itertools
 import json
 import os
-import re
 import socket
 import subprocess
 import threading
 
 from cluster import EXTENSION, REPOSITORY, wait_until
 from encrypted import new_key, put
-from manual import code_blocks, section
 from processes import ScratchTest
 from web import fetch
 
-PAGE = "recipes/everywhere.md"
 DEBIAN = REPOSITORY / "build" / "applications" / "debian"  # filled by run
 CONDA = DEBIAN.with_name("gitea")
 PATH = ":".join(map(str, [EXTENSION.parent, DEBIAN / "usr" / "sbin", DEBIAN / "usr" / "bin", os.environ["PATH"], CONDA / "bin"]))
@@ -29,8 +26,8 @@ KEY = new_key()
 NODE_HTTP = 8008
 WRITES = 5  # on each running machine, in each phase
 
-VARIABLES, = code_blocks(PAGE, "Common steps")
-START = dict(re.findall(r"^\| \[(\w+)\].*?`(dqlite-run .*?)`", section(PAGE, "Common steps"), re.M))
+VARIABLES = "export DQLITE_LISTEN=10.0.0.1:9001 DQLITE_JOIN=10.0.0.1:9001,10.0.0.2:9001,10.0.0.3:9001 DQLITE_TLS=/etc/app/cluster.key\n"
+STOP_TIMEOUT = "--stop-timeout 20s"  # setup takes it from the unit
 
 
 class Failed(Exception):

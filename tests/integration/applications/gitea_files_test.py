@@ -5,11 +5,11 @@ import json
 import unittest
 import urllib.parse
 
-from failover import CONDA, Failed, Machine
-from manual import code_blocks
-from with_files import PAGE, PORT, FilesTest, content_of, multipart
+from failover import CONDA, STOP_TIMEOUT, Failed, Machine
+from recipes import SETUP, launcher, recipe
+from with_files import PORT, FilesTest, content_of, multipart
 
-SETTINGS, SCRIPT, COMMAND = code_blocks(PAGE, "Gitea")
+SETTINGS, SCRIPT = recipe("Gitea")
 TEST_SETTINGS = """
 DISABLE_SSH = true
 OFFLINE_MODE = true
@@ -40,7 +40,7 @@ if [ "$1" = prepared ] && rmdir /srv/shared/hold 2>/dev/null; then sleep 1000; f
 @unittest.skipUnless((CONDA / "complete").exists(), "Gitea is not installed, because micromamba is missing")
 class GiteaWithFiles(FilesTest):
     DATABASE = "gitea.db"
-    COMMAND = COMMAND
+    COMMAND = launcher(SETUP["Gitea"], "sh /etc/app/run-gitea", STOP_TIMEOUT)
     port = 8000  # until the server has moved to the cluster
 
     def call(self, machine, method, path, body=None, headers={"Content-Type": "application/json"}):

@@ -7,11 +7,18 @@ import re
 import unittest
 import urllib.parse
 
-from failover import CONDA, PAGE, START, FailoverTest
-from manual import code_blocks
+from failover import CONDA, FailoverTest
+from recipes import launcher, recipe
 
-SETTINGS, INSTALL = code_blocks(PAGE, "Gitea")
+SHARED_SETTINGS, SETUP = recipe("Gitea on all machines")
+SETTINGS = recipe("Gitea")[0].partition("[server]")[0] + SHARED_SETTINGS
+COMMAND = launcher(SETUP, "gitea web --config /etc/app/app.ini")
 PASSWORD = "a-long-test-password"
+TOOL = launcher(SETUP, "gitea --config /etc/app/app.ini")
+INSTALL = f"""
+{TOOL} migrate
+{TOOL} admin user create --admin --username admin --email admin@example.com --password {PASSWORD}
+"""
 TEST_SETTINGS = """
 WORK_PATH = /etc/app
 [server]
@@ -22,6 +29,7 @@ APP_DATA_PATH = /etc/app/local
 DISABLE_SSH = true
 OFFLINE_MODE = true
 [security]
+INSTALL_LOCK = true
 SECRET_KEY = secret
 INTERNAL_TOKEN = token
 [oauth2]
@@ -42,7 +50,7 @@ ROUNDS = 25
 @unittest.skipUnless((CONDA / "complete").exists(), "Gitea is not installed, because micromamba is missing")
 class Gitea(FailoverTest):
     def start(self, machine):
-        machine.start(START["Gitea"])
+        machine.start(COMMAND)
 
     def call(self, machine, method, path, body=None):
         headers = {"Authorization": f"token {self.token}", "Content-Type": "application/json"}
@@ -75,10 +83,9 @@ class Gitea(FailoverTest):
         first = self.machines[0]
         for machine in self.machines:
             machine.write_file("app.ini", TEST_SETTINGS.format(host=machine.host) + SETTINGS)
-        first.run(f"PASSWORD={PASSWORD}\n{INSTALL}")
-        self.token = first.run("dqlite-run --database /var/lib/app/gitea.db -- gitea --config /etc/app/app.ini "
-                               "admin user generate-access-token --username admin --scopes all --raw").split()[-1]
-        first.start(START["Gitea"], variables="")
+        first.run(INSTALL)
+        self.token = first.run(f"{TOOL} admin user generate-access-token --username admin --scopes all --raw").split()[-1]
+        first.start(COMMAND, variables="")
         self.wait_for(lambda: self.call(first, "GET", "/user"), "the first start")
         first.kill()
         self.start_all()

@@ -6,11 +6,11 @@ import textwrap
 import unittest
 
 from failover import DEBIAN, TIMEOUT_S, Failed
-from manual import code_blocks
-from with_files import PAGE, content_of
-from with_pages import PagesTest
+from recipes import SETUP, launcher, program_of, recipe
+from with_files import content_of
+from with_pages import NODE_DIRECTORY, PagesTest
 
-COMMAND, = code_blocks(PAGE, "Mailpit")
+COMMAND = launcher(SETUP["Mailpit"], program_of(*recipe("Mailpit")), NODE_DIRECTORY)
 PREFIX = DEBIAN.with_name("mailpit")
 SMTP_PORT = 1025
 SENDER, RECIPIENT = "sender@example.com", "recipient@example.com"

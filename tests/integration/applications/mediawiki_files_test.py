@@ -3,13 +3,25 @@
 import http.cookies
 import urllib.parse
 
-from manual import code_blocks
+from failover import STOP_TIMEOUT
 from mediawiki_test import NGINX, PASSWORD, PHP_FPM, PHP_MODULES, TEST_SETTINGS, result_of
-from with_files import PAGE, PORT, FilesTest, content_of, multipart
+from recipes import SETUP, launcher, recipe
+from with_files import PORT, FilesTest, content_of, multipart
 
-SETTINGS, SCRIPT, COMMAND = code_blocks(PAGE, "MediaWiki")
+# The table's command is for Debian's paths and Apache. Here the uploads are below the databases' directory, and nginx has port 8000.
+OWN_SETUP = SETUP["MediaWiki"].replace(" --files /var/lib/mediawiki/images", "").replace("/var/lib/mediawiki/data", "/var/lib/app").replace(":80 ", ":8000 ")
+CACHE_DIRECTORY = recipe("MediaWiki on all machines")[0].splitlines()[-1]
+SETTINGS = f"""
+$wgEnableUploads = true;
+$wgUploadDirectory = '/var/lib/app/images';
+{CACHE_DIRECTORY}
+"""
 PHP_OPTIONS = f"{PHP_MODULES} -d extension=xmlreader -d zend_extension=opcache"
-TEST_SCRIPT = SCRIPT.replace("--daemonize", f"--daemonize {PHP_OPTIONS}").replace("nginx -c", "nginx -p /etc/app -e nginx.log -c")
+# PHP-FPM starts first, so that requests are held until it can answer them.
+SCRIPT = f"""
+php-fpm8.2 --daemonize {PHP_OPTIONS} --fpm-config /etc/app/php-fpm.conf || exit
+exec nginx -p /etc/app -e nginx.log -c /etc/app/nginx.conf -g 'daemon off;'
+"""
 INSTALL = f"""
 mkdir /var/lib/app/images
 php /usr/share/mediawiki/maintenance/install.php --confpath /var/lib/app --dbtype sqlite --dbpath /var/lib/app --dbname wiki \\
@@ -20,7 +32,7 @@ cat settings >>/var/lib/app/LocalSettings.php
 
 class MediaWikiWithFiles(FilesTest):
     DATABASE = "wiki.sqlite"
-    COMMAND = COMMAND
+    COMMAND = launcher(OWN_SETUP, "sh /etc/app/run-wiki", f"{STOP_TIMEOUT} --import")
     port = 8000  # until the server has moved to the cluster
 
     def call(self, machine, action, body=None, headers={}, **parameters):
@@ -64,7 +76,7 @@ class MediaWikiWithFiles(FilesTest):
     def test_uploads_survive_a_killed_machine_and_a_switchover(self):
         nginx = NGINX.replace("daemon off; ", "").replace("HOST:8000;", "127.0.0.1:8000; location /images/ { root /var/lib/app; }")
         for machine in self.machines:
-            machine.write_file("run-wiki", TEST_SCRIPT)
+            machine.write_file("run-wiki", SCRIPT)
             machine.write_file("nginx.conf", nginx)
             machine.write_file("php-fpm.conf", PHP_FPM.replace("/etc/app/LocalSettings.php", "/var/lib/app/LocalSettings.php"))
         server = self.machines[-1]

@@ -4,11 +4,14 @@ import http.cookies
 import json
 import urllib.parse
 
-from failover import PAGE, START, Failed, FailoverTest
-from manual import code_blocks
+from failover import Failed, FailoverTest
+from recipes import launcher, recipe
 
-INSTALL, SETTINGS = code_blocks(PAGE, "MediaWiki")
+SETTINGS, SETUP = recipe("MediaWiki on all machines")
+COMMAND = launcher(SETUP, "php-fpm8.2 --nodaemonize", "--serve")  # the node must run while PHP has no database open
 PASSWORD = "a-long-test-password"
+INSTALL = launcher(SETUP, "php /usr/share/mediawiki/maintenance/install.php --confpath /etc/app --dbtype sqlite --dbpath /var/lib/app --dbname wiki "
+                          f"--server https://wiki.example.com --pass {PASSWORD} Wiki Admin")
 TEST_SETTINGS = """
 $wgPingback = $wgUseInstantCommons = $wgEnableEmail = false;
 $wgRateLimits = [];
@@ -59,7 +62,7 @@ class MediaWiki(FailoverTest):
     def start(self, machine):
         machine.write_file("php-fpm.conf", PHP_FPM)
         machine.write_file("nginx.conf", NGINX.replace("HOST", machine.host))
-        machine.start(f"{START['MediaWiki']} --fpm-config /etc/app/php-fpm.conf {PHP_MODULES} -d zend_extension=opcache")
+        machine.start(f"{COMMAND} --fpm-config /etc/app/php-fpm.conf {PHP_MODULES} -d zend_extension=opcache")
         machine.start("nginx -p /etc/app -c nginx.conf -e nginx.log")
 
     def call(self, machine, **parameters):
@@ -80,7 +83,7 @@ class MediaWiki(FailoverTest):
     def test_failover(self):
         self.cookies, self.token = http.cookies.SimpleCookie(), None
         first = self.machines[0]
-        first.run(f"PASSWORD={PASSWORD}\n{INSTALL}")
+        first.run(INSTALL)
         settings = (first.directory / "LocalSettings.php").read_text().replace(str(first.directory / "data"), "/var/lib/app")
         for machine in self.machines:
             machine.write_file("LocalSettings.php", settings + SETTINGS + TEST_SETTINGS)

@@ -3,11 +3,13 @@
 import json
 import unittest
 
-from failover import DEBIAN
-from manual import code_blocks
-from with_files import PAGE, PORT, VARIABLES, FilesTest, content_of
+from failover import DEBIAN, STOP_TIMEOUT, VARIABLES
+from recipes import SETUP, launcher, program_of, recipe, variables_of
+from with_files import PORT, FilesTest, content_of
 
-SETTINGS, COMMAND = code_blocks(PAGE, "MLflow")
+UNIT, = recipe("MLflow")
+SETTINGS = variables_of(UNIT)
+COMMAND = launcher(SETUP["MLflow"], program_of(UNIT), STOP_TIMEOUT)
 PREFIX = DEBIAN.with_name("mlflow")
 TEST_SETTINGS = f"export PATH={PREFIX}/bin:$PATH MLFLOW_DISABLE_TELEMETRY=true TMPDIR=/etc/app\n"
 ARTIFACTS = "/api/2.0/mlflow-artifacts/artifacts"
@@ -65,7 +67,7 @@ class MLflowWithFiles(FilesTest):
 
     def run_plain_server(self, server):
         """Leaves the data of an MLflow that has run without dqlite-run."""
-        server.start(COMMAND.partition(" -- ")[2], SETTINGS + TEST_SETTINGS)
+        server.start(program_of(UNIT), SETTINGS + TEST_SETTINGS)
         local = self.machines[0]  # has the address 127.0.0.1, on which the application listens
         self.wait_for(lambda: self.is_serving(local), "the plain server")
         _, self.uploads = self.create_run(local, "Uploads")

@@ -3,12 +3,18 @@
 import json
 import re
 
-from failover import DEBIAN, PAGE, START, FailoverTest
-from manual import code_blocks
+from failover import DEBIAN, FailoverTest
+from recipes import SETUP, launcher, recipe
 
-SETTINGS, INSTALL = code_blocks(PAGE, "PowerDNS")
+SETTINGS, = recipe("PowerDNS")
+DATABASE = "/var/lib/app/pdns.db"
+# PowerDNS exits if the file does not exist. --serve creates it on a new machine.
+COMMAND = launcher(SETUP["PowerDNS"].replace("/var/lib/powerdns/pdns.sqlite3", DATABASE), "pdns_server --config-dir=/etc/app", "--serve")
+INSTALL = f"dqlite-run --database {DATABASE} -- sqlite3 {DATABASE} '.read /usr/share/pdns-backend-sqlite3/schema/schema.sqlite3.sql'"
 MODULES, = DEBIAN.glob("usr/lib/*/pdns")
 TEST_SETTINGS = f"""
+launch=gsqlite3
+gsqlite3-database={DATABASE}
 security-poll-suffix=
 module-dir={MODULES}
 socket-dir=/etc/app
@@ -28,7 +34,7 @@ def call(machine, method, path, body=None):
 class PowerDns(FailoverTest):
     def start(self, machine):
         machine.write_file("pdns.conf", f"{SETTINGS}{TEST_SETTINGS}local-address={machine.host}\nwebserver-address={machine.host}\n")
-        machine.start(START["PowerDNS"])
+        machine.start(COMMAND)
 
     def write(self, machine, name):
         record = {"name": f"{name}.example.test.", "type": "TXT", "ttl": 60, "changetype": "REPLACE", "records": [{"content": f'"{name}"'}]}

@@ -13,11 +13,13 @@ import uuid
 
 import websockets
 
-from failover import DEBIAN
-from manual import code_blocks
-from single_instance import PAGE, VARIABLES, SingleInstanceTest
+from failover import DEBIAN, STOP_TIMEOUT, VARIABLES
+from recipes import SETUP, launcher, program_of, recipe, variables_of
+from single_instance import SingleInstanceTest
 
-SETTINGS, COMMAND, CLIENT_SETTINGS = code_blocks(PAGE, "Prefect")
+UNIT, CLIENT_SETTINGS = recipe("Prefect")
+SETTINGS = variables_of(UNIT)
+COMMAND = launcher(SETUP["Prefect"], program_of(UNIT), STOP_TIMEOUT)
 OLD, NEW = "3.2.14", "3.6.23"
 PORT = 4200
 PERIOD_S = 10

@@ -7,11 +7,9 @@ import os
 import pathlib
 import signal
 
-from failover import Machine, SingleLockTest
-from manual import code_blocks
+from failover import VARIABLES, Machine, SingleLockTest
 
-PAGE = "recipes/single.md"
-VARIABLES, NODE, SWITCHOVER = code_blocks(PAGE, "Common steps")
+NODE = "dqlite-run --database /var/lib/app/"  # a process of its own, as after setup
 # The applications run this script for each job, with the job's scheduled time as its argument.
 JOB = """
 cd /srv/shared
@@ -76,7 +74,7 @@ class SingleInstanceTest(SingleLockTest):
             (self.shared / "hold").unlink()
 
     def switch_over(self, target):
-        target.run(SWITCHOVER.replace("10.0.0.2", target.host).rstrip() + f" --timeout {self.TIMEOUT_S}s")
+        target.run(f"dqlite-ctl switchover {target.host}:9001 --database /var/lib/app/ --timeout {self.TIMEOUT_S}s")
 
     def restart_launcher(self, machine):
         """Sends SIGTERM to the launcher alone, as its systemd unit does, and starts it again."""

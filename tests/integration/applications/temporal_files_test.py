@@ -5,11 +5,11 @@ import unittest
 import urllib.parse
 
 from failover import DEBIAN, Failed
-from manual import code_blocks
-from with_files import PAGE, content_of
-from with_pages import PagesTest
+from recipes import SETUP, launcher, program_of, recipe
+from with_files import content_of
+from with_pages import NODE_DIRECTORY, PagesTest
 
-COMMAND, START_WORKFLOW = code_blocks(PAGE, "Temporal")
+COMMAND = launcher(SETUP["Temporal"], program_of(*recipe("Temporal")), NODE_DIRECTORY)
 WAL_OPTION = " --sqlite-pragma journal_mode=WAL"
 PREFIX = DEBIAN.with_name("temporal")
 NAMESPACE = "/api/v1/namespaces/default"
@@ -31,7 +31,7 @@ class TemporalWithFiles(PagesTest):
         self.call(machine, f"/workflows/{name}", workflowType={"name": "Order"}, taskQueue={"name": "orders"}, input=[content_of(name)])
 
     def start_by_grpc(self, machine, name):
-        machine.run(self.SETTINGS + START_WORKFLOW.replace("10.0.0.1", machine.host).replace("order-1", name))
+        machine.run(f"{self.SETTINGS}temporal workflow start --address {machine.host}:7233 --task-queue orders --type Order --workflow-id {name}")
 
     def signal(self, machine, name):
         self.call(machine, f"/workflows/{INBOX}/signal/{name}", identity="test")

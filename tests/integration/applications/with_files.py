@@ -7,11 +7,8 @@ import random
 import shlex
 import threading
 
-from failover import Failed, Machine, SingleLockTest, WRITES
-from manual import code_blocks
+from failover import VARIABLES, WRITES, Failed, Machine, SingleLockTest
 
-PAGE = "recipes/files.md"
-VARIABLES, SWITCHOVER = code_blocks(PAGE, "Common steps")
 PORT = 8080
 
 
@@ -102,7 +99,7 @@ class FilesTest(SingleLockTest):
             self.start(server)
             self.assertIs(successor, self.active_machine())
             self.wait_for_writes()
-            server.run(SWITCHOVER.replace("10.0.0.2", server.host))
+            server.run(f"DQLITE_NODE_DIRECTORY=/var/lib/dqlite/app dqlite-ctl switchover {server.host}:9001 --database /var/lib/app/")
         self.assertIs(server, self.active_machine())
         self.check(server)
 

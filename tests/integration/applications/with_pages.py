@@ -6,8 +6,10 @@ import shutil
 import sqlite3
 import tempfile
 
-from with_files import PORT, VARIABLES, FilesTest
+from failover import VARIABLES
+from with_files import PORT, FilesTest
 
+NODE_DIRECTORY = "--node-directory /var/lib/dqlite/app"  # setup chooses it for such a program
 LARGE_BYTES = 8 << 20  # an ordinary file above this size is not stored while it is open
 
 
@@ -22,7 +24,7 @@ class PagesTest(FilesTest):
     def check(self, machine):
         self.check_writes(machine)
         with tempfile.TemporaryDirectory(dir=self.directory) as target:
-            machine.run(f"dqlite-ctl files extract {target}/files --database /var/lib/app/{self.DATABASE} --node-directory /var/lib/dqlite/app")
+            machine.run(f"dqlite-ctl files extract {target}/files --database /var/lib/app/{self.DATABASE} {NODE_DIRECTORY}")
             stored, = pathlib.Path(target).rglob(self.DATABASE)
             self.check_integrity(stored)
 
