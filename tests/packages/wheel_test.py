@@ -22,7 +22,8 @@ class WheelTest(InstalledTest):
         self.pip_install(python_package())
         self.environment["DQLITE_TIMEOUT"] = f"{TIMEOUT_S}s"
         self.output("openssl", "genpkey", "-algorithm", "ed25519", "-out", "cluster.key")
-        lines, = code_blocks("applications.md", "Open the database")
+        example, opening = code_blocks("applications.md", "Open the database")
+        lines = example.replace('db = sqlite_quorum.connect("app.db")\n', opening)
         addresses = [f"127.0.0.1:{free_port()}" for _ in range(3)]
         others = []
         for number in range(3):
@@ -32,7 +33,7 @@ class WheelTest(InstalledTest):
             command = [PYTHON, HERE / "node.py", f"n{number}/app.db", addresses[number], ",".join(addresses)]
             others.append(Machine(command, cwd=self.directory, env={**self.environment, "DQLITE_TLS": "cluster.key"}))
             self.addCleanup(others[-1].kill)
-        self.output(PYTHON, "-c", lines.replace("/var/lib/app", "n0").replace("/etc/app/", ""))
+        self.output(PYTHON, "-c", lines.replace("/var/lib/app", "n0").replace("/etc/dqlite/notes.key", "cluster.key"))
         wait_until(lambda: all(other.run("SELECT text FROM note") == [["hello"]] for other in others), "the row", TIMEOUT_S)
 
     def test_the_first_machine_of_a_new_cluster_names_the_missing_ones(self):

@@ -14,9 +14,10 @@ from manual import add_python_module, code_blocks, run_blocks
 from processes import EXTENSION, ScratchTest, free_port, wait_until
 
 PAGE = "applications.md"
+ONE_NODE = code_blocks(PAGE, "Open the database")[0].partition("db.execute")[0]
 REQUEST_TABLE, RUN_ONCE, DELETE_REQUESTS = code_blocks(PAGE, "Retrying")
 DIAGNOSIS, = code_blocks(PAGE, "Database is locked")
-ONE_NODE, THREE_NODES = code_blocks(PAGE, "Developing on one machine")
+THREE_NODES, = code_blocks(PAGE, "Developing on one machine")
 TAKE_JOB, = code_blocks(PAGE, "Polling for jobs")
 COMMITS, TRIGGERS, CHANGES, DELETE_CHANGES = code_blocks(PAGE, "Noticing changes on any machine")
 
@@ -57,7 +58,7 @@ def run_requests(name):
 
 class ApplicationsOnOneMachineTest(ScratchTest):
     def test_the_page_has_no_other_blocks(self):
-        self.assertEqual(2 * 12, (REPOSITORY / "docs" / PAGE).read_text().count("```"))  # readme_test.py runs the first
+        self.assertEqual(2 * 12, (REPOSITORY / "docs" / PAGE).read_text().count("```"))  # readme_test.py runs the first two
 
     def test_one_node_starts_empty_after_its_files_are_deleted(self):
         add_python_module(self.directory)

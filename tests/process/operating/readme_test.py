@@ -8,7 +8,7 @@ import shlex
 import unittest
 
 from manual import add_python_module, blocks
-from network_machines import NetworkMachinesTest
+from network_machines import KEY, NetworkMachinesTest
 from processes import PYTHON, REPOSITORY
 
 README = "../README.md"
@@ -45,7 +45,8 @@ class ReadmeTest(NetworkMachinesTest):
         for machine in others:
             machine.start("cd examples/web; " + START.replace("--listen 10.0.0.1", f"--listen {machine.address}"))
         add_python_module(first.home)
-        lines, = blocks("applications.md", "Open the database", "python")
+        example, opening = blocks("applications.md", "Open the database", "python")
+        lines = example.replace('db = sqlite_quorum.connect("app.db")\n', opening.replace("/etc/dqlite/notes.key", KEY))
         first.run("sudo ln -sf ~/dqlite/build/dqlite.so ~/sqlite_quorum/")  # the user may be unable to read the repository's own path
         first.run(f"PYTHONPATH=~ DQLITE_TIMEOUT=100s {PYTHON} -c {shlex.quote(lines)}")
         first.start("cd examples/web; " + START)
