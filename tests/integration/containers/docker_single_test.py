@@ -21,7 +21,7 @@ MUSL = f"ld-musl-{platform.machine()}.so.1"
 
 def setUpModule():
     start_docker()
-    shell(blocks(PAGE, "Your own application")[0])
+    shell(blocks(PAGE, "Add dqlite to an image")[0])
     shell("""gcc -O1 -s -static tests/process/support/c/sql_server.c -l:libsqlite3.a -lm -o context/static
         gcc -O1 -s tests/process/support/c/sql_server.c -lsqlite3 -o context/dynamic
         docker import /run/work/bullseye.tar bullseye; docker import /run/work/trixie.tar trixie""")
@@ -31,7 +31,7 @@ class SingleTest(DockerTest):
     def build(self, original, entry_point=(), options=(), more=""):
         """Makes the image `wiki` from the Dockerfile of the original image, with the manual's lines."""
         build_image("registry.example/wiki:1", f"{original}\nENTRYPOINT {json.dumps(entry_point)}\nCMD {json.dumps(SERVER)}")
-        lines = blocks(PAGE, "Somebody else's image", "dockerfile")[0].replace('["wiki"]', json.dumps(SERVER))
+        lines = blocks(PAGE, "In one container at a time", "dockerfile")[0].replace('["wiki"]', json.dumps(SERVER))
         build_image("wiki", lines.replace('"--", "/docker-entrypoint.sh"', json.dumps([*options, "--", *entry_point])[1:-1]) + more)
 
     def settings(self, name):
@@ -114,6 +114,17 @@ class StaticTest(SingleTest):
     def test_scratch(self):
         self.build("FROM scratch\nCOPY static /bin/wiki")
         self.check_static(LOCKED_DOWN)
+
+    def test_the_manuals_three_containers(self):
+        self.build("FROM scratch\nCOPY static /bin/wiki")
+        start, = blocks(PAGE, "Start three containers")
+        options, = blocks(PAGE, "A static program", "text")
+        self.addCleanup(shell, "rm -f key.env")
+        shell(start.replace(" wiki\n", f" {options.strip()} wiki\n"))
+        self.wait_for_failover()
+        self.check_tool(f"docker exec {self.check_moves()}")
+        with Client("127.0.0.1", 8082) as client:
+            self.assertEqual(["3"], client.ask("SELECT count(*) FROM t"))
 
     def test_distroless_with_a_numeric_user(self):
         shell("""mkdir -p context/distroless/{etc,tmp} && cd context/distroless

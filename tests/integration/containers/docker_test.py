@@ -86,13 +86,13 @@ class ComposeTest(DockerTest):
 class ImageTest(DockerTest):
     @classmethod
     def setUpClass(cls):
-        shell(blocks(PAGE, "Your own application")[0])
+        shell(blocks(PAGE, "Add dqlite to an image")[0])
         shell("gcc tests/musl/program.c -l:libsqlite3.a -lm -s -o context/program")
         build_image("own", f"""FROM debian:12-slim
             RUN ! ldconfig -p | grep sqlite
             COPY program /usr/bin/
             CMD ["program", "/data/app.db"]
-            {blocks(PAGE, "Your own application", "dockerfile")[0]}""")
+            {blocks(PAGE, "In all containers at once", "dockerfile")[0]}""")
 
     def start_cluster(self, image, options=""):
         shell("docker network create nodes")
@@ -139,7 +139,7 @@ class ImageTest(DockerTest):
             COPY --chmod=755 docker-entrypoint.sh /
             ENTRYPOINT ["/docker-entrypoint.sh"]
             CMD ["wiki"]""")
-        lines = blocks(PAGE, "Somebody else's image", "dockerfile")[0]
+        lines = blocks(PAGE, "In one container at a time", "dockerfile")[0]
         build_image("wiki", lines.replace("/var/lib/app", "/data").replace("8080:8000", "off"))  # this program has no port
 
         self.start_cluster("wiki")
