@@ -27,7 +27,7 @@ COPY --from=build /empty /empty
 # The example application, with `--target notes`. It is in this file so that one command of any Compose version builds both.
 FROM debian:12-slim AS notes
 RUN apt-get update && apt-get install -y --no-install-recommends gunicorn curl && rm -r /var/lib/apt/lists
-RUN install -d -o www-data -g www-data /var/lib/app /etc/app
+RUN install -d -o www-data -g www-data /var/lib/app /etc/dqlite
 COPY --chown=www-data examples/web/app.py /app/
 WORKDIR /app
 USER www-data

@@ -1,6 +1,6 @@
 # Runs examples/web in three containers with TLS, at http://localhost:8001 to 8003. The status pages are on ports 8011 to 8013.
 # See docs/containers.md. For your own application, replace `build` and the health check's second address. Its image needs sh
-# and curl, and its user must own /var/lib/app and /etc/app. Remove `read_only` and `cap_drop` if it cannot run with them.
+# and curl, and its user must own /var/lib/app and /etc/dqlite. Remove `read_only` and `cap_drop` if it cannot run with them.
 name: notes
 
 x-image: &image
@@ -24,30 +24,30 @@ x-environment: &environment
   DQLITE_DATABASE: /var/lib/app/app.db
   DQLITE_LISTEN: ":9001"
   DQLITE_JOIN: db1:9001,db2:9001,db3:9001
-  DQLITE_TLS: /etc/app/cluster.key
+  DQLITE_TLS: /etc/dqlite/cluster.key
   DQLITE_HTTP: ":8008"
   DQLITE_LOG: stderr
 
 services:
   key:  # creates the cluster key at the first start, and exits
     <<: *image
-    entrypoint: [sh, -c, "test -e /etc/app/cluster.key || dqlite-ctl key /etc/app/cluster.key"]
-    volumes: ["key:/etc/app"]
+    entrypoint: [sh, -c, "test -e /etc/dqlite/cluster.key || dqlite-ctl key /etc/dqlite/cluster.key"]
+    volumes: ["key:/etc/dqlite"]
     network_mode: none
   db1:
     <<: *node
     environment: {<<: *environment, DQLITE_ADVERTISE: "db1:9001"}
-    volumes: ["db1:/var/lib/app", "key:/etc/app:ro"]
+    volumes: ["db1:/var/lib/app", "key:/etc/dqlite:ro"]
     ports: ["127.0.0.1:8001:8000", "127.0.0.1:8011:8008"]
   db2:
     <<: *node
     environment: {<<: *environment, DQLITE_ADVERTISE: "db2:9001"}
-    volumes: ["db2:/var/lib/app", "key:/etc/app:ro"]
+    volumes: ["db2:/var/lib/app", "key:/etc/dqlite:ro"]
     ports: ["127.0.0.1:8002:8000", "127.0.0.1:8012:8008"]
   db3:
     <<: *node
     environment: {<<: *environment, DQLITE_ADVERTISE: "db3:9001"}
-    volumes: ["db3:/var/lib/app", "key:/etc/app:ro"]
+    volumes: ["db3:/var/lib/app", "key:/etc/dqlite:ro"]
     ports: ["127.0.0.1:8003:8000", "127.0.0.1:8013:8008"]
 
 volumes: {key: {}, db1: {}, db2: {}, db3: {}}

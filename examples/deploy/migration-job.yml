@@ -23,11 +23,11 @@ spec:
             - {name: DQLITE_DATABASE, value: /var/lib/app/app.db}
             - {name: DQLITE_LISTEN, value: ":9001"}
             - {name: DQLITE_JOIN, value: "notes-0.nodes:9001,notes-1.nodes:9001,notes-2.nodes:9001"}
-            - {name: DQLITE_TLS, value: /etc/app/cluster.key}
+            - {name: DQLITE_TLS, value: /etc/dqlite/cluster.key}
             - {name: DQLITE_LOG, value: stderr}
           volumeMounts:
             - {name: data, mountPath: /var/lib/app}
-            - {name: key, mountPath: /etc/app, readOnly: true}
+            - {name: key, mountPath: /etc/dqlite, readOnly: true}
       volumes:
         - name: data
           emptyDir: {}

@@ -41,7 +41,7 @@ spec:
             - {name: DQLITE_ADVERTISE, value: "$(POD_NAME).nodes:9001"}  # a pod keeps this name when its address changes
             - {name: DQLITE_JOIN, value: "notes-0.nodes:9001,notes-1.nodes:9001,notes-2.nodes:9001"}
             - {name: DQLITE_REMOVE_AFTER, value: 1min}  # after scaling down; voters are never removed
-            - {name: DQLITE_TLS, value: /etc/app/cluster.key}
+            - {name: DQLITE_TLS, value: /etc/dqlite/cluster.key}
             - {name: DQLITE_HTTP, value: ":8008"}
             - {name: DQLITE_LOG, value: stderr}
           ports:
@@ -63,7 +63,7 @@ spec:
               sleep: {seconds: 5}
           volumeMounts:
             - {name: data, mountPath: /var/lib/app}
-            - {name: key, mountPath: /etc/app, readOnly: true}
+            - {name: key, mountPath: /etc/dqlite, readOnly: true}
       volumes:
         - name: key
           secret: {secretName: notes-key, defaultMode: 0440}  # with fsGroup, because the node refuses a key that everybody can read

@@ -1,6 +1,6 @@
 """Django settings for a replicated database.
 
-    dqlite-run --database /var/lib/app/app.db --listen 10.0.0.1 --tls /etc/app/cluster.key -- django-admin migrate --settings=django_settings
+    dqlite-run --database /var/lib/app/app.db --listen 10.0.0.1 --tls /etc/dqlite/notes.key -- django-admin migrate --settings=django_settings
 
 Run migrations once, on any machine. The server may have any number of processes and threads.
 """

@@ -1,7 +1,7 @@
 # A Rails initializer for a replicated database. Save it as config/initializers/dqlite.rb, and start the server with the path
 # that config/database.yml names:
 #
-#   dqlite-run --serve --database /var/lib/app/app.db --listen 10.0.0.1 --tls /etc/app/cluster.key -- bin/rails server
+#   dqlite-run --serve --database /var/lib/app/app.db --listen 10.0.0.1 --tls /etc/dqlite/notes.key -- bin/rails server
 
 require 'active_record/connection_adapters/sqlite3_adapter'
 

@@ -1,6 +1,6 @@
 """A SQLAlchemy engine for a replicated database. Import `engine` from this module, and start the program like this:
 
-    dqlite-run --database /var/lib/app/app.db --listen 10.0.0.1 --tls /etc/app/cluster.key -- PROGRAM
+    dqlite-run --database /var/lib/app/app.db --listen 10.0.0.1 --tls /etc/dqlite/notes.key -- PROGRAM
 """
 
 import os

@@ -1,6 +1,6 @@
 """A web application that runs on every machine of a cluster, using Python's standard sqlite3 module.
 
-    dqlite-run --serve --database /var/lib/app/app.db --listen ... --join ... --tls /etc/app/cluster.key -- gunicorn --workers 4 app
+    dqlite-run --serve --database /var/lib/app/app.db --listen ... --join ... --tls /etc/dqlite/notes.key -- gunicorn --workers 4 app
 
 GET / lists the notes, and POST / adds the request body as a note. GET /up shows that the application has started.
 examples/deploy has configuration files for deploying it.

@@ -47,7 +47,7 @@ class DebianTest(InstalledTest):
 
     @long_run
     def test_the_settings_of_the_example_unit_start_a_node(self):
-        unit = (self.usr / "share/doc/sqlite-quorum/examples/app.service").read_text().replace("/var/lib/app/", "").replace("/etc/app/", "")
+        unit = (self.usr / "share/doc/sqlite-quorum/examples/app.service").read_text().replace("/var/lib/app/", "").replace("/etc/dqlite/", "")
         self.output("./usr/bin/dqlite-ctl", "key", "cluster.key")
         addresses = [f"127.0.0.1:{free_port()}" for _ in range(3)]
         for number, address in enumerate(addresses, 1):

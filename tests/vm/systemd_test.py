@@ -1,4 +1,4 @@
-"""The example units, and the procedure of docs/own-unit.md with its archive on NFS, from the .deb under a real systemd.
+"""The example units, and the procedure of docs/without-setup.md with its archive on NFS, from the .deb under a real systemd.
 
 All tests share one virtual machine, and the tests of a class share one cluster. Each test leaves that cluster running.
 """
@@ -15,7 +15,7 @@ from virtual_machine import SYSTEMD, VirtualMachine, package_of
 
 DATABASE = "--database /var/lib/app/app.db"
 MACHINES = (1, 2, 3)
-INSTALL, CREATE_KEY, START, MIGRATE, CHECK = blocks("own-unit.md", "Three machines")
+INSTALL, CREATE_KEY, START, MIGRATE, CHECK = blocks("without-setup.md", "A unit of your own")
 
 
 def setUpModule():
@@ -104,7 +104,7 @@ class ThreeMachinesTest(AnyUnit, unittest.TestCase):
         mount = mount.replace("x-systemd.before=notes.service", ",".join(f"x-systemd.before={unit}.service" for unit in cls.units))
         vm.run(f"echo {shlex.quote(mount)} >>/etc/fstab; /kit/export-backup; systemctl restart remote-fs.target")
 
-        vm.run("cd /kit\n" + INSTALL.split("\n", 2)[2])  # "With a package, omit the first two lines."
+        vm.run(INSTALL)
         vm.run('scp() { test -s "$1"; }\n' + CREATE_KEY)  # the machines share their home directory and /etc
         vm.run(START)
         vm.wait_for("journalctl -u notes | grep 'Z warning .*10.0.0.2'")
@@ -178,7 +178,7 @@ class PackagedUnitTest(AnyUnit, unittest.TestCase):
         vm.run("""id app || useradd --system app
             install -D -m 644 /kit/examples/web/app.py /srv/app/app.py
             echo 'app = application' >>/srv/app/app.py
-            mkdir -p /etc/app; rm -f /etc/app/cluster.key; dqlite-ctl key /etc/app/cluster.key; chown app /etc/app/cluster.key
+            mkdir -p /etc/dqlite; rm -f /etc/dqlite/cluster.key; dqlite-ctl key /etc/dqlite/cluster.key; chown app /etc/dqlite/cluster.key
             cp /usr/share/doc/sqlite-quorum/examples/app.service /etc/systemd/system/
             /kit/copy-unit app""")
         cls.systemctl("enable --now")
@@ -202,8 +202,8 @@ class SingleInstanceTest(unittest.TestCase):
     def setUpClass(cls):
         vm.run("""id app || useradd --system app
             install -D -m 644 /kit/examples/web/app.py /srv/app/app.py
-            mkdir -p /etc/app; rm -f /etc/app/cluster.key; dqlite-ctl key /etc/app/cluster.key; chown app /etc/app/cluster.key
-            printf '%s\\n' DQLITE_LISTEN=:9001 DQLITE_JOIN=10.0.0.1,10.0.0.2,10.0.0.3 DQLITE_TLS=/etc/app/cluster.key >/etc/app/dqlite.env
+            mkdir -p /etc/dqlite; rm -f /etc/dqlite/notes.key; dqlite-ctl key /etc/dqlite/notes.key; chown app /etc/dqlite/notes.key
+            printf '%s\\n' DQLITE_LISTEN=:9001 DQLITE_JOIN=10.0.0.1,10.0.0.2,10.0.0.3 DQLITE_TLS=/etc/dqlite/notes.key >/etc/dqlite/dqlite.env
             cp /kit/examples/deploy/app-node.service /kit/examples/deploy/app-single.service /etc/systemd/system/
             cd /etc/systemd/system
             sed -i 's/node server.js/gunicorn app/' app-single.service

@@ -55,7 +55,7 @@ class MachinesTest(ScratchTest):
         """Replaces the addresses and paths in a setting of this machine."""
         text = re.sub(r"(?:0\.0\.0\.0|^):(\d+)", rf"10.0.0.{machine}:\1", text)
         text = text.replace("/mnt/backup/app", f"{self.directory}/archive").replace("/usr/bin/dqlite-run", "dqlite-run")
-        return re.sub(r"/(var/lib/app|etc/app)\b", rf"{self.directory}/{machine}/\1", self.on_loopback(text))
+        return re.sub(r"/(var/lib/app|etc/dqlite)\b", rf"{self.directory}/{machine}/\1", self.on_loopback(text))
 
     def launch(self, name, command, **options):
         """Starts a process group, which is killed at the end of the test. Its output is shown if a wait fails."""
@@ -92,11 +92,11 @@ class MachinesTest(ScratchTest):
 
     def start_units(self):
         """Starts on each machine what notes.service says, with the variables of the README beside it."""
-        unit, steps = (EXAMPLES / "notes.service").read_text(), "".join(blocks("own-unit.md"))
+        unit, steps = (EXAMPLES / "notes.service").read_text(), "".join(blocks("without-setup.md", "A unit of your own"))
         (self.directory / "archive").mkdir()
         variables = dict(re.findall(r"^(DQLITE_\w+)=(.*)", steps, re.MULTILINE))
         for machine in MACHINES:
-            self.put_key(machine, "/etc/app/cluster.key")
+            self.put_key(machine, "/etc/dqlite/notes.key")
             self.start_server(machine, shlex.split(re.search(r"^ExecStart=(.*)", unit, re.MULTILINE)[1]), variables)
         self.wait_for_cluster()
 

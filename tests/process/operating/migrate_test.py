@@ -58,7 +58,7 @@ class MigrateTest(NetworkMachinesTest):
 
     @unittest.skipUnless((PROGRAMS / "litestream").exists(), f"Litestream is not in {PROGRAMS}; .ci/run installs it")
     def test_from_litestream(self):
-        convert, serve = blocks("migrate.md", "From Litestream")
+        _, convert, serve = blocks("migrate.md", "From Litestream")
         machine = self.installed(1)
         shutil.copy(PROGRAMS / "litestream", machine.home)  # the machine's mounts may hide PROGRAMS
         machine.run("sudo install ~/litestream /usr/local/bin/; sudo chown nobody /mnt/backup")

@@ -15,7 +15,7 @@ class OperateTest(ControllingTest):
     def setUp(self):
         super().setUp()
         self.form()
-        self.run_commands(re.search(r"dqlite-ctl sql .*CREATE TABLE .*", "".join(blocks("own-unit.md")))[0])
+        self.run_commands(re.search(r"dqlite-ctl sql .*CREATE TABLE .*", "".join(blocks("without-setup.md", "A unit of your own")))[0])
         self.nodes["n1"].sql("INSERT INTO note(text) VALUES('kept')")
 
     def run_commands(self, commands):

@@ -14,11 +14,7 @@ from processes import PYTHON, REPOSITORY
 README = "../README.md"
 START, = blocks("without-setup.md", "From one server to three")
 DATABASE = "--database /var/lib/app/app.db"
-
-
-def without_scripts_of_ci(commands):
-    """CI runs these two scripts by itself, and this test is a part of the second."""
-    return re.sub(r"^(examples/cluster\.sh|tests/run\.sh( --quick)?) *(#.*)?\n", "", commands, flags=re.MULTILINE)
+INSTALL = "sudo cmake --install build\n"  # the files of the README's package, which tests/packages makes and installs
 
 
 class CoverageTest(unittest.TestCase):
@@ -28,6 +24,10 @@ class CoverageTest(unittest.TestCase):
         self.assertIn("+------", *blocks(README, language="text"))  # a diagram
         self.assertNotRegex(fenced.sub("", text), r"```|~~~|\n\n {4}")
 
+    def test_the_readme_installs_as_the_page_install_does(self):
+        commands = re.sub(r" *#.*", "", *blocks(README))
+        self.assertEqual("examples/cluster.sh\ntests/run.sh --quick\ntests/run.sh\n" + blocks("install.md")[0], commands)
+
 
 class ReadmeTest(NetworkMachinesTest):
     HAS_KEY = True
@@ -35,7 +35,7 @@ class ReadmeTest(NetworkMachinesTest):
     def installed(self, count):
         machines = [self.machine(number + 1) for number in range(count)]
         for machine in machines:
-            machine.run(without_scripts_of_ci(blocks(README)[0]))
+            machine.run(INSTALL)
         return machines
 
     def test_an_unmodified_program_and_the_python_lines_share_a_database(self):
@@ -74,10 +74,10 @@ class ReadmeTest(NetworkMachinesTest):
 
     def deploy(self, before_start=lambda first: None):
         """Follows the steps up to the start of the services. Returns the machines, and the commands of the remaining steps."""
-        install, key, start, *remaining = blocks("own-unit.md", "Three machines")
+        install, key, start, *remaining = blocks("without-setup.md", "A unit of your own")
         machines = [self.machine(number) for number in (1, 2, 3)]
         for machine in machines:
-            machine.run(without_scripts_of_ci(install))
+            machine.run(INSTALL + install)
         machines[0].run(key)
         before_start(machines[0])
         for machine in machines:
