@@ -4,7 +4,7 @@ A machine has network, mount and process namespaces of its own, and nothing that
 not root, and works in a clone that has been built. All machines share /mnt/backup. The folder `commands` has substitutes for the
 programs that need a real system.
 
-The machines have DQLITE_TLS=off, unless a class sets HAS_KEY. They then have the cluster key at the manual's paths instead.
+The machines have DQLITE_TLS=off, unless a class sets HAS_KEY. They then have the cluster key at the manual's path instead.
 """
 
 import os
@@ -18,7 +18,7 @@ from processes import NOBODY, REPOSITORY, SUPPORT, ScratchTest, wait_until
 AS_USER = ["setpriv", "--reuid", str(NOBODY), "--regid", str(NOBODY), "--clear-groups",
            "--inh-caps=+setuid,+setgid", "--ambient-caps=+setuid,+setgid"]
 TIMEOUT_S = 100
-KEYS = ("/etc/dqlite/notes.key", "/etc/app/cluster.key")
+KEY = "/etc/dqlite/notes.key"
 
 # It starts in the repository, which the later mounts may hide. The clone is also at the repository's path, because CMake uses that.
 BOOT = """
@@ -101,6 +101,6 @@ class NetworkMachinesTest(ScratchTest):
                       cwd=REPOSITORY, env={"PATH": PATH, "HOME": str(home)})
         self.switch.plug_in(number, Network.of(holder))
         machine = Machine(holder, home, [] if self.HAS_KEY else ["DQLITE_TLS=off"])
-        for path in KEYS if self.HAS_KEY else ():
-            machine.run(f"sudo install -D -o nobody -m 600 /dev/null {path}; printf %s '{self.cluster_key}' >{path}")
+        if self.HAS_KEY:
+            machine.run(f"sudo install -D -o nobody -m 600 /dev/null {KEY}; printf %s '{self.cluster_key}' >{KEY}")
         return machine
