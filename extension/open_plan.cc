@@ -226,7 +226,7 @@ class OpenPlan {
     const bool uses_own_file = plan.action != Action::kResume && plan.action != Action::kJoin;
     if (uses_own_file) DQLITE_TRY(vfs::check_wal_has_database(vfs::posix_files(), file_));
     if (is_foreign_file_ && uses_own_file)
-      return {Code::kRefused, "cannot adopt " + named_.string() +
+      return {Code::kRefused, "cannot import " + named_.string() +
                                   ": it is not an SQLite database, or it is encrypted or corrupt"};
     // Without a program, dqlite-run makes the first write.
     if (plan.action == Action::kAwaitJoin && (!has_program_ || !adopted_.empty()))
@@ -289,10 +289,10 @@ class OpenPlan {
     if (files.empty()) return;
 
     if (!named_.has_filename() && !vfs::is_import_ordered(path_.directory))
-      return say("Each file is adopted only when it is opened. " + vfs::unreplicated_text(files) +
+      return say("Each file is imported only when it is opened. " + vfs::unreplicated_text(files) +
                  " dqlite-run with --import.");
 
-    say("It would adopt " + base::name_list(files, kMostNamedFiles, &vfs::UnreplicatedFile::name) +
+    say("It would import " + base::name_list(files, kMostNamedFiles, &vfs::UnreplicatedFile::name) +
         ". If the cluster has a database of the same name, the file is moved aside instead.");
   }
 

@@ -114,7 +114,7 @@ Result<std::string> key_path_of(const std::string& typed) {
         Code::kInvalid,
         "expected a path; the text of a key belongs in the variable DQLITE_TLS, which other users cannot see");
   if (typed.empty() || means_on(word) || typed.find('\n') != std::string::npos)
-    return Status(Code::kInvalid, "expected the path of a key file, such as /etc/app/cluster.key, or off");
+    return Status(Code::kInvalid, "expected the path of a key file, such as /etc/dqlite/notes.key, or off");
   std::error_code failure;
   std::filesystem::path path;
   for (const std::filesystem::path& part : std::filesystem::absolute(with_home(typed), failure)) {

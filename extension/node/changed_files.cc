@@ -19,7 +19,7 @@ namespace {
 using Files = std::vector<vfs::KnownFile>;
 
 Status refuse(const std::string& why) {
-  return {Code::kRefused, "The node cannot adopt the changed files: " + why};
+  return {Code::kRefused, "The node cannot import the changed files: " + why};
 }
 
 // Fails if the entry changed a database in a way that its file does not show yet.
@@ -96,7 +96,7 @@ Result<std::string> take_changed_files(vfs::DatabaseDirectory& databases, const 
     base::append_item(names, file.path);
   }
   return "plain SQLite wrote to " + names +
-         " while the node was down; the changes were adopted because this node is the only member";
+         " while the node was down; the changes were imported because this node is the only member";
 }
 
 // Carries out the FileAction of each database. Those for which that fails stay unavailable.

@@ -85,7 +85,7 @@ class FileImport {
     const bool may_pass = failure_class(refusal.code()) == FailureClass::kTemporary && is_member();
     if (may_pass || is_replicated(file.name)) return Status::ok();
     DQLITE_TRY(vfs::check_not_mounted(file.path));  // its message needs no context
-    return refusal.in("cannot adopt " + file.path);
+    return refusal.in("cannot import " + file.path);
   }
 
   Status begin_cluster(const std::vector<vfs::UnreplicatedFile>& files) {
@@ -119,7 +119,7 @@ class FileImport {
   Status adopt(const std::string& name) {
     const std::string path = node_.directory() + "/" + name;
     if (!codec::is_database_name(name))
-      return {Code::kRefused, "cannot adopt " + path + ": " + codec::kDatabaseNameRule};
+      return {Code::kRefused, "cannot import " + path + ": " + codec::kDatabaseNameRule};
 
     vfs::OpenRequest request;
     request.path = {node_.directory(), name};

@@ -67,7 +67,7 @@ constexpr const char* kHelp =
     "\n"
     "Example, on each of three machines, with its own address in --listen:\n"
     "  dqlite-run --serve --database /var/lib/app/app.db --listen 10.0.0.1 --join 10.0.0.1,10.0.0.2,10.0.0.3 \\\n"
-    "    --tls /etc/app/cluster.key -- gunicorn app:application\n"
+    "    --tls /etc/dqlite/notes.key -- gunicorn app:application\n"
     "For a systemd service, 'dqlite-ctl setup' does all of this.\n"
     "\n"
     "Options:\n"

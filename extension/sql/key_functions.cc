@@ -44,7 +44,7 @@ Result<std::string> make_cluster_key(const SqlRow& arguments) {
   if (!path.empty()) return Credentials::write_cluster_key(path);
   return Status(Code::kInvalid,
                 "invalid argument to dqlite_key(): expected the path of a new file, as in "
-                "dqlite_key('/etc/app/cluster.key')");
+                "dqlite_key('/etc/dqlite/notes.key')");
 }
 
 Result<std::string> make_client_key(const ConnectionNode& node, const SqlRow& arguments) {

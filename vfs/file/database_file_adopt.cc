@@ -162,8 +162,9 @@ Status DatabaseFile::State::check_adopted(const CheckpointRecord& first) {
   DQLITE_TRY_VALUE(auto info, file->info());
   if (wal || info.size_bytes != uint64_t{found.page_count} * found.page_size ||
       (summed_at && !(*summed_at == info))) {
-    return {Code::kBusy, "another program changed " + path +
-                             " while it was being adopted; close the database in that program and try again"};
+    return {Code::kBusy,
+            "another program changed " + path +
+                " while it was being imported; close the database in that program and try again"};
   }
   if (!summed_at) {
     DQLITE_TRY_VALUE(auto summed, sum_pages(first.page_size, first.page_count));

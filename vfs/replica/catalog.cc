@@ -346,7 +346,7 @@ Status Catalog::check_complete() {
       "this node has lost the name and the checkpoint record of the database with ID " + id +
           ", and is asking the other members for it; if there are none, restore " + node_directory_ + "/" +
           base::kDatabasePrefix + id +
-          ".* and restart, or move those files away to let the next open adopt the database file as it is"};
+          ".* and restart, or move those files away to let the next open import the database file as it is"};
 }
 
 bool Catalog::has_drop_of(uint64_t id) {

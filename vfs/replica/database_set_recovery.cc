@@ -63,7 +63,7 @@ std::string absence_of(const DatabaseFile& file) {
          ". If no member has a copy, save the remaining files, and load one or a backup with dqlite-ctl restore. "
          "To give up this one database on all members instead, call dqlite_drop(" +
          base::sql_literal(file.record().name) + ") on a connection to another one" +
-         (file.state() == FileState::kRecordLost ? "; the next open then adopts the file as it is" : "");
+         (file.state() == FileState::kRecordLost ? "; the next open then imports the file as it is" : "");
 }
 
 }  // namespace

@@ -283,7 +283,7 @@ void StrayFiles::move_candidate_aside(const std::string& name) {
   if (moved) return;
   notices_.announce(path, candidate,
                     "cannot move " + candidate + " aside: " + moved.message() +
-                        "; move that file away, because an open adopts it if the database does not exist");
+                        "; move that file away, because an open imports it if the database does not exist");
 }
 
 void StrayFiles::give_up(const std::string& name) {
@@ -404,8 +404,8 @@ std::vector<std::string> StrayFiles::warnings() {
     const bool is_quiet = candidate.first_state || Clock::now() < candidate.since + kQuietCandidateTime;
     if (messages.size() == kMostStrayWarnings || is_quiet) continue;
     const std::string path = directory_ + "/" + name;
-    messages.push_back(path + " has not been adopted yet, and its content is in " + candidate_path(path) +
-                       "; open the database to adopt it");
+    messages.push_back(path + " has not been imported yet, and its content is in " + candidate_path(path) +
+                       "; open the database to import it");
   }
 
   notices_.append_to(messages);

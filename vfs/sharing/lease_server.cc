@@ -386,9 +386,10 @@ Result<SharedDatabase> LeaseServer::open_database(const std::string& name, uint6
   }
   Result<SharedDatabase> database = node_.storage().database_set().open_database(name, true);
   if (!database || (*database)->id() != 0 || (*database)->versions().file().found().empty) return database;
-  return Status(Code::kRefused,
-                (*database)->versions().file().path() +
-                    " contains data that the cluster does not have yet; open the database again to adopt it");
+  return Status(
+      Code::kRefused,
+      (*database)->versions().file().path() +
+          " contains data that the cluster does not have yet; open the database again to import it");
 }
 
 Result<std::shared_ptr<Publisher>> LeaseServer::add_guest(Database& database, const void* key,

@@ -12,7 +12,7 @@
 namespace dqlite::vfs {
 namespace {
 
-constexpr const char* kAdoption = "an adoption";         // as the holder of the write lock
+constexpr const char* kAdoption = "an import";           // as the holder of the write lock
 constexpr std::chrono::milliseconds kAdoptionPause{50};  // between two attempts
 // An open that waits for the first COMMIT may wait this much longer if a second writer gets the lock before it.
 constexpr std::chrono::milliseconds kFirstCommitCheck{500};
@@ -114,7 +114,7 @@ Status Adopter::adopt(const OpenRequest& request, int timeout_ms) {
     const bool has_moved = is_occupied(node_.databases().files(), candidate_path(path));
     // A guest would take kUnknown for the end of its host.
     return {status.code() == Code::kUnknown ? Code::kTimeout : status.code(),
-            "cannot adopt " + path + ": " + status.message() +
+            "cannot import " + path + ": " + status.message() +
                 (has_moved ? "; the file is kept as " + candidate_path(path) + " for the next open" : "")};
   }
 }

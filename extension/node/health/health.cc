@@ -61,7 +61,7 @@ std::string state_obstacle(const HealthFacts& facts) {
 // Returns why the node does not serve in a state that needs no attention of its own, or an empty text.
 std::string normal_obstacle(const HealthFacts& facts) {
   if (std::string obstacle = state_obstacle(facts); !obstacle.empty()) return obstacle;
-  if (facts.is_adopting) return "this node is adopting its existing database files";
+  if (facts.is_adopting) return "this node is importing its existing database files";
 
   const bool is_new = facts.status.node_state == NodeState::kNew;
   if (is_new && facts.is_founding && facts.membership_obstacle.empty())

@@ -220,7 +220,7 @@ Status FirstFiles::found_for(const vfs::OpenRequest& request, int timeout_ms) {
     return found(timeout_ms);
 
   offer_alone({.name = name, .path = path}, request.may_call_sqlite);
-  Status founded = refusal_of(name).in("cannot adopt " + name);
+  Status founded = refusal_of(name).in("cannot import " + name);
   if (founded.is_ok() || is_importing()) founded = found(timeout_ms);
 
   // The offer holds only for this open.
@@ -284,7 +284,7 @@ Status FirstFiles::adopt_all(const std::vector<std::string>& names) {
       return {Code::kRefused, "the import was interrupted; the next start of this node continues it"};
     progress_.set("imported", i, names.size());
 
-    const Status adopted = adopt(names[i], i + 1).in("cannot adopt " + names[i]);
+    const Status adopted = adopt(names[i], i + 1).in("cannot import " + names[i]);
     // After a failed write, only a start can tell whether the file has a record.
     if (adopted.code() == Code::kFull || adopted.code() == Code::kIo)
       return {adopted.code(), adopted.message() + "; the next start of this node continues with that file"};

@@ -30,7 +30,7 @@ bool may_have_content(vfs::Files& files, const std::string& path) {
 Status not_replicated_yet(const std::string& name, const Reservations::Machine& holder, const Status& cause) {
   return {Code::kBusy, "database not replicated yet: " + name + " is still a plain file on " +
                            holder.address + "; " +
-                           (cause.is_ok() ? "retry when that machine has adopted it" : cause.message())};
+                           (cause.is_ok() ? "retry when that machine has imported it" : cause.message())};
 }
 
 const raft::MemberStatus* member_of_holder(const raft::NodeStatus& status,

@@ -144,7 +144,7 @@ class StartPlanner {
     return refuse_restore(facts_.directory + "/" + facts_.changed_file +
                           " has changed since it was restored; move the file away, or move " +
                           node_directory() +
-                          " away and use restore=none to adopt the existing files instead");
+                          " away and use restore=none to import the existing files instead");
   }
 
   // The rest is the plan for the directory that the undo leaves.
@@ -289,7 +289,7 @@ class StartPlanner {
 
     if (facts_.has_adopted && facts_.node != Node::kJoining) {
       plan_.completes_adoption = true;
-      return decide(Action::kAdopt, ", and found a cluster with the databases that it has adopted");
+      return decide(Action::kAdopt, ", and found a cluster with the databases that it has imported");
     }
     if (parameters_.join) return plan_join(*parameters_.join, listen);
     if (facts_.node == Node::kJoining) return continue_join();
@@ -444,8 +444,8 @@ class StartPlanner {
 
   Status found_without_archive() {
     if (facts_.file == StartFacts::File::kEmpty)
-      return decide(Action::kCreate, ", and found a new cluster with the first write or adoption");
-    return decide(Action::kAdopt, ", and adopt the existing " + facts_.caller.database +
+      return decide(Action::kCreate, ", and found a new cluster with the first write or import");
+    return decide(Action::kAdopt, ", and import the existing " + facts_.caller.database +
                                       " as the first state of a new cluster");
   }
 
@@ -523,7 +523,7 @@ std::string file_prevents_restore(const std::string& path, StartFacts::File file
   }
   return path +
          " exists, and the archive has a database of that name; move the file away, or use restore=none to "
-         "adopt it instead";
+         "import it instead";
 }
 
 std::string restore_advice(const std::string& directory, const std::string& archive) {

@@ -95,7 +95,7 @@ constexpr Subcommand kSubcommands[] = {
          "The line 'feature level' appears once the cluster uses a feature that prevents a downgrade to some versions.\n"
          "A note names the members whose reads may be stale, because of their role or of a member's older version.\n"
          "After 'dqlite-ctl setup', the service on this machine is checked too, and the exit status is 1 if it is down.",
-     .example = "--node 10.0.0.1:9001 --tls /etc/app/cluster.key",
+     .example = "--node 10.0.0.1:9001 --tls /etc/dqlite/notes.key",
      .run = show_status},
     {.name = "wait",
      .arguments = "",
@@ -289,7 +289,7 @@ constexpr Subcommand kSubcommands[] = {
          "  prune                     delete now what has expired by keep=\n"
          "  prune CLUSTER             delete a history that never expires; asks for confirmation\n"
          "  choose                    end a fork: make the node's cluster the latest, and abandon the others",
-     .example = "--archive /etc/app/archive.conf",
+     .example = "--archive /etc/dqlite/archive.conf",
      .run = run_archive},
     {.name = "drop",
      .arguments = "NAME",

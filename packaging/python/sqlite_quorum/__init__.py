@@ -3,11 +3,11 @@
     import sqlite_quorum
 
     db = sqlite_quorum.connect("/var/lib/app/app.db", listen="10.0.0.1:9001", join="10.0.0.1,10.0.0.2,10.0.0.3",
-                               tls="/etc/app/cluster.key")
+                               tls="/etc/dqlite/notes.key")
     db.execute("CREATE TABLE IF NOT EXISTS note(text)")        # an ordinary sqlite3.Connection
 
 If a framework opens its own connections, call `load()` and give the framework a URI such as
-`file:/var/lib/app/app.db?vfs=dqlite&listen=10.0.0.1:9001&tls=/etc/app/cluster.key`.
+`file:/var/lib/app/app.db?vfs=dqlite&listen=10.0.0.1:9001&tls=/etc/dqlite/notes.key`.
 
 Replication needs Linux. On macOS and Windows, the same calls open a plain file, and raise sqlite3.OperationalError if a parameter or a
 variable asks for a cluster or an archive.

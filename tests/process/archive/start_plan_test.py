@@ -170,7 +170,7 @@ class MistakenRestoreTest(ContainerTest):
         self.assertRegex(self.container("n1", "sqlite3", options=["--check"]).stdout, "would be refused.*app.db exists")
         self.copy("n1", "started")
         self.assertIn("app.db exists", self.refusal("started"))
-        self.assertIn("adopt the existing app.db", self.container("n1", "sqlite3", name="", restore=None, options=["--check"]).stdout)
+        self.assertIn("import the existing app.db", self.container("n1", "sqlite3", name="", restore=None, options=["--check"]).stdout)
         self.assertEqual("7", self.sql("n1", name="", restore=None))
 
     def test_a_program_with_restore_from_in_all_uris_may_first_open_a_new_database(self):

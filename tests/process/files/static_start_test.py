@@ -94,7 +94,7 @@ class OptionsTest(StartTest):
         done = self.attempt("--check", "--single", "--files", "n1", "--forward", "8080:8000", "--node-directory", "node")
         self.assertEqual((0, ""), (done.returncode, done.stderr))
         self.assertIn(PROMISE, done.stdout)
-        self.assertNotRegex(done.stdout, "adopt .*app.db")
+        self.assertNotRegex(done.stdout, "import .*app.db")
         self.assertFalse((self.directory / "node").exists())
         self.assertEqual(["app.db"], os.listdir(self.directory / "n1"))
 

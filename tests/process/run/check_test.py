@@ -46,11 +46,11 @@ class CheckTest(LaunchingTest):
 
     def test_it_follows_a_file_from_its_adoption_to_a_running_node(self):
         self.stock("n1/app.db", WRITE)
-        self.assertIn("adopt the existing app.db", self.check())
+        self.assertIn("import the existing app.db", self.check())
         self.launched("sqlite3", "n1/app.db", STATE)
         said = self.check()
         self.assertIn("start the existing node", said)
-        self.assertNotIn("adopt", said)
+        self.assertNotIn("import", said)
         node = self.enterContext(subprocess.Popen([RUN, "--database", self.database], stderr=subprocess.PIPE, text=True))
         self.addCleanup(node.kill)
         self.assertIn("is running", node.stderr.readline())

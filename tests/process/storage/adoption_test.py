@@ -158,7 +158,7 @@ class AdoptionTest(ScratchTest):
         check("read.db", sound, "&mode=ro", "this open is read-only")
         leader.kill()
         other.kill()
-        check("alone.db", sound, "&timeout=300", "cannot adopt")
+        check("alone.db", sound, "&timeout=300", "cannot import")
 
     def test_a_corrupt_first_file_of_a_single_node_opens_with_a_warning(self):
         program = Program(self, "n1")

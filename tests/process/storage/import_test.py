@@ -264,7 +264,7 @@ class ImportTest(ExistingFilesTest):
             output = self.errors(node) if is_new else self.ctl(node, "import", code=1)
             self.assertIn("imported 3 of 8", output)
             for file in bad.values():
-                self.assertIn(f"cannot adopt {file}", output)
+                self.assertIn(f"cannot import {file}", output)
             self.assertNotRegex(output, r"cannot replicate|write is in progress|\*\*\* in database")
             self.assertRegex(output, "a-header.db: .*corrupt.*backup")
             self.assertRegex(output, "a-page.db: .*integrity check.*recover")
@@ -315,7 +315,7 @@ class ImportTest(ExistingFilesTest):
         damaged.chmod(0o1644)
         self.launch("n2", *self.listen("n2", "n1", "n2"))
         wait_until(lambda: "is running" in self.errors(), "the import")
-        self.assertIn(f"cannot adopt {damaged}", self.errors())
+        self.assertIn(f"cannot import {damaged}", self.errors())
         self.assert_tenants("n2")
 
     def test_archive_of_another_cluster_needs_a_choice(self):
