@@ -1,12 +1,17 @@
 # dqlite-run, dqlite-ctl, and the library that dqlite-run loads into programs. The directories are targets, which the tests link too.
 
-# dqlite_program_part(NAME DIRECTORY... LINK LIBRARY...): the C++ sources of these directories as a library.
+# dqlite_program_part(NAME [HOT] DIRECTORY... LINK LIBRARY...): the C++ sources of these directories as a library. The quick build
+# optimizes it fully only if it is HOT.
 function(dqlite_program_part name)
-  cmake_parse_arguments(PARSE_ARGV 1 part "" "" LINK)
+  cmake_parse_arguments(PARSE_ARGV 1 part HOT "" LINK)
   dqlite_find_sources(sources ${part_UNPARSED_ARGUMENTS})
   add_library(${name} STATIC ${sources})
   target_link_libraries(${name} PUBLIC ${part_LINK})
-  dqlite_cold(${name})
+  if(part_HOT AND NOT DQLITE_SANITIZE)
+    dqlite_use_headers(${name} product_headers)
+  else()
+    dqlite_cold(${name})
+  endif()
 endfunction()
 
 # dqlite_c_part(NAME TYPE DIRECTORY): the C sources of a directory as a library.
@@ -44,8 +49,8 @@ if(NOT DQLITE_SANITIZE)
   dqlite_runs_on_old_glibc(dqlite_preload DQLITE_DL_ALONE)
 endif()
 
-# The part of --files that needs no supervisor. dqlite-ctl links it too.
-dqlite_program_part(replicated_files files/tree files/store files/local files/holder files/waiter LINK command_support)
+# The part of --files that needs no supervisor. dqlite-ctl links it too. A takeover runs it for each file.
+dqlite_program_part(replicated_files HOT files/tree files/store files/local files/holder files/waiter LINK command_support)
 dqlite_program_part(run run run/supervisor run/single run/unit run/files run/tool LINK replicated_files)
 dqlite_command(dqlite-run dqlite_run.cc run)
 

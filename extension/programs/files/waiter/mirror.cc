@@ -75,6 +75,11 @@ bool has_unknown_name_in_acl(const Plan::Item& item) {
   return item.stored && item.stored->extended && item.stored->extended->has_unknown_name();
 }
 
+// True if an update has nothing to do or to record for the item.
+bool is_settled(const Plan::Item& item) {
+  return item.is_as_applied && item.stored && !item.differs() && !has_unknown_name_in_acl(item);
+}
+
 // Returns ChoiceEvidence::base. A version without a signature may only have been about to be written by an update.
 uint64_t base_of(const Plan::Item& item, bool follows_unfinished_update) {
   if (!item.applied) return 0;
@@ -107,6 +112,8 @@ Result<Plan> Mirror::update(Comparison comparison, const std::function<void(cons
   DQLITE_TRY(tree_.check_in_place());
   const Status outcome = store_.database().read([&] {
     DQLITE_TRY_VALUE(plan_, Planner(tree_, store_, applied_, settings_.plan).make(comparison));
+    // An update passes over its items a dozen times, while the program waits.
+    std::erase_if(plan_.items, [](const auto& each) { return is_settled(each.second); });
     announce(plan_);
     DQLITE_TRY(carry_out());
     return comparison == Comparison::kTakeover ? create_excluded_directories(tree_, store_) : Status::ok();
