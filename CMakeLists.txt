@@ -1,4 +1,4 @@
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 project(dqlite VERSION 0.36.0 LANGUAGES C CXX)
 
 # DQLITE_SANITIZE is empty, "address" (which includes undefined behaviour) or "thread".
@@ -7,9 +7,20 @@ if(NOT CMAKE_BUILD_TYPE)
   set(CMAKE_BUILD_TYPE Release)
 endif()
 
-set(CMAKE_CXX_STANDARD 20)
+# Clang is for the sanitizers, and as part of zig for musl. The cross compiler of packaging/toolchain.sh may be one version older.
+set(oldest_GNU 16)
+set(oldest_Clang 20)
+if(NOT CMAKE_CROSSCOMPILING AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS "${oldest_${CMAKE_CXX_COMPILER_ID}}")
+  message(FATAL_ERROR "Cannot build with ${CMAKE_CXX_COMPILER} ${CMAKE_CXX_COMPILER_VERSION}: GCC 16 or later is needed; "
+    "packaging/toolchain.sh installs it")
+endif()
+
+set(CMAKE_C_STANDARD 23)
+set(CMAKE_C_STANDARD_REQUIRED ON)
+set(CMAKE_CXX_STANDARD 23)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF)  # there are none, and the scan would turn unity builds off
 set(CMAKE_C_VISIBILITY_PRESET hidden)
 set(CMAKE_CXX_VISIBILITY_PRESET hidden)
 set(CMAKE_VISIBILITY_INLINES_HIDDEN ON)

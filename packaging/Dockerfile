@@ -4,8 +4,11 @@
 #
 # Binaries from Debian 12 also run on newer systems.
 FROM debian:12-slim AS build
-RUN apt-get update && apt-get install -y --no-install-recommends g++ cmake ninja-build patchelf pkg-config \
-    libuv1-dev liblz4-dev libexpat1-dev libssl-dev libxxhash-dev libsqlite3-dev
+RUN apt-get update && apt-get install -y --no-install-recommends binutils ca-certificates ninja-build patchelf pkg-config \
+    libc6-dev libuv1-dev liblz4-dev libexpat1-dev libssl-dev libxxhash-dev libsqlite3-dev
+COPY --from=docker.io/mambaorg/micromamba:2 /bin/micromamba /usr/local/bin/
+COPY packaging/toolchain.sh /
+RUN /toolchain.sh
 WORKDIR /source
 COPY CMakeLists.txt LICENSE ./
 COPY packaging packaging

@@ -65,15 +65,14 @@ check_musl() {
 
 # configure_cross DIRECTORY PROCESSOR: the libraries are in a sysroot inside the directory, so dpkg gets no second architecture.
 configure_cross() {
-  local directory=$1 processor=$2 sysroot=$ROOT/$1/sysroot compiler=g++-${2/_/-}-linux-gnu
-  if [ "$(dpkg-query -W -f='${db:Status-Status}' gcc-multilib 2>/dev/null)" = installed ]; then
-    fail "Installing $compiler would remove gcc-multilib: remove that yourself, or use --native"
-  fi
-  install_missing "$compiler"
+  local directory=$1 processor=$2 sysroot=$ROOT/$1/sysroot
+  install_missing "binutils-${processor/_/-}-linux-gnu"
   [ ! -f "$ROOT/$directory/build.ninja" ] || return 0
-  unpack_packages "$sysroot" bookworm "${DEBIAN_NAME[$processor]}" libuv1-dev liblz4-dev libexpat1-dev libssl-dev libxxhash-dev libsqlite3-dev ||
+  quietly "$ROOT/packaging/toolchain.sh" "$ROOT/$directory/compiler" "$processor"
+  unpack_packages "$sysroot" bookworm "${DEBIAN_NAME[$processor]}" lib{c6,uv1,lz4,expat1,ssl,xxhash,sqlite3}-dev ||
     fail "apt reaches no archive of Debian 12 for $processor here: use --native"
-  configure "$directory" --toolchain "$ROOT/packaging/cross.cmake" -DCMAKE_SYSTEM_PROCESSOR="$processor" -DCMAKE_SYSROOT="$sysroot" \
+  PATH=$ROOT/$directory/compiler/bin:$PATH configure "$directory" --toolchain "$ROOT/packaging/cross.cmake" \
+    -DCMAKE_SYSTEM_PROCESSOR="$processor" -DCMAKE_SYSROOT="$sysroot" \
     -DCPACK_DEBIAN_PACKAGE_ARCHITECTURE="${DEBIAN_NAME[$processor]}" -DBUILD_TESTING=OFF
 }
 

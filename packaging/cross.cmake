@@ -1,4 +1,4 @@
-# A toolchain of Debian's cross compilers. packaging/build.sh sets CMAKE_SYSTEM_PROCESSOR and CMAKE_SYSROOT.
+# A toolchain of the cross compiler of toolchain.sh, and of Debian's binutils. packaging/build.sh sets CMAKE_SYSTEM_PROCESSOR and CMAKE_SYSROOT.
 set(CMAKE_SYSTEM_NAME Linux)
 set(CMAKE_TRY_COMPILE_PLATFORM_VARIABLES CMAKE_SYSTEM_PROCESSOR)
 set(triplet ${CMAKE_SYSTEM_PROCESSOR}-linux-gnu)

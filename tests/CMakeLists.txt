@@ -48,7 +48,6 @@ function(dqlite_tests module part_count)
     if(helpers)  # a library, because sources with options of their own are left out of unity builds
       add_library(${module}_helpers OBJECT ${helpers})
       target_link_libraries(test_${module} PRIVATE ${module}_helpers)
-      target_compile_options(${module}_helpers PRIVATE $<$<CONFIG:Release,RelWithDebInfo>:-O1>)
       dqlite_use_headers(${module}_helpers helper_headers)
       list(APPEND parts ${module}_helpers)
     endif()

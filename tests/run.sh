@@ -71,11 +71,11 @@ check_scripts() {
 # a shorter list of checks, which their folder's own file names: the sources that are compiled as one lie elsewhere.
 check_style() {
   local sources tests="^$ROOT/(build-tidy/)?tests/" code=0
-  install_missing clang-tidy
+  install_missing clang-tidy-22
   configure build-tidy -DCMAKE_UNITY_BUILD_BATCH_SIZE=0 -DCMAKE_DISABLE_PRECOMPILE_HEADERS=ON  # for the commands; nothing is built there
   sources=$(sed -n 's/^ *"file": "\(.*\)",*$/\1/p' build-tidy/compile_commands.json)
-  # Most of the time goes into the standard library. The option skips the templates that a unit does not use.
-  local tidy=(xargs -n 1 -P "$(nproc)" clang-tidy --quiet -p build-tidy --extra-arg=-fdelayed-template-parsing)
+  local tidy=(xargs -n 1 -P "$(nproc)" "$(command -v clang-tidy-22 || echo clang-tidy)" --quiet -p build-tidy
+    --extra-arg=--gcc-install-dir="$(dirname "$(c++ -print-libgcc-file-name)")")
   grep -vE "$tests" <<<"$sources" | "${tidy[@]}" || code=1
   grep -E "$tests" <<<"$sources" | "${tidy[@]}" --config-file=tests/.clang-tidy || code=1
   return $code

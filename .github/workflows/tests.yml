@@ -107,5 +107,6 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/checkout@v4
         with: {repository: sqlite/sqlite, path: build/sqlite-development}
+      - uses: ./.github/actions/prepare
       - run: tests/run.sh --quick --only build
       - run: tests/integration/versions/run build/sqlite-development

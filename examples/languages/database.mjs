@@ -1,4 +1,4 @@
-// A module for Node.js 24 that writes in a worker thread, so that the event loop continues while a write waits for a majority.
+// A module for Node.js 26 that writes in a worker thread, so that the event loop continues while a write waits for a majority.
 // Read with `database`, and write with `await write(sql, ...values)`, which returns the rows of RETURNING.
 
 import { once } from 'node:events'

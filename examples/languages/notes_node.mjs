@@ -1,4 +1,4 @@
-// A cluster node in Node.js 24, with the built-in module node:sqlite. database.mjs opens the database, and writes in a worker thread.
+// A cluster node in Node.js 26, with the built-in module node:sqlite. database.mjs opens the database, and writes in a worker thread.
 //
 //   DQLITE_DATABASE=n2/app.db DQLITE_LISTEN=... DQLITE_JOIN=... DQLITE_TLS=cluster.key node notes_node.mjs [TEXT]
 

@@ -152,7 +152,8 @@ if(NOT DQLITE_SANITIZE)
   dqlite_try_link(DQLITE_STATIC_RUNTIME libstdc++ -static-libstdc++ -static-libgcc)
 endif()
 if(DQLITE_STATIC_RUNTIME)
-  target_link_options(cxx_runtime INTERFACE -static-libstdc++ -static-libgcc)
+  target_link_options(cxx_runtime INTERFACE -static-libstdc++ -static-libgcc
+    $<$<CONFIG:Release>:-Wl,--strip-debug>)  # the debug information of those archives would double the size
 else()
   dqlite_report_dynamic(libstdc++ "its static library is missing or does not link (see ${DQLITE_STATIC_DIR}/libstdc++.log)"
     "uses more memory after large transactions and more address space for threads")

@@ -51,6 +51,11 @@ echo "tester ALL=(ALL) NOPASSWD: ALL" >"$machine/etc/sudoers.d/tester"
 git clone -q --no-hardlinks "$ROOT" "$clone"
 in_machine chown -R tester: /home/tester
 
+# Neither Debian has the compiler, CMake or Node.js in the required versions.
+install -t "$machine/usr/local/bin" "$(command -v micromamba)" "$(command -v node)"
+cp -a --parents "$(npm root --global)/npm" "$(command -v npm)" "$machine"
+as_user "sudo apt-get install -y -q --no-install-recommends ca-certificates libatomic1 && sudo packaging/toolchain.sh"
+
 as_user "examples/cluster.sh"
 as_user "sudo cmake --install build && cp build/install_manifest.txt ../installed.txt"
 check_installation

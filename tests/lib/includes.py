@@ -63,7 +63,8 @@ def main():
     os.chdir(pathlib.Path(__file__).resolve().parents[2])
     libraries = subprocess.run(["pkg-config", "--cflags", "libuv", "liblz4", "expat", "openssl", "libxxhash", "sqlite3"], check=True,
                                capture_output=True, text=True).stdout.split()
-    compiler = ["clang++", "-std=c++20", "-I.", *libraries, '-DDQLITE_VERSION=""', '-DDQLITE_LIBRARY_FOLDER=""', "-Wno-pragma-once-outside-header"]
+    compiler = ["tests/lib/clang++", "-std=c++23", "-I.", *libraries,
+                '-DDQLITE_VERSION=""', '-DDQLITE_LIBRARY_FOLDER=""', "-Wno-pragma-once-outside-header"]
 
     with tempfile.TemporaryDirectory() as folder, concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
         compiled = {common: f"{folder}/{number}.pch" for number, common in enumerate(COMMON)}

@@ -26,12 +26,12 @@ openssl               command:openssl        openssl                   openssl  
 valgrind              command:valgrind       valgrind                  valgrind                    valgrind
 python3-pytest        python:pytest          python3-pytest            python-pytest               py3-pytest
 python3-pytest-xdist  python:xdist           python3-pytest-xdist      python-pytest-xdist         py3-pytest-xdist
-clang                 command:clang++        clang                     clang                       clang
+clang-22              command:clang++        clang                     clang                       clang
 clang-format          command:clang-format   clang-tools-extra         clang                       clang-extra-tools
-clang-tidy            command:clang-tidy     clang-tools-extra         clang                       clang-extra-tools
-libclang-rt-dev       sanitizers             compiler-rt               compiler-rt                 compiler-rt
-llvm                  command:llvm-nm        llvm                      llvm                        llvm
-lld                   command:ld.lld         lld                       lld                         lld
+clang-tidy-22         command:clang-tidy     clang-tools-extra         clang                       clang-extra-tools
+libclang-rt-22-dev    sanitizers             compiler-rt               compiler-rt                 compiler-rt
+llvm-22               command:llvm-nm        llvm                      llvm                        llvm
+lld-22                command:ld.lld         lld                       lld                         lld
 flake8                command:flake8         python3-flake8            python-flake8               py3-flake8
 mypy                  command:mypy           python3-mypy              mypy                        py3-mypy
 shellcheck            command:shellcheck     ShellCheck                shellcheck                  shellcheck

@@ -17,9 +17,9 @@ EXAMPLE_PACKAGES=(g++ cmake ninja-build pkg-config libuv1-dev liblz4-dev libexpa
 # Packages that also build and run the unit tests.
 BUILD_PACKAGES=("${EXAMPLE_PACKAGES[@]}" libcpputest-dev openssl)
 # Packages for the linters.
-CHECK_PACKAGES=(clang clang-format flake8 musl-dev mypy shellcheck)
+CHECK_PACKAGES=(clang-22 clang-format flake8 musl-dev mypy shellcheck)
 # Packages for builds with a sanitizer. Without the symbolizer of llvm no suppression by name matches.
-SANITIZER_PACKAGES=(clang libclang-rt-dev llvm lld)
+SANITIZER_PACKAGES=(clang-22 libclang-rt-22-dev llvm-22 lld-22)
 # Packages for the networks, file systems and filters that the tests of real processes create, and for the manual's commands.
 PROCESS_PACKAGES=(iproute2 btrfs-progs e2fsprogs xfsprogs systemd libseccomp2 python3-django gunicorn curl tini libedit2 git)
 
@@ -112,6 +112,8 @@ unpack() (
 # configure DIRECTORY [cmake argument...]: configures a build below $ROOT; quiet unless it fails or must use shared libraries.
 configure() {
   local output
+  { echo "cmake version 4.4" && cmake --version | sed -n 1p; } | sort --version-sort --check=quiet ||
+    fail "Cannot build: CMake 4.4 and GCC 16 are needed; to install both into /usr/local, run: sudo $ROOT/packaging/toolchain.sh"
   mkdir -p "$ROOT/$1"
   output=$(flock "$ROOT/$1" cmake -S "$ROOT" -B "$ROOT/$1" -G Ninja "${@:2}" 2>&1) || fail "$output"
   sed -n '/ is linked dynamically: /s/^-- //p' <<<"$output"
@@ -121,7 +123,7 @@ configure() {
 # compiler that the project is tested with: a newer one must not stop a user's build.
 configure_default() {
   local strict=OFF testing=OFF
-  [ "$(${CXX:-c++} -dumpfullversion 2>/dev/null)" != 12.2.0 ] || strict=ON
+  [ "$(${CXX:-c++} -dumpfullversion 2>/dev/null)" != 16.2.0 ] || strict=ON
   ! pkg-config --exists cpputest || testing=ON
   configure build -DBUILD_TESTING=$testing -DDQLITE_QUICK_BUILD=ON -DCMAKE_COMPILE_WARNING_AS_ERROR=$strict
 }
@@ -132,8 +134,8 @@ configure_sanitizer() {
   local flags="-O1 -g1"
   [ "$2" != address ] || flags+=" -fsanitize-address-outline-instrumentation"
   install_missing "${SANITIZER_PACKAGES[@]}"
-  configure "$1" -DDQLITE_SANITIZE="$2" -DCMAKE_CXX_COMPILER=clang++ -DCMAKE_BUILD_TYPE=Sanitizer "-DCMAKE_CXX_FLAGS_SANITIZER=$flags" \
-    -DCMAKE_EXE_LINKER_FLAGS=-fuse-ld=lld -DCMAKE_UNITY_BUILD_BATCH_SIZE=0 -DCMAKE_COMPILE_WARNING_AS_ERROR=ON "${@:3}"
+  configure "$1" -DDQLITE_SANITIZE="$2" -DCMAKE_CXX_COMPILER="$ROOT/tests/lib/clang++" -DCMAKE_BUILD_TYPE=Sanitizer \
+    "-DCMAKE_CXX_FLAGS_SANITIZER=$flags" -DCMAKE_EXE_LINKER_FLAGS=-fuse-ld=lld -DCMAKE_UNITY_BUILD_BATCH_SIZE=0 -DCMAKE_COMPILE_WARNING_AS_ERROR=ON "${@:3}"
 }
 
 # build_with_progress DIRECTORY [target...]: builds below $ROOT. Scripts that run at the same time take turns.

@@ -69,6 +69,6 @@ def system_includes(path):
 @functools.cache
 def system_names(header, language="c++"):
     """Returns all names in a system header and in those that it includes. The set is empty if the header is for another processor."""
-    dialect = "-std=c++20" if language == "c++" else "-D_GNU_SOURCE"
+    dialect = "-std=c++23" if language == "c++" else "-D_GNU_SOURCE"
     done = subprocess.run(["c++", dialect, "-E", "-dD", "-P", "-x", language, "-"], input=f"#include <{header}>", capture_output=True, text=True)
     return identifiers(done.stdout) if done.returncode == 0 else set()

@@ -17,7 +17,7 @@ from retries import LAG, check_retry
 HERE = pathlib.Path(__file__).resolve().parent
 PACKAGES = REPOSITORY / "build" / "test-packages"
 TOOLS = REPOSITORY / "build" / "package-tools" / "node_modules"
-NODE = TOOLS / ".bin" / "node" if (TOOLS / "node").exists() else REPOSITORY / "build" / "javascript" / "node" / "bin" / "node"
+NODE = REPOSITORY / "build" / "javascript" / "node" / "bin" / "node"
 VERSION = re.search(r"project\(dqlite VERSION ([0-9.]+)", (REPOSITORY / "CMakeLists.txt").read_text())[1]
 NPM_PACKAGE = PACKAGES / f"sqlite-quorum-{VERSION}.tgz"
 PORTABLE_WHEEL = PACKAGES / f"sqlite_quorum-{VERSION}-py3-none-macosx_10_9_universal2.win32.win_amd64.win_arm64.whl"

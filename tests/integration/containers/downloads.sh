@@ -58,6 +58,15 @@ get_packages() {
   echo "${packages[*]}" >"$folder/complete"
 }
 
+# The sandbox has no network, so engines.py gives the Dockerfile a micromamba that unpacks these environments.
+get_toolchain() {
+  local tools=$WORK/toolchain/lib/dqlite-toolchain name
+  [ ! "$WORK/packages/archives/cmake.tar" -nt "$ROOT/packaging/toolchain.sh" ] || return 0
+  quietly "$ROOT/packaging/toolchain.sh" "$WORK/toolchain"
+  for name in "$(uname -m)" cmake; do tar -C "$tools/$name" -cf "$WORK/packages/archives/$name.tar" .; done
+  rm -r "$WORK/toolchain"
+}
+
 # The Dockerfile for musl downloads its compiler, so buildah runs it, without an engine and with this machine's network.
 build_musl_images() {
   local buildah=(buildah --root "$WORK/buildah" --runroot "$WORK/buildah-run" --storage-driver vfs) context=$WORK/musl-context

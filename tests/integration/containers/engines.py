@@ -18,6 +18,14 @@ LOGS = WORK / "logs"
 TIMEOUT_S = 600
 BUILD_TIMEOUT_S = 3600
 BRIDGE = "172.17.0.1"  # where a build reaches the sandbox
+# Takes the place of `micromamba create ... --prefix PREFIX PACKAGE`, with the archives of get_toolchain in downloads.sh.
+MICROMAMBA = f"""#!/bin/bash -e
+prefix=${{*: -2:1}}
+/usr/lib/apt/apt-helper download-file "http://{BRIDGE}/${{prefix##*/}}.tar" /tmp/environment.tar
+mkdir -p "$prefix"
+tar -C "$prefix" -xf /tmp/environment.tar
+rm /tmp/environment.tar
+"""
 
 
 def attempt(commands, stdin=""):
@@ -77,6 +85,8 @@ def start_docker():
     shell("docker image inspect debootstrap || docker import /run/work/debian.tar debootstrap")
     build_image("debian:12-slim", f"""FROM debootstrap
         RUN rm /etc/apt/apt.conf.d/90here && echo 'deb [trusted=yes] http://{BRIDGE}/ ./' >/etc/apt/sources.list""")
+    (CLONE / "context" / "micromamba").write_text(MICROMAMBA)
+    build_image("docker.io/mambaorg/micromamba:2", "FROM scratch\nCOPY --chmod=755 micromamba /bin/")
 
 
 def remove_containers():

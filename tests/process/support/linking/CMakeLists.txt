@@ -1,5 +1,5 @@
 # The project of linking_test.py: a module that links the libraries as the extension does.
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 project(linking LANGUAGES C CXX)
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)
 find_package(PkgConfig REQUIRED)
