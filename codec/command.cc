@@ -402,7 +402,7 @@ bool is_choice_mark(ByteView payload) {
 
 bool is_database_name(std::string_view name) {
   constexpr int kMostSubdirectories = 8;
-  if (name.size() > kMaxNameSize || name.find('\0') != std::string_view::npos) return false;
+  if (name.size() > kMaxNameSize || name.contains('\0')) return false;
   for (int depth = 0; depth <= kMostSubdirectories; depth++) {
     const std::string_view part = name.substr(0, name.find('/'));
     if (part.empty() || part == "." || part == ".." || part == base::kNodeDirectoryName) return false;

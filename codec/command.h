@@ -120,7 +120,7 @@ constexpr const char* kDatabaseNameRule =
     "expected a path of at most 255 bytes and 8 subdirectories, relative to the node's directory, in which no part is empty, '.', '..' or 'dqlite-node'";
 // True for a name that needs feature level 3 (raft/core/configuration.h).
 inline bool is_in_subdirectory(std::string_view name) {
-  return name.find('/') != std::string_view::npos;
+  return name.contains('/');
 }
 
 // `encode` trusts its caller; `decode` trusts nobody, and its views point into `payload`.

@@ -66,7 +66,7 @@ class [[nodiscard]] Status {
   // Returns a failure that another process has sent. The protocols have no field for the reason.
   static Status received(Code code, std::string message) {
     if (message.empty()) return unexplained(code);
-    const bool is_drop = code == Code::kNotFound && message.find(kWasDropped) != std::string::npos;
+    const bool is_drop = code == Code::kNotFound && message.contains(kWasDropped);
     return {code, std::move(message), is_drop ? Reason::kDropped : Reason::kNone};
   }
 

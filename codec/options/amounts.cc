@@ -55,7 +55,7 @@ std::optional<int64_t> factor_of(const std::string& name, const Scale& scale) {
 
   for (const Unit& unit : scale.units) {
     const bool is_symbol = name == lower_case(std::string(unit.symbol));
-    if (is_symbol || std::ranges::count(unit.other_names, name) != 0) return unit.factor;
+    if (is_symbol || std::ranges::contains(unit.other_names, name)) return unit.factor;
   }
   return std::nullopt;
 }

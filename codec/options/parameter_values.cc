@@ -36,7 +36,7 @@ std::string mistake_in_number(const Declaration& declared, const std::string& ty
 
 std::string mistake_in_choice(const Declaration& declared, const std::string& word) {
   std::vector<std::string> choices = base::parts_of(declared.forms, "|");
-  if (std::ranges::count(choices, word) != 0) return "";
+  if (std::ranges::contains(choices, word)) return "";
   if (choices.size() == 1) return "expected " + choices.front();
 
   const std::string last = choices.back();
@@ -60,7 +60,7 @@ std::string mistake_by_type(const Declaration& declared, const std::string& type
     case Type::kAddress:
       return declared.may_be_off || !is_switch_word(word) ? "" : "expected an address";
     case Type::kLine:
-      if (std::ssize(typed) <= declared.highest && typed.find('\n') == std::string::npos) return "";
+      if (std::ssize(typed) <= declared.highest && !typed.contains('\n')) return "";
       return "expected one line of at most " + std::to_string(declared.highest) + " bytes";
     case Type::kText:
     // with_absolute_path() checks these two types, because a message from here would repeat the value, which may be a secret.

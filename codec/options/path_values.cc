@@ -12,7 +12,7 @@ namespace {
 
 // Says what `text` is instead of a path; null if it looks like one.
 const char* mistake_in_path(const std::string& text) {
-  const auto has = [&text](std::string_view part) { return text.find(part) != std::string::npos; };
+  const auto has = [&text](std::string_view part) { return text.contains(part); };
   const std::string word = lower_case(text);
   if (has("://") || word.starts_with("file:") || word.starts_with("jdbc:") || word.starts_with("sqlite:") ||
       word.starts_with("sqlite3:") || word.starts_with("data source=") || word.starts_with("datasource=") ||
@@ -39,7 +39,7 @@ bool is_log_setting(std::string_view word) {
       "none",    "null",    "disable", "disabled", "quiet",    "silent", "all",   "trace",    "debug",
       "verbose", "info",    "notice",  "warn",     "warning",  "err",    "error", "critical", "fatal",
       "enable",  "enabled", "console", "journal",  "journald", "json",   "text",  "file",     "-"};
-  return std::ranges::count(kWords, word) != 0 || word.find_first_not_of("0123456789") == word.npos;
+  return std::ranges::contains(kWords, word) || word.find_first_not_of("0123456789") == word.npos;
 }
 
 }  // namespace
@@ -113,7 +113,7 @@ Result<std::string> key_path_of(const std::string& typed) {
     return Status(
         Code::kInvalid,
         "expected a path; the text of a key belongs in the variable DQLITE_TLS, which other users cannot see");
-  if (typed.empty() || means_on(word) || typed.find('\n') != std::string::npos)
+  if (typed.empty() || means_on(word) || typed.contains('\n'))
     return Status(Code::kInvalid, "expected the path of a key file, such as /etc/dqlite/notes.key, or off");
   std::error_code failure;
   std::filesystem::path path;
@@ -125,7 +125,7 @@ Result<std::string> key_path_of(const std::string& typed) {
 }
 
 Result<std::string> archive_location_of(const std::string& typed) {
-  const bool is_url = typed.find("://") != std::string::npos;
+  const bool is_url = typed.contains("://");
   Result<std::string> location = is_url ? typed : key_path_of(typed);
   // A URL may contain a secret, so the message does not repeat it.
   if (is_url ? typed.starts_with("s3://") && typed.find_first_of("@?#\n") == std::string::npos
@@ -142,7 +142,7 @@ std::string mistake_in_log(const std::string& typed) {
   if (is_log_setting(word))
     return "the event log takes a destination, not a level or a format" + forms + typed;
 
-  const bool has_directory = typed.find('/') != std::string::npos && typed.find("://") == std::string::npos;
+  const bool has_directory = typed.contains('/') && !typed.contains("://");
   const char* mistake = has_directory ? nullptr : mistake_in_path(with_home(typed));
   return mistake == nullptr ? "" : mistake + forms + "events.log";
 }

@@ -119,7 +119,7 @@ Status check_environment(const char* const* environment) {
 
   for (const auto& [name, value] : settings_in(environment)) {
     const std::string subject = "invalid " + variable_of(name);
-    if (value.find("\rDQLITE_") != std::string::npos)
+    if (value.contains("\rDQLITE_"))
       return {Code::kInvalid, subject + ": it contains the next variable; save the env file with LF or CRLF"};
     DQLITE_TRY(check_stray_characters(value).in(subject));
   }

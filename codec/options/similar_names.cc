@@ -15,7 +15,7 @@ constexpr std::string_view kMistakenForTls[] = {"tsl", "lts", "ssl", "tlss", "tt
 // A name that only lacks its end or its folders, or has more folders, counts as one mistake.
 size_t mistakes_in(const std::string& typed, const std::string& name) {
   constexpr size_t kShortestBeginning = 3;
-  if (name == "tls" && std::ranges::count(kMistakenForTls, typed) != 0) return 1;
+  if (name == "tls" && std::ranges::contains(kMistakenForTls, typed)) return 1;
 
   const size_t distance = edit_distance(typed, name);
   const bool is_part = (typed.size() >= kShortestBeginning && name.starts_with(typed)) ||
@@ -37,7 +37,7 @@ std::string nearest_within(size_t most_mistakes, const std::string& word,
 }
 
 bool may_be_misspelling(std::string_view name, const parameter::Declaration& declared) {
-  if (&declared == &parameter::kTls && std::ranges::count(kMistakenForTls, name) != 0) return true;
+  if (&declared == &parameter::kTls && std::ranges::contains(kMistakenForTls, name)) return true;
 
   // Each open gets here with the names of its driver. The lengths rule out most parameters at no cost.
   const size_t extra_letters =

@@ -92,7 +92,7 @@ void DeletedFiles::before_open(const std::string& name) {
     return vfs::OpenMark::clear({databases_.paths().directory, name});
   if (database->id() != 0) {
     const Databases deleted = await_last_deletion(kForegroundPause, Clock::now() + kLongestDeletion);
-    if (std::ranges::count(deleted, database) == 0)
+    if (!std::ranges::contains(deleted, database))
       return database->file_watcher().keep("other databases kept being deleted");
   }
   decide(*database, drop_);

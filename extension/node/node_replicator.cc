@@ -291,7 +291,7 @@ std::string NodeReplicator::fault() {
   if (!status.fault.empty()) return status.fault;
   if (status.node_state == raft::NodeState::kRemoved) return status.warning;
   // A node that joins by a list of machines says which of them are missing.
-  if (status.identity.join_target.find(',') != std::string::npos)
+  if (status.identity.join_target.contains(','))
     return formation_->admit(FormationDriver::Kind::kMembership).cause.message();
   // The join may have ended since the caller read the state.
   if (node_state() != vfs::NodeState::kFailed) return "";

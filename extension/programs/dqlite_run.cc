@@ -271,7 +271,7 @@ int become_program_or_unit(const Options& options, const std::string& library, b
 // Does not try the exec, which would run the program without its lock if it succeeded.
 int refuse_program(const Options& options) {
   const std::string& program = options.program[0];
-  const bool is_path = program.find('/') != std::string::npos;
+  const bool is_path = program.contains('/');
   if (is_path && ::access(program.c_str(), X_OK) != 0 && errno == EACCES)
     return fail(kCannotRun, "cannot run " + program + ": " + std::strerror(EACCES));
 

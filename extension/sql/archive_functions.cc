@@ -127,7 +127,7 @@ Result<OpenedArchive> open_archive(sqlite3* handle, const std::optional<std::str
 std::string name_for_path(const std::string& path, const std::vector<std::string>& names) {
   const std::string file_name = std::filesystem::path(path).filename();
   if (std::ranges::any_of(names, codec::is_in_subdirectory)) return path;
-  return std::ranges::count(names, file_name) != 0 ? file_name : path;
+  return std::ranges::contains(names, file_name) ? file_name : path;
 }
 
 // Returns `given`, or else the name of the connection's main database if that is replicated, or else that of the only

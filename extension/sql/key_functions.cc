@@ -52,8 +52,7 @@ Result<std::string> make_client_key(const ConnectionNode& node, const SqlRow& ar
   const std::string name = text_at(arguments, 1);
   const bool only_reads = arguments.size() > 2;
   // Such a name comes from arguments in the wrong order.
-  const bool is_name =
-      !name.empty() && name.find('/') == std::string::npos && codec::lower_case(name) != "read";
+  const bool is_name = !name.empty() && !name.contains('/') && codec::lower_case(name) != "read";
   if (path.empty() || !is_name || (only_reads && codec::lower_case(text_at(arguments, 2)) != "read")) {
     return Status(
         Code::kInvalid,

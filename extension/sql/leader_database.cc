@@ -434,7 +434,7 @@ Result<std::vector<Value>> statement_parameters(int count, sqlite3_value** argum
   for (int i = skip; i < count; i++) {
     parameters.push_back(value_of(arguments[i]));
     const Value& value = parameters.back();
-    if (value.type != ValueType::kText || value.text().find('\0') == std::string_view::npos) continue;
+    if (value.type != ValueType::kText || !value.text().contains('\0')) continue;
     return Status(Code::kInvalid, "cannot send argument " + std::to_string(i + 1) +
                                       ": the text contains a NUL character; pass it as a blob and use "
                                       "CAST(? AS TEXT) in the statement");

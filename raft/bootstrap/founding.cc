@@ -78,7 +78,7 @@ void Founding::note_summary(size_t position, const net::FoundingReply& reply) {
 void Founding::compare_summaries() {
   std::vector<MachineData> machines;
   const auto add = [&machines](const MachineData& machine) {
-    const bool is_listed = std::ranges::count(machines, machine.instance, &MachineData::instance) != 0;
+    const bool is_listed = std::ranges::contains(machines, machine.instance, &MachineData::instance);
     if (!is_listed && machine.summary != nullptr && machine.summary->has_data()) machines.push_back(machine);
   };
   add({instance_, address_, summary_, is_forced_});

@@ -28,7 +28,7 @@ const HeldLock* Configuration::find_lock(const std::string& name) const {
 }
 
 bool Configuration::is_current(const codec::Fence& fence) const {
-  return std::ranges::count(locks, fence, &HeldLock::fence) != 0;
+  return std::ranges::contains(locks, fence, &HeldLock::fence);
 }
 
 const Member* Configuration::find(NodeId id) const {

@@ -11,7 +11,7 @@
 namespace dqlite::raft {
 
 bool Core::State::holds_lease(NodeId id) const {
-  return std::ranges::count(lease_holders.members, id) != 0;
+  return std::ranges::contains(lease_holders.members, id);
 }
 
 bool Core::State::commits_early(NodeId id) const {

@@ -201,7 +201,7 @@ Result<Index> Core::State::remove_member(NodeId id, const std::vector<NodeId>& r
   Configuration next = configuration();
   std::erase_if(next.members, [id](const Member& member) { return member.id == id; });
   // The only member votes in any case, and should not count as chosen by hand when others join.
-  const auto is_regular = [&](const Member& member) { return std::ranges::count(replicas, member.id) == 0; };
+  const auto is_regular = [&](const Member& member) { return !std::ranges::contains(replicas, member.id); };
   if (next.voter_count() == 1 && std::ranges::count_if(next.members, is_regular) == 1) {
     Member& only = *std::ranges::find_if(next.members, is_regular);
     if (only.role == MemberRole::kVoter) only.pinned = false;

@@ -146,7 +146,7 @@ class RolePolicy {
       const Which is_free = [&](const MemberHealth& each) {
         return has_role(each, MemberRole::kStandby) && each.is_staying() && !each.member.pinned &&
                each.weight <= max_successor_weight(voter.weight, voter.replica) &&
-               std::ranges::count(matched, each.member.id, &VoteMove::to) == 0;
+               !std::ranges::contains(matched, each.member.id, &VoteMove::to);
       };
 
       const MemberHealth* best =
@@ -163,8 +163,8 @@ class RolePolicy {
 
     // A member that has not answered this leader may have left under the previous one.
     const size_t answering = count([&](const MemberHealth& each) {
-      const bool will_vote = has_role(each, MemberRole::kVoter) ||
-                             std::ranges::count(pending, each.member.id, &VoteMove::to) != 0;
+      const bool will_vote =
+          has_role(each, MemberRole::kVoter) || std::ranges::contains(pending, each.member.id, &VoteMove::to);
       return will_vote && each.is_staying() && each.answers;
     });
     const bool may_promote = 2 * answering > std::min(voters(), targets_.voters);

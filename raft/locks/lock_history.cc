@@ -38,7 +38,7 @@ std::optional<codec::LockRequest> LockHistory::handle_view(const codec::LockRequ
   if (request.action == codec::LockRequest::Action::kRelease)
     std::erase(unconfirmed_releases_, request.fence.claim);
 
-  if (!lock.fence.is_set() || std::ranges::count(unconfirmed_releases_, lock.fence.claim) == 0)
+  if (!lock.fence.is_set() || !std::ranges::contains(unconfirmed_releases_, lock.fence.claim))
     return std::nullopt;
   return codec::LockRequest{codec::LockRequest::Action::kRelease, lock.name, {0, lock.fence.claim}};
 }

@@ -23,7 +23,7 @@ void Departures::tick() {
 
 void Departures::maybe_ask(const Member& member, bool may_repeat) {
   const bool refuses = services_.network.link_refusal(member.id).code() == Code::kRefused;
-  if (!refuses || !services_.identify || std::ranges::count(departed_, member.id) != 0) return;
+  if (!refuses || !services_.identify || std::ranges::contains(departed_, member.id)) return;
   const Result<base::Address> address = base::parse_address(services_.network.address_of(member.id));
   if (!address) return;
   if (const auto [question, is_first] = questions_.try_emplace(member.id, Question::kFirst); !is_first) {

@@ -21,7 +21,7 @@ void MemberReplacement::note_alive(const net::BootReport& report) {
 }
 
 const Member* MemberReplacement::predecessor(const net::JoinRequest& request) const {
-  const bool has_list = request.target.find(',') != std::string::npos;
+  const bool has_list = request.target.contains(',');
   if (!services_.identify || core_.configuration().find_instance(request.instance) != nullptr) return nullptr;
 
   // The member at this address may have moved to that of a lost member, which then is the one to replace.

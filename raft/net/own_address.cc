@@ -146,7 +146,7 @@ Result<std::string> guess_own_host(uint16_t port, const std::vector<base::Addres
     if (std::string own = member.port == port ? own_host_in(member) : ""; !own.empty()) return own;
   }
   if (!earlier.empty() && own_host_in({earlier, port}) == earlier) return earlier;
-  if (std::ranges::count(members, base::Address{earlier, port}) != 0 && !has_address_in_subnet_of(earlier))
+  if (std::ranges::contains(members, base::Address{earlier, port}) && !has_address_in_subnet_of(earlier))
     return earlier;
   for (const base::Address& member : members) {
     for (const base::SocketAddress& address : addresses_of(member)) {

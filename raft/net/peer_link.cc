@@ -125,7 +125,7 @@ void PeerLink::plan_next_attempt(const Connection& failed, const Status& why) {
     // A name that resolves is newer than the address at which the member was last found.
     for (const base::Address& each :
          {was_resolved ? base::Address() : found_at_, hello_source_, reported_at_}) {
-      const bool is_untried = each != failed.remote_address() && std::ranges::count(fallbacks_, each) == 0;
+      const bool is_untried = each != failed.remote_address() && !std::ranges::contains(fallbacks_, each);
       if (!each.host.empty() && is_untried) fallbacks_.push_back(each);
     }
   }

@@ -299,7 +299,7 @@ void Driver::handle_heard(NodeId peer) {
 Status Driver::admit(const net::JoinRequest& request) {
   LocalData* data = parts_.options.local_data;
   const std::vector<Member>& members = member_->core().configuration().members;
-  if (data == nullptr || std::ranges::count(members, request.instance, &Member::instance) != 0)
+  if (data == nullptr || std::ranges::contains(members, request.instance, &Member::instance))
     return Status::ok();
 
   const bool leads = parts_.shared.node_state.load() == NodeState::kLeader;

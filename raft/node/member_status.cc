@@ -474,7 +474,7 @@ void MemberRuntime::fill(NodeStatus& status) const {
                                    : silence_.silent_ticks(peer.member.id) * tick_ms;
     member.silent_ms = member.is_self || removed_ ? 0 : static_cast<int64_t>(silent_ms);
     member.lag_bytes = lag_of(peer);
-    member.has_trouble = std::ranges::count(troubled, peer.member.id) != 0;
+    member.has_trouble = std::ranges::contains(troubled, peer.member.id);
     member.copy = member.is_self ? status.copy : copy_of(peer);
     if (const std::optional<LagReports::Reply> reply = lags_.reply_of(peer.member.id)) {
       member.round_trip = reply->round_trip;

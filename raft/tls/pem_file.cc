@@ -56,8 +56,7 @@ const char* marker_problem(std::string_view line, size_t position) {
   const bool has_text_after = closing != std::string_view::npos && closing + kPemDashes.size() < line.size();
   if (before.empty() && !has_text_after) return nullptr;
 
-  if (line.find("\\n") != std::string_view::npos)
-    return "its line ends are escaped as \\n; write real line ends";
+  if (line.contains("\\n")) return "its line ends are escaped as \\n; write real line ends";
   if (line.find_first_of("\"'") != std::string_view::npos) return "it is in quotes; remove them";
   if (!has_text_after && before.find_first_not_of(" \t") == std::string_view::npos)
     return "it is indented; remove the blanks at the beginning of its lines";
@@ -67,7 +66,7 @@ const char* marker_problem(std::string_view line, size_t position) {
 // Returns the number of blocks that are not commented out. OpenSSL silently skips a block whose BEGIN line it does not recognize,
 // and a key or an authority would then be missing. So such a line is an error here.
 Result<size_t> count_pem_blocks(const std::string& path, std::string_view text) {
-  if (text.find('\0') != std::string_view::npos)
+  if (text.contains('\0'))
     return Status(Code::kInvalid, path + " is binary or UTF-16; save it as PEM text in UTF-8");
 
   size_t begins = 0;
@@ -89,7 +88,7 @@ Result<size_t> count_pem_blocks(const std::string& path, std::string_view text) 
 
     const size_t marker = std::min(line.find(kPemBegin), line.find(kPemEnd));
     if (marker == std::string_view::npos) continue;
-    if (line.find('\r') != std::string_view::npos)
+    if (line.contains('\r'))
       return Status(Code::kInvalid, path + " has lines that end with CR alone; save it with LF or CRLF");
 
     const std::string_view unindented = line.substr(line.find_first_not_of(" \t"));

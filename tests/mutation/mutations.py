@@ -782,7 +782,7 @@ mutation("a stale list keeps an ended reservation", RESERVATIONS,
 PLAN = "extension/node/start/start_plan.cc"
 mutation("a store that does not answer counts as empty", PLAN, "return refuse_unanswered(has_data.status());", "return plan_beside_empty_archive();")
 mutation("an unfinished restore ends with an empty cluster", PLAN, '!= "latest" || plan_.continues_restore)', '!= "latest")')
-mutation("a restore under another file name is silent", PLAN, "if (std::ranges::count(names, wanted) != 0)", "if (!names.empty())")
+mutation("a restore under another file name is silent", PLAN, "if (std::ranges::contains(names, wanted))", "if (!names.empty())")
 mutation("restored files are deleted although the archive has lost them", PLAN, "? undo_without_deleting()", "? undo(Undo::kDeleteFiles)")
 mutation("a changed file passes for a restored one", PLAN, "may_join ? undo(Undo::kDeleteFiles)", "may_join ? undo(Undo::kReuseFiles)")
 mutation("a replaced container serves its old data", PLAN, "if (facts_.history == History::kSuperseded)", "if (false)")

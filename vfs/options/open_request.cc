@@ -146,7 +146,7 @@ Status naming_variable(const Status& status, const OpenRequest& request) {
   if (at == std::string::npos) return status;
   const std::string head = " " + message.substr(0, at);
   for (const std::string& name : request.variables) {
-    if (head.find(" " + name + "=") == std::string::npos) continue;
+    if (!head.contains(" " + name + "=")) continue;
     return {status.code(), message.replace(at, in_uri.size(), source_of(name, true))};
   }
   return status;

@@ -18,7 +18,7 @@ constexpr std::string_view kWordsNearEssential[] = {"coin",   "loin",   "john", 
                                                     "listed", "lister", "glisten"};
 
 bool is_essential_parameter(std::string_view name) {
-  return std::ranges::count(kEssentialNames, name) != 0;
+  return std::ranges::contains(kEssentialNames, name);
 }
 
 // The next two functions take a value in lower case.
@@ -40,7 +40,7 @@ bool is_severe_typo(std::string_view name, std::string_view meant, const std::st
   const bool is_address = resembles_address(word) && word.find_first_of("@/") == std::string::npos &&
                           word.find_last_of("0123456789]") == word.size() - 1;
   const bool is_typo = codec::edit_distance(codec::without_entity(name), meant) <= 1 &&
-                       std::ranges::count(kWordsNearEssential, name) == 0;
+                       !std::ranges::contains(kWordsNearEssential, name);
   return is_address || (is_typo && !codec::means_on(word));
 }
 
@@ -50,7 +50,7 @@ std::string_view swallowed_parameter(const std::string& text) {
   const std::string word = codec::lower_case(text);
   for (const std::string_view name : kEssentialNames) {
     for (const char separator : {';', '?', ',', ' '}) {
-      if (word.find(separator + std::string(name) + "=") != std::string::npos) return name;
+      if (word.contains(separator + std::string(name) + "=")) return name;
     }
   }
   return {};
@@ -133,7 +133,7 @@ Status UriParameters::check_unknown(const Parameter& unknown) const {
   DQLITE_TRY(codec::check_stray_characters(unknown.name).in("invalid name of a URI parameter"));
 
   const std::string_view archive = parameter::kArchive.name;
-  const bool has_location = unknown.value.find('/') != std::string::npos;
+  const bool has_location = unknown.value.contains('/');
   if (!has_location || codec::nearest_parameter(unknown.name) != archive || find(archive))
     return Status::ok();
   return {Code::kInvalid, unknown_name(unknown.name, archive)};
@@ -188,7 +188,7 @@ std::string UriParameters::sign_of_lost_vfs() const {
     const std::string word = codec::lower_case(typed);
     const bool is_misspelled =
         codec::edit_distance(name, "vfs") <= 2 && codec::lower_case(parameter.value) == "dqlite";
-    const bool is_inside = word.find("vfs=dqlite") != std::string::npos || word.starts_with("vfs:dqlite");
+    const bool is_inside = word.contains("vfs=dqlite") || word.starts_with("vfs:dqlite");
     if (is_misspelled || is_inside) return "SQLite does not find vfs=dqlite in its URI";
     for (const std::string_view meant : {name, swallowed_parameter(typed)}) {
       if (meant == "listen" || meant == "join")

@@ -118,7 +118,7 @@ class PosixFiles : public Files {
     constexpr uint32_t kTypes[] = {0x9123683e, 0x2fc12fc1, 0xca451a4e, 0x24051905, 0x72b6, 0x65735546};
     struct statfs found {};
     return ::statfs(path.c_str(), &found) == 0 &&
-           std::ranges::count(kTypes, static_cast<uint32_t>(found.f_type)) != 0;
+           std::ranges::contains(kTypes, static_cast<uint32_t>(found.f_type));
   }
 
   Result<std::vector<std::string>> list(const std::string& directory) override {

@@ -339,7 +339,7 @@ Status VirtualFile::lock(uint64_t offset, uint64_t length, LockKind kind) {
   const Range range{offset, length, kind};
   const MutexLock guard(mutex_);
   for (const Pinned& pinned : pins_) {
-    if (std::ranges::find(pinned.locks, range) != pinned.locks.end()) return Status::ok();
+    if (std::ranges::contains(pinned.locks, range)) return Status::ok();
   }
   if (kind == LockKind::kNone) {
     if (Status unlocked = unlock_pinned(range); !unlocked || file_ == nullptr) return unlocked;

@@ -162,7 +162,7 @@ bool StagedCopy::has_range(uint32_t first_page, uint32_t page_count, uint64_t ha
   for (const uint64_t each : std::span(hashes_).subspan(first_page - 1, page_count)) hash ^= each;
   if (hash != 0) return false;
   return missing_pages_ == 0 ||
-         std::ranges::count(std::span(places_).subspan(first_page - 1, page_count), Place::kMissing) == 0;
+         !std::ranges::contains(std::span(places_).subspan(first_page - 1, page_count), Place::kMissing);
 }
 
 void StagedCopy::expect(uint32_t page_number, uint64_t hash) {
@@ -184,7 +184,7 @@ uint64_t StagedCopy::missing_disk_bytes() const {
   uint64_t blocks = 0;
   for (size_t begin = 0; missing_pages_ != 0 && begin < places_.size(); begin += block_pages) {
     const auto block = std::span(places_).subspan(begin, std::min(block_pages, places_.size() - begin));
-    if (std::ranges::count(block, Place::kMissing) != 0) blocks++;
+    if (std::ranges::contains(block, Place::kMissing)) blocks++;
   }
   return blocks * block_pages * target_.page_size;
 }

@@ -261,7 +261,7 @@ Status StrayFiles::release_candidate(const std::string& name, const CheckpointRe
   // A program that had the file open could write between the end of the comparison's locks and the caller's.
   DQLITE_TRY_VALUE(const std::shared_ptr<DataFile> file, files_.open_database(candidate, false));
   guard_open_files();
-  if (std::ranges::count(open_files_, file) != 0 || has_other_names(candidate))
+  if (std::ranges::contains(open_files_, file) || has_other_names(candidate))
     return {Code::kBusy, "it has another user or name"};
 
   CommitMark mark;

@@ -435,7 +435,7 @@ bool LeaseServer::hold_write_locks(std::list<LeasedLock>& locks, Deadline deadli
     if (database->id() == 0 && !node_.leads_here()) continue;  // a lease would create its file on the leader
     has_all &=
         hold(locks.emplace_back(leases_, node_.writer(*database), LockOwner{"a leadership transfer", false}),
-             node_.leads_here() || std::ranges::find(leased, database) != leased.end(), deadline);
+             node_.leads_here() || std::ranges::contains(leased, database), deadline);
   }
   return has_all;
 }

@@ -139,7 +139,7 @@ Status CommitGroup::prepare(const std::vector<PendingWrite*>& changed) {
   // The entry depends only on the databases that it changes. So it could be committed although a proposal that the
   // transaction has read in another database is refused.
   for (const PendingWrite* write : all_) {
-    if (!write->view().has_read_lock() || std::ranges::find(changed, write) != changed.end()) continue;
+    if (!write->view().has_read_lock() || std::ranges::contains(changed, write)) continue;
     if (write->view().wait_until_committed(timeout_ms_)) continue;
     return {Code::kNotCommitted, "transaction not committed: it read changes to " +
                                      write->database().write->name() +

@@ -100,7 +100,7 @@ std::string first_word(const char* sql) {
 
 bool runs_statement(sqlite3* handle, std::initializer_list<std::string_view> words) {
   for (sqlite3_stmt* each = next_running(handle); each != nullptr; each = next_running(handle, each)) {
-    if (std::ranges::find(words, first_word(sqlite3_sql(each))) != words.end()) return true;
+    if (std::ranges::contains(words, first_word(sqlite3_sql(each)))) return true;
   }
   return false;
 }

@@ -53,7 +53,7 @@ bool is_named_like_copy(const std::string& name) {
   const std::string file = codec::lower_case(base::split_path(name).name);
   for (size_t dot = file.find('.'); dot != std::string::npos; dot = file.find('.', dot + 1)) {
     const size_t end = file.find_first_not_of("abcdefghijklmnopqrstuvwxyz", dot + 1);
-    if (std::ranges::count(kCopyExtensions, file.substr(dot + 1, end - dot - 1)) != 0) return true;
+    if (std::ranges::contains(kCopyExtensions, file.substr(dot + 1, end - dot - 1))) return true;
   }
   return file.ends_with('~');
 }
@@ -144,7 +144,7 @@ class FileSearch {
   void search_directory(const std::string& prefix) {
     const Result<std::vector<std::string>> entries = posix_files().list(path_of(prefix));
     if (!entries.is_ok()) return note_failure(entries.status(), Reason::kUnreadableDirectory);
-    if (!prefix.empty() && std::ranges::count(*entries, kNodeOnly) != 0) return;
+    if (!prefix.empty() && std::ranges::contains(*entries, kNodeOnly)) return;
 
     for (const std::string& entry : *entries) {
       if (must_end_()) return;

@@ -59,7 +59,7 @@ Path split_at_nearest(const std::string& path, const Predicate& holds) {
 // Takes an absolute path without links. A file that belongs to no node is in its own directory, where an open creates one.
 inline Path locate_database(const std::string& path) {
   const Path nearest = split_at_nearest(path, has_node);
-  const bool is_below = nearest.name.find('/') != std::string::npos;
+  const bool is_below = nearest.name.contains('/');
   return is_below && includes_subdirectories(nearest.directory) ? nearest : split_path(path);
 }
 

@@ -46,7 +46,7 @@ bool Address::is_loopback() const {
 }
 
 std::string Address::text() const {
-  const bool brackets = host.find(':') != std::string::npos;
+  const bool brackets = host.contains(':');
   return (brackets ? "[" + host + "]" : host) + ":" + std::to_string(port);
 }
 
@@ -60,7 +60,7 @@ Result<Address> parse_address(std::string_view text) {
   for (char c : host) {
     if (!is_host_character(c)) return malformed(text);
   }
-  const bool has_colon = host.find(':') != std::string_view::npos;
+  const bool has_colon = host.contains(':');
   if (has_colon != brackets) return malformed(text);
   Address address{std::string(host), 0};
   if (!parse_port(text.substr(colon + 1), address.port)) return malformed(text);
@@ -77,7 +77,7 @@ std::optional<Address> parse_host_and_port(std::string_view text) {
     address = *whole;
   }
 
-  const bool has_stray_zone = address.host.find('%') != std::string::npos && !text.starts_with('[');
+  const bool has_stray_zone = address.host.contains('%') && !text.starts_with('[');
   if (!address.is_set() || has_stray_zone) return std::nullopt;
   return address;
 }
@@ -92,7 +92,7 @@ std::string_view without_spaces_around(std::string_view text) {
 }
 
 bool is_ipv6(std::string_view text) {
-  return text.find(':') != std::string_view::npos && numeric_socket_address({std::string(text), 0});
+  return text.contains(':') && numeric_socket_address({std::string(text), 0});
 }
 
 }  // namespace
@@ -125,7 +125,7 @@ Result<std::string> complete_address(std::string_view typed) {
 }
 
 Result<std::vector<Address>> parse_address_list(std::string_view text) {
-  const bool is_list = text.find(',') != std::string_view::npos;
+  const bool is_list = text.contains(',');
   std::vector<Address> addresses;
   while (!text.empty()) {
     const size_t comma = std::min(text.find(','), text.size());
@@ -148,7 +148,7 @@ std::vector<Address> as_list(std::vector<Address> addresses) {
 
 bool is_one_machine(const std::vector<Address>& addresses) {
   const std::vector<Address> list = as_list(addresses);
-  const auto is_ipv6 = [](const Address& address) { return address.host.find(':') != std::string::npos; };
+  const auto is_ipv6 = [](const Address& address) { return address.host.contains(':'); };
   return list.size() == 1 || (list.size() == 2 && is_ipv6(list[0]) != is_ipv6(list[1]));
 }
 

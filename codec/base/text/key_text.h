@@ -18,14 +18,14 @@ inline constexpr std::string_view kKeyTextPrefix = "MC4CAQAwBQYDK2VwBCIEI";
 inline constexpr const char* kSavedKeyVariable = "_DQLITE_TLS";
 
 inline bool is_pem_text(std::string_view text) {
-  return text.find("-----BEGIN ") != std::string_view::npos;
+  return text.contains("-----BEGIN ");
 }
 
 // Also true for a key that has lost its beginning, for PEM in base64 and for a token of `dqlite-ctl setup`. They cannot be used,
 // but a message must not repeat them as paths.
 inline bool is_key_text(std::string_view text) {
   constexpr size_t kMinTokenSize = 100;
-  const auto has = [text](std::string_view part) { return text.find(part) != std::string_view::npos; };
+  const auto has = [text](std::string_view part) { return text.contains(part); };
   const bool is_token = text.starts_with("dqlite1.") && text.size() >= kMinTokenSize;
   return is_pem_text(text) || has("K2VwBCIEI") || has("LS0tLS1CRUdJTi") || is_token;
 }

@@ -100,7 +100,7 @@ class SqlWords {
 
 // Returns the end of an error message about the first statement at or after `offset`. It is empty if `script` has one line.
 inline std::string statement_location(std::string_view script, size_t offset) {
-  if (script.find('\n') == std::string_view::npos) return "";
+  if (!script.contains('\n')) return "";
 
   SqlWords words(script.substr(offset));
   words.skip_empty_statements();

@@ -166,7 +166,7 @@ bool resembles_key_variable(const std::string& name) {
 }  // namespace
 
 Result<Settings> parse_settings(std::string_view text, const std::string& folder) {
-  if (text.find('\0') != std::string_view::npos)
+  if (text.contains('\0'))
     return bad_setting("the file is binary or UTF-16; save the settings as UTF-8 text");
   Settings settings;
   for (int number = 1; !text.empty(); number++) {

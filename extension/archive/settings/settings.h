@@ -81,7 +81,7 @@ Status add_variables(const std::map<std::string, std::string>& variables, Settin
 Status check_variables(const std::map<std::string, std::string>& variables);
 
 inline bool is_url(std::string_view store) {
-  return store.find("://") != std::string_view::npos;
+  return store.contains("://");
 }
 
 inline bool is_s3_url(std::string_view store) {

@@ -16,7 +16,7 @@ constexpr std::string_view kSettingNames[] = {
 
 inline bool is_setting_variable(std::string_view name) {
   return name.starts_with(kSettingPrefix) &&
-         std::ranges::count(kSettingNames, name.substr(kSettingPrefix.size())) != 0;
+         std::ranges::contains(kSettingNames, name.substr(kSettingPrefix.size()));
 }
 
 // dqlite-run saves the variables that select a bucket's server and credentials under this prefix, because the program may set

@@ -151,7 +151,7 @@ bool ResponseParser::read_header(std::string_view line) {
   if (colon == std::string_view::npos) return false;
   const std::string name = codec::lower_case(std::string(line.substr(0, colon)));
   const std::string value = codec::lower_case(std::string(codec::trimmed(line.substr(colon + 1))));
-  if (name == "connection" && value.find("close") != std::string::npos) keeps_connection_ = false;
+  if (name == "connection" && value.contains("close")) keeps_connection_ = false;
   if (name == "x-amz-bucket-region") response_.bucket_region = codec::trimmed(line.substr(colon + 1));
   if (name == "transfer-encoding") {
     is_chunked_ = true;

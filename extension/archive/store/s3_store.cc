@@ -166,8 +166,7 @@ Status S3Store::refusal(const S3Request& request, int status, const S3Error& err
   if (lacks_key && !request.key.empty()) return {Code::kNotFound, message};
   // A server that expects the bucket in the host name takes a listing for the request of an object, or has a code
   // such as PathStyleDomainForbidden.
-  if (lacks_key || error.code.find("Domain") != std::string::npos)
-    return {Code::kIo, message + kAddressingAdvice};
+  if (lacks_key || error.code.contains("Domain")) return {Code::kIo, message + kAddressingAdvice};
   if (rejects_key(error)) return {Code::kRefused, message + "; check " + credentials_.description()};
   if (status == 401 || status == 403) {
     const bool is_signed = error.code != "SignatureDoesNotMatch" && error.code != "RequestTimeTooSkewed";

@@ -14,7 +14,7 @@ namespace {
 // True if `host` is a numeric address within `network`, such as 10.0.0.0/8.
 bool is_in_network(const std::string& host, const std::string& network) {
   const size_t slash = network.find('/');
-  const bool is_ipv6 = host.find(':') != std::string::npos;
+  const bool is_ipv6 = host.contains(':');
   const uint64_t bits = base::whole_number(network.substr(slash + 1)).value_or(UINT64_MAX);
   uint8_t address[16] = {};
   uint8_t first[16] = {};
@@ -68,7 +68,7 @@ Result<base::Address> parse_proxy(std::string_view text, std::string& credential
                        "HTTPS_PROXY must have the form http://[user:password@]host:port; correct it, or list "
                        "the server in NO_PROXY");
   if (codec::lower_case(std::string(text)).starts_with(kScheme)) text.remove_prefix(kScheme.size());
-  if (text.find("://") != std::string_view::npos) return invalid;
+  if (text.contains("://")) return invalid;
   if (const size_t at = text.rfind('@'); at != std::string_view::npos) {
     for (size_t i = 0; i < at; i++) {
       const std::optional<uint64_t> escaped =
@@ -76,7 +76,7 @@ Result<base::Address> parse_proxy(std::string_view text, std::string& credential
       credentials += escaped ? static_cast<char>(*escaped) : text[i];
       if (escaped) i += 2;
     }
-    if (credentials.find(':') == std::string::npos) credentials += ':';
+    if (!credentials.contains(':')) credentials += ':';
     text.remove_prefix(at + 1);
   }
   const Result<Url> url = parse_url(std::string(kScheme).append(text));
@@ -90,7 +90,7 @@ bool bypasses_proxy(const base::Address& server, std::string_view no_proxy) {
   while (!no_proxy.empty()) {
     std::string entry = codec::lower_case(std::string(no_proxy.substr(0, no_proxy.find_first_of(", "))));
     no_proxy.remove_prefix(std::min(entry.size() + 1, no_proxy.size()));
-    if (entry == "*" || (entry.find('/') != std::string::npos && is_in_network(host, entry))) return true;
+    if (entry == "*" || (entry.contains('/') && is_in_network(host, entry))) return true;
     entry.erase(0, entry.find_first_not_of("*."));
     const Result<base::Address> with_port = base::parse_address(entry);
     if (with_port && with_port->port == server.port) entry = with_port->host;

@@ -292,7 +292,7 @@ size_t Formation::machines_for(const base::Addresses& targets) const {
 size_t Formation::required_voters() const {
   size_t machines = machines_;
   for (const std::string& replica : seen_.replicas) {
-    if (machines > 0 && std::ranges::count(list_, replica, &base::Address::text) != 0) machines--;
+    if (machines > 0 && std::ranges::contains(list_, replica, &base::Address::text)) machines--;
   }
 
   return std::min(machines, voters_);

@@ -45,7 +45,7 @@ std::string quorum_obstacle(const raft::NodeStatus& status, raft::NodeId lost) {
 
 bool reports_unreached(const codec::LockView& lock, raft::NodeId from, raft::NodeId to) {
   return std::ranges::any_of(lock.waiters, [&](const codec::LockView::Waiter& each) {
-    return each.member == from && std::ranges::count(each.unreached, to) != 0;
+    return each.member == from && std::ranges::contains(each.unreached, to);
   });
 }
 
@@ -202,7 +202,7 @@ std::string files_problem_of(const HealthFacts& facts, const std::string& lock) 
   const bool is_waiting = std::ranges::any_of(facts.status.locks, [&](const raft::LockStatus& each) {
     const raft::NodeId self = facts.status.identity.node_id;
     return each.view.name == lock && each.view.member != self &&
-           std::ranges::count(each.view.waiters, self, &codec::LockView::Waiter::member) != 0;
+           std::ranges::contains(each.view.waiters, self, &codec::LockView::Waiter::member);
   });
 
   // A waiter's unprotected paths do not keep the program from working there.

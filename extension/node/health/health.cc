@@ -21,7 +21,7 @@ constexpr uint64_t kLongestDelayMs = 3000;
 void add_findings(Findings& list, const Findings& findings) {
   for (const Advice& finding : findings) {
     const std::string& message = finding.text;
-    const auto holds_it = [&](const Advice& known) { return known.text.find(message) != std::string::npos; };
+    const auto holds_it = [&](const Advice& known) { return known.text.contains(message); };
     if (!message.empty() && std::ranges::none_of(list, holds_it)) list.push_back(finding);
   }
 }

@@ -206,12 +206,11 @@ Status with_refusal(Status outcome, const raft::Node& node) {
   if (!status.departure.empty()) return {outcome.code(), status.departure};
   std::string why = mtu_obstacle(status);
   if (why.empty()) why = why_unreachable(status);
-  if (!why.empty() && outcome.message().find(why) == std::string::npos)
+  if (!why.empty() && !outcome.message().contains(why))
     return {outcome.code(), outcome.message() + "; " + why};
   const std::vector<raft::MemberStatus>& members = status.members;
   const auto refusing = std::ranges::find_if(members, &raft::MemberStatus::is_refused);
-  if (refusing == members.end() || outcome.message().find(refusing->problem) != std::string::npos)
-    return outcome;
+  if (refusing == members.end() || outcome.message().contains(refusing->problem)) return outcome;
   return {outcome.code(), outcome.message() + "; " + refusing->problem};
 }
 

@@ -65,7 +65,7 @@ void DataSurvey::refresh() {
                                         [this] { return is_cancelled_.load(); });
   if (is_cancelled_) return;
   // A lack of descriptors or memory passes, and must not look like a lack of data.
-  if (std::ranges::count(failures, Code::kFull, &Status::code) != 0) return;
+  if (std::ranges::contains(failures, Code::kFull, &Status::code)) return;
 
   std::vector<raft::SummarizedFile> summarized;
   summarized.reserve(files_.size());

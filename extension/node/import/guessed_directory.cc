@@ -32,7 +32,7 @@ Status check_guess(ByteView guess, const std::vector<std::string>& names) {
   if (!read_fields(guess, directory, name, wants_subdirectories)) return Status::ok();
 
   const std::string path = directory + "/" + name;
-  const bool is_at_top = std::ranges::count(names, name) != 0;
+  const bool is_at_top = std::ranges::contains(names, name);
   const auto contradicts = [&](const std::string& other) {
     if (!codec::is_in_subdirectory(other)) return false;
     if (is_at_top) return path.ends_with("/" + other);

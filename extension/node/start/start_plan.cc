@@ -471,7 +471,7 @@ class StartPlanner {
     const std::vector<std::string>& names = *facts_.archived_names;
     const std::string& wanted = facts_.caller.database;
     if (!facts_.caller.is_main_database || facts_.file != StartFacts::File::kEmpty) return Status::ok();
-    if (std::ranges::count(names, wanted) != 0) return Status::ok();
+    if (std::ranges::contains(names, wanted)) return Status::ok();
 
     const std::string cause = "the archive " + source() + " has " + some_names(names) + ", but not " + wanted;
     if (plan_.restore.at != "latest" && !facts_.caller.may_be_new) {

@@ -19,7 +19,7 @@ std::string name_of(std::string option) {
 }
 
 bool contains(const std::vector<std::string_view>& names, std::string_view name) {
-  return std::ranges::find(names, name) != names.end();
+  return std::ranges::contains(names, name);
 }
 
 Status unknown_option(const std::string& option, const CommandSyntax& syntax) {
@@ -31,7 +31,7 @@ Status unknown_option(const std::string& option, const CommandSyntax& syntax) {
   std::string list;
   for (const auto& names : {syntax.options, syntax.flags}) {
     for (const std::string_view name : names) {
-      if (list.find(option_text(name) + ",") == std::string::npos) base::append_item(list, option_text(name));
+      if (!list.contains(option_text(name) + ",")) base::append_item(list, option_text(name));
     }
   }
   return {Code::kInvalid, "unknown option " + option + "; the options are " + list};
@@ -44,7 +44,7 @@ Status add_value(const std::string& option, const std::string& value, const Comm
   const auto [known, is_new] = line.values.emplace(name_of(option), value);
   if (contains(syntax.repeatable, known->first)) {
     std::vector<std::string>& list = line.lists[known->first];
-    if (std::ranges::count(list, value) == 0) list.push_back(value);
+    if (!std::ranges::contains(list, value)) list.push_back(value);
     return Status::ok();
   }
   if (is_new || known->second == value) return Status::ok();
@@ -75,7 +75,7 @@ std::string shown_word(const std::string& word) {
   const size_t path = word.find_first_of("/?");
   const bool has_port =
       path != std::string::npos && path > 0 && word[path - 1] >= '0' && word[path - 1] <= '9';
-  const bool is_url = has_port || word.find("://") != std::string::npos;
+  const bool is_url = has_port || word.contains("://");
   return base::shell_word(is_url ? base::without_secrets(word) : word);
 }
 

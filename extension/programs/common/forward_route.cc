@@ -67,7 +67,7 @@ base::Address advertised_address(const std::vector<ForwardRule>& own, size_t ind
 }
 
 void add_target_host(ForwardTarget& target, const std::string& host) {
-  if (!base::Address{host}.is_wildcard() && std::ranges::count(target.hosts, host) == 0)
+  if (!base::Address{host}.is_wildcard() && !std::ranges::contains(target.hosts, host))
     target.hosts.push_back(host);
 }
 

@@ -101,7 +101,7 @@ base::SocketAddresses addresses_of_local_program(
 
     const base::SocketAddress candidate = resolved->front().without_ipv4_mapping();
     if (!base::is_this_machine(candidate) || (is_excluded && is_excluded(candidate.numeric()))) return;
-    if (std::ranges::count(found, candidate) == 0) found.push_back(candidate);
+    if (!std::ranges::contains(found, candidate)) found.push_back(candidate);
   };
 
   add(address.host);

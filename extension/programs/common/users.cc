@@ -94,7 +94,7 @@ std::string credentials_text(const Credentials& credentials) {
 std::optional<Credentials> credentials_in(const std::string& text) {
   std::vector<gid_t> ids;
   for (const std::string& part : base::parts_of(text, ":")) ids.push_back(numeric_id(part));
-  if (ids.size() < 2 || std::ranges::count(ids, kUnknownId) != 0) return std::nullopt;
+  if (ids.size() < 2 || std::ranges::contains(ids, kUnknownId)) return std::nullopt;
   return Credentials{ids[0], ids[1], {ids.begin() + 2, ids.end()}};
 }
 
@@ -113,7 +113,7 @@ Status become_user(const Credentials& credentials) {
 bool is_own_group(gid_t id) {
   std::vector<gid_t> groups(static_cast<size_t>(std::max(::getgroups(0, nullptr), 0)));
   const bool are_known = ::getgroups(static_cast<int>(groups.size()), groups.data()) >= 0;
-  return id == ::getegid() || (are_known && std::ranges::count(groups, id) != 0);
+  return id == ::getegid() || (are_known && std::ranges::contains(groups, id));
 }
 
 bool may_call_chown() {

@@ -90,11 +90,11 @@ constexpr std::pair<std::string_view, std::string_view> kOtherSubcommands[] = {
 };
 
 bool is_among(const std::string& word, std::string_view words) {
-  return std::ranges::count(base::parts_of(words, " "), word) != 0;
+  return std::ranges::contains(base::parts_of(words, " "), word);
 }
 
 bool takes(const Subcommand& subcommand, const Option& option) {
-  return option.is_common || std::ranges::count(subcommand.options, option.name) != 0;
+  return option.is_common || std::ranges::contains(subcommand.options, option.name);
 }
 
 // Without a subcommand, returns the common options.
@@ -225,7 +225,7 @@ Result<const Subcommand*> find_subcommand(const std::string& typed) {
   }
   std::string advice = "run 'dqlite-ctl --help' for a list";
   if (!codec::nearest_name(word, names).empty()) advice = suggestion(word, names);
-  if (word.find('/') != std::string::npos || word.ends_with(".db") || looks_like_address(word))
+  if (word.contains('/') || word.ends_with(".db") || looks_like_address(word))
     advice = std::string("the subcommand comes first, as in: dqlite-ctl status ") +
              (looks_like_address(word) ? "--node " : "--database ") + base::shell_word(typed);
   for (const auto& [others, remedy] : kOtherSubcommands) {

@@ -113,7 +113,7 @@ bool gives_credentials(std::string_view name) {
 }
 
 bool is_bucket_secret(const std::string& name, std::string_view value) {
-  if (codec::lower_case(name) == "https_proxy") return value.find('@') != std::string_view::npos;
+  if (codec::lower_case(name) == "https_proxy") return value.contains('@');
   return name == "AWS_SESSION_TOKEN" || (gives_credentials(name) && !name.ends_with("_FILE"));
 }
 

@@ -45,7 +45,7 @@ Status start_briefly(const std::string& directory, const std::string& extension,
 Status load_with_only(const std::string& extension, std::initializer_list<std::string_view> kept) {
   base::save_key_in_variable();
   for (const parameter::Declaration* declared : parameter::kAll) {
-    if (std::ranges::count(kept, declared->name) == 0)
+    if (!std::ranges::contains(kept, declared->name))
       ::setenv(codec::variable_of(declared->name).c_str(), "", 1);
   }
   ::setenv("DQLITE_CLIENTS", "0", 1);

@@ -24,7 +24,7 @@ std::string own_service() {
 std::string command_with(const Options& options, const std::string& choice) {
   if (options.unit) return "sudo dqlite-ctl setup " + own_service() + " " + choice;
 
-  const bool replaces_forward = choice.find("--forward") != std::string::npos;
+  const bool replaces_forward = choice.contains("--forward");
   std::string command = "dqlite-run " + choice;
   bool is_dropped = false;
   for (const std::string& word : options.typed_options) {

@@ -31,7 +31,7 @@ std::string option_name_in(const std::string& word, const CommandSyntax& syntax)
   std::string name = codec::lower_case(word.substr(begin, word.find('=') - begin));
   if (name.starts_with("dqlite_")) name.erase(0, name.find('_') + 1);
   std::ranges::replace(name, '-', '_');
-  return std::ranges::count(syntax.options, name) + std::ranges::count(syntax.flags, name) != 0 ? name : "";
+  return std::ranges::count(syntax.options, name) + std::ranges::contains(syntax.flags, name) ? name : "";
 }
 
 // Returns an empty text if no option is similar.
@@ -49,7 +49,7 @@ std::string advice_on_option(const std::string& typed, const CommandSyntax& synt
 // `before` are the words in front of the program.
 std::string advice_on_program(const Words& before, const Words& program, const CommandSyntax& syntax) {
   const std::string& word = program[0];
-  if (word.find(' ') != std::string::npos)
+  if (word.contains(' '))
     return "; give the program and each argument as separate words, or use: -- sh -c " +
            base::shell_word(word);
   if (const std::string name = option_name_in(word, syntax); !name.empty()) {
@@ -62,7 +62,7 @@ std::string advice_on_program(const Words& before, const Words& program, const C
   const bool is_joined = before.back().starts_with("--");
   const std::string option = is_joined || before.size() < 2 ? before.back() : before[before.size() - 2];
   const std::string name = option_name_in(option, syntax);
-  const bool is_cut_off = std::ranges::count(program, "--") != 0;
+  const bool is_cut_off = std::ranges::contains(program, "--");
   if (name == "join" &&
       (is_cut_off || before.back().ends_with(',') || word.find_first_of(",:.") != word.npos))
     return "; if it is an address, write the list without spaces, as in: --join db1,db2,db3";

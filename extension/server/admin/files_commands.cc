@@ -144,8 +144,9 @@ Status check_uses_files(LocalNode& node, const std::string& lock, codec::FilesRe
 raft::NodeId origin_of_data(LocalNode& node) {
   const bool has_data = (node.databases().has_data() && !has_only_file_stores(node)) ||
                         !node.existing_data().reserved_names().is_empty();
-  const bool is_member = std::ranges::count(node.consensus().recent_status().members, formation::kFounderId,
-                                            [](const auto& each) { return each.member.id; }) != 0;
+  const bool is_member =
+      std::ranges::contains(node.consensus().recent_status().members, formation::kFounderId,
+                            [](const auto& each) { return each.member.id; });
   return has_data && is_member ? formation::kFounderId : 0;
 }
 

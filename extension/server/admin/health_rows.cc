@@ -60,9 +60,9 @@ bool describes_sender(const SqlRow& row) {
 // Appends a message to the row's problems, unless one of the two texts contains the other.
 void add_problem(SqlRow& row, const std::string& message) {
   const std::string known = text_at(row, kProblem);
-  if (known.find(message) != std::string::npos) return;
+  if (known.contains(message)) return;
 
-  const bool replaces_known = message.find(known) != std::string::npos;
+  const bool replaces_known = message.contains(known);
   row[kProblem] = replaces_known ? message : known + "; " + message;
 }
 
@@ -266,7 +266,7 @@ Result<SqlRows> health_rows(LocalNode& node, HealthScope scope, const Cancel& is
   const HealthFacts facts = node.health().facts();
   SqlRows rows = own_view(node, facts);
   std::vector<SqlValue> asked;
-  const auto is_next = [&asked](const SqlRow& row) { return std::ranges::count(asked, row[kMemberId]) == 0; };
+  const auto is_next = [&asked](const SqlRow& row) { return !std::ranges::contains(asked, row[kMemberId]); };
   while (scope == HealthScope::kAllMembers) {
     const auto member = std::ranges::find_if(rows, is_next);
     if (member == rows.end()) break;

@@ -45,8 +45,8 @@ Status request_remote_files(LocalNode& node) {
   Reservations& reservations = node.existing_data().reserved_names();
   Status outcome;
   for (const std::string& name : reservations.names()) {
-    if (std::ranges::count(reservations.holders_of(name), status.identity.instance,
-                           &Reservations::Machine::instance) != 0)
+    if (std::ranges::contains(reservations.holders_of(name), status.identity.instance,
+                              &Reservations::Machine::instance))
       continue;
 
     Status arrived = node.existing_data().reserved_files().check_arriving(name, status);
@@ -324,7 +324,7 @@ Result<std::string> choose_service(std::vector<LockView> locks, const SqlRow& ar
       locks, [](const LockView& lock) { return lock.report.service == codec::RunReport::Service::kUnknown; });
   if (locks.empty()) return Status(Code::kNotFound, "nothing to forget: the cluster remembers no service");
   if (!is_named && locks.size() == 1) return locks.front().name;
-  if (std::ranges::count(locks, name, &LockView::name) != 0) return name;
+  if (std::ranges::contains(locks, name, &LockView::name)) return name;
 
   const std::string cause =
       is_named ? "no service has the lock '" + name + "'" : "there are several services";
@@ -341,7 +341,7 @@ Result<SqlRows> forget_service(LocalNode& node, const CommandCall& call) {
 
   DQLITE_TRY_VALUE(const std::string name, choose_service(std::move(locks), call.arguments));
   DQLITE_TRY_VALUE(locks, consensus.ask_locks({LockRequest::Action::kForget, name}, call.deadline()));
-  if (std::ranges::count(locks, name, &LockView::name) == 0) return one_value(name);
+  if (!std::ranges::contains(locks, name, &LockView::name)) return one_value(name);
 
   // A leader of version 0.30.0 refuses nothing.
   return Status(Code::kRefused,

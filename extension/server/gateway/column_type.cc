@@ -26,7 +26,7 @@ class TimeReader {
     return value >= lowest && value <= highest ? value : fail();
   }
   bool take(std::string_view any_of) {
-    if (rest_.empty() || any_of.find(rest_.front()) == std::string_view::npos) return false;
+    if (rest_.empty() || !any_of.contains(rest_.front())) return false;
     rest_.remove_prefix(1);
     return true;
   }

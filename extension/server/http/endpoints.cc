@@ -131,8 +131,7 @@ Response Endpoints::answer(const Request& request) {
   if (path.starts_with(kActivePrefix)) return check_active(status_, path.substr(kActivePrefix.size()));
   if (path == "/status") return status_json(node_, status_, health_);
   if (path == "/metrics")
-    return metrics(node_, status_, health_,
-                   request.accept.find("application/openmetrics-text") != std::string::npos);
+    return metrics(node_, status_, health_, request.accept.contains("application/openmetrics-text"));
   if (path == "/") return page(node_, status_, health_);
   return {
       404,

@@ -170,11 +170,11 @@ Status run_archive(const Invocation& invocation) {
   const std::vector<std::string>& words = invocation.arguments;
   const std::string action = words.empty() ? "check" : codec::lower_case(words[0]);
   const std::vector<std::string> actions = {"check", "list", "base", "prune", "choose"};
-  if (std::ranges::count(actions, action) == 0)
-    return {Code::kInvalid, "unknown action '" + one_line(words[0]) + "'; " +
-                                (action.find('/') == std::string::npos
-                                     ? suggestion(action, actions)
-                                     : "did you mean --archive " + base::shell_word(words[0]) + "?")};
+  if (!std::ranges::contains(actions, action))
+    return {Code::kInvalid,
+            "unknown action '" + one_line(words[0]) + "'; " +
+                (!action.contains('/') ? suggestion(action, actions)
+                                       : "did you mean --archive " + base::shell_word(words[0]) + "?")};
   if (action == "prune") return prune_archive(invocation);
   if (words.size() > 1)
     return {Code::kInvalid, "wrong number of arguments: only 'archive prune' takes a cluster"};

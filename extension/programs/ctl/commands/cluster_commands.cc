@@ -181,8 +181,8 @@ Result<std::string> typed_role(const Invocation& invocation) {
   const std::vector<std::string> roles = {"voter", "standby", "spare"};
   const std::vector<std::string>& words = invocation.arguments;
   std::string role = codec::lower_case(codec::clean_value(words[1]));
-  if (std::ranges::count(roles, role) != 0) return role;
-  const bool is_swapped = std::ranges::count(roles, codec::lower_case(words[0])) != 0;
+  if (std::ranges::contains(roles, role)) return role;
+  const bool is_swapped = std::ranges::contains(roles, codec::lower_case(words[0]));
   return Status(Code::kInvalid, "unknown role '" + words[1] + "'; " +
                                     (is_swapped ? "the member comes first: did you mean 'role " +
                                                       base::shell_word(words[1]) + " " + words[0] + "'?"

@@ -56,7 +56,7 @@ Status drop_database(const Invocation& invocation) {
   // The list lacks some databases that can be dropped, so it is used only after a failure.
   const Result<std::vector<std::string>> names = target.database_names();
   const std::string nearest =
-      names && std::ranges::count(*names, name) == 0 ? mistyped_name(name, *names) : "";
+      names && !std::ranges::contains(*names, name) ? mistyped_name(name, *names) : "";
   return {result.status().code(),
           result.status().message() +
               (nearest.empty() ? "" : "; did you mean " + base::shell_word(nearest) + "?")};
@@ -103,7 +103,7 @@ Status create_key(const Invocation& invocation) {
   SqlConnection::Parameters parameters = {path};
   if (client != invocation.line.values.end()) {
     const std::string& name = client->second;
-    if (name.empty() || name.find('/') != std::string::npos || codec::lower_case(name) == "read")
+    if (name.empty() || name.contains('/') || codec::lower_case(name) == "read")
       return {Code::kInvalid,
               "invalid --client '" + name + "': expected a name for the client, such as report"};
     DQLITE_TRY(invocation.target.reach_node());

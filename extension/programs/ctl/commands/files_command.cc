@@ -186,7 +186,7 @@ bool is_about_this_machine(const Invocation& invocation) {
 Status check_files_arguments(const std::string& action, size_t count) {
   const std::vector<std::string> actions = {"list",        "extract",     "choose", "deleted",
                                             "unprotected", "accept-loss", "aside",  "clear-aside"};
-  if (std::ranges::count(actions, action) == 0)
+  if (!std::ranges::contains(actions, action))
     return {Code::kInvalid, "unknown action '" + action + "'; " + suggestion(action, actions)};
   if (action == "aside" || action == "clear-aside") return Status::ok();
   if (action == "extract" && count < 2)

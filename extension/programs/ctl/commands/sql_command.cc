@@ -29,8 +29,7 @@ bool may_hide_text(std::string_view sql) {
 
 // A comment would silently hide statements of such a script, or the WHERE of a DELETE.
 Status check_line_ends(std::string_view sql) {
-  const bool has_only_cr =
-      codec::trimmed(sql).find('\r') != std::string::npos && sql.find('\n') == std::string::npos;
+  const bool has_only_cr = codec::trimmed(sql).find('\r') != std::string::npos && !sql.contains('\n');
   if (!has_only_cr && !may_hide_text(sql)) return Status::ok();
   return {Code::kInvalid,
           "the script was not run: it has CR line ends (carriage returns); convert them to LF, as with: "
@@ -46,7 +45,7 @@ Result<std::string> statements_of(const Invocation& invocation) {
 
   const std::string_view sql = codec::trimmed(*input);
   if (sql.empty()) return Status(Code::kInvalid, "no SQL statement was given");
-  if (is_argument && sql.ends_with(".sql") && sql.find(' ') == std::string::npos)
+  if (is_argument && sql.ends_with(".sql") && !sql.contains(' '))
     return Status(Code::kInvalid, "'" + std::string(sql) +
                                       "' is a file name, not SQL; did you mean: dqlite-ctl sql < " +
                                       base::shell_word(std::string(sql)) + "?");

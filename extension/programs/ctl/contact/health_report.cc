@@ -65,7 +65,7 @@ const MemberAdvice* MemberHealth::find_advice(AdviceKind kind) const {
 }
 
 bool HealthReport::has_member_in(ReportedState state) const {
-  return std::ranges::count(members, state, &MemberHealth::state) != 0;
+  return std::ranges::contains(members, state, &MemberHealth::state);
 }
 
 Result<HealthReport> read_health_report(SqlConnection& connection, Table table) {

@@ -60,7 +60,7 @@ Status check_addresses(const std::string& typed) {
     return {Code::kInvalid, refusal + ": the key has an option of its own; did you mean --node " +
                                 shell_word(typed.substr(0, key)) + " --tls " +
                                 shell_word(typed.substr(key + 5)) + "?"};
-  const bool has_slash = typed.find('/') != std::string::npos;
+  const bool has_slash = typed.contains('/');
   if (typed.find_first_of("/.~") == 0 || base::has_node(typed) ||
       (has_slash ? base::has_node(base::split_path(typed).directory)
                  : typed.ends_with(".db") && !typed.starts_with("file:")))
@@ -68,11 +68,11 @@ Status check_addresses(const std::string& typed) {
   if (typed.starts_with("file:"))
     return {Code::kInvalid,
             refusal + ": it is a URI; did you mean --database " + shell_word(path_in_uri(typed)) + "?"};
-  if (typed.find("://") == std::string::npos) return Status::ok();
+  if (!typed.contains("://")) return Status::ok();
   std::string plain;
   for (const std::string& item : base::parts_of(typed, kListSeparators)) {
     const std::string url = base::without_credentials(item);
-    const std::string rest = url.find("://") == std::string::npos ? url : url.substr(url.find("://") + 3);
+    const std::string rest = !url.contains("://") ? url : url.substr(url.find("://") + 3);
     base::append_item(plain, rest.substr(0, rest.find_first_of("/?")), ",");
   }
   return {Code::kInvalid, refusal +

@@ -20,7 +20,7 @@ Cell cell_of(const launcher::SqlRow& row, int column) {
 
   // The leader sends a text that contains NUL as a blob.
   const std::string value = row.text(column);
-  if (type != SQLITE_BLOB && value.find('\0') == std::string::npos)
+  if (type != SQLITE_BLOB && !value.contains('\0'))
     return {type == SQLITE_TEXT ? Cell::Type::kText : Cell::Type::kNumber, value};
 
   Cell cell{Cell::Type::kText};

@@ -86,7 +86,7 @@ bool is_listed_as(const std::string& name, const std::string& listed_name) {
 }
 
 bool is_exact_name(const std::string& listed_name) {
-  return listed_name.find("\xef\xbf\xbd") == std::string::npos;
+  return !listed_name.contains("\xef\xbf\xbd");
 }
 
 // True if `message` already gives `cause`. Only the end is compared, because an error and the health introduce a cause differently.

@@ -28,12 +28,11 @@ constexpr size_t kMaxCronFileSize = 1 << 20;
 
 // cron ignores what editors and package managers leave behind.
 bool is_ignored_by_cron(const std::string& name) {
-  return name.starts_with('.') || name.ends_with('~') || name.find(".dpkg-") != std::string::npos ||
-         name.find(".rpm") != std::string::npos;
+  return name.starts_with('.') || name.ends_with('~') || name.contains(".dpkg-") || name.contains(".rpm");
 }
 
 bool has_dqlite_command(const std::string& text) {
-  return text.find("dqlite-ctl") != std::string::npos || text.find("dqlite-run") != std::string::npos;
+  return text.contains("dqlite-ctl") || text.contains("dqlite-run");
 }
 
 class CronSearch {
@@ -50,7 +49,7 @@ class CronSearch {
  private:
   [[nodiscard]] bool is_own_file(const std::string& path) const;
   [[nodiscard]] bool names_database(const std::string& text) const {
-    return text.find(setup_.options.value("database")) != std::string::npos;
+    return text.contains(setup_.options.value("database"));
   }
   [[nodiscard]] bool is_own_line(const std::string& line, const std::string& path, CronFormat format) const;
 
@@ -64,14 +63,14 @@ class CronSearch {
 bool CronSearch::is_own_file(const std::string& path) const {
   const std::string& unit = setup_.service;
   const std::string name = unit.substr(0, std::min(unit.find('@'), unit.rfind('.')));
-  return path.ends_with("/" + name) || std::ranges::count(package_files_, path) != 0;
+  return path.ends_with("/" + name) || std::ranges::contains(package_files_, path);
 }
 
 bool CronSearch::is_own_line(const std::string& line, const std::string& path, CronFormat format) const {
   constexpr size_t kTimeFields = 5;
   constexpr std::string_view kFirstCharacters = "0123456789*@";  // not those of a comment or a variable
   const std::vector<std::string> words = base::parts_of(line, " \t");
-  if (words.empty() || kFirstCharacters.find(words[0][0]) == std::string_view::npos) return false;
+  if (words.empty() || !kFirstCharacters.contains(words[0][0])) return false;
 
   const size_t after_time = words[0].starts_with('@') ? 1 : kTimeFields;
   if (words.size() <= after_time) return false;

@@ -386,7 +386,7 @@ std::string changed_setting(const std::string& drop_in, const Service& service) 
   const std::string role = recorded.setting("Role");
   if (role != role_of(service)) return role == "job" || role_of(service) == "job" ? "TriggeredBy" : "Before";
 
-  const bool has_inputs = std::ranges::count(record, "Inputs", &UnitSetting::name) != 0;
+  const bool has_inputs = std::ranges::contains(record, "Inputs", &UnitSetting::name);
   if (has_inputs && recorded.setting("Inputs") != joined_unit_words(inputs_of(service)))
     return "EnvironmentFile= or LoadCredential";
   return "";

@@ -65,7 +65,7 @@ HealthTrial try_health_check(const RunOptions& options, const std::vector<std::s
 
   if (ports.empty())
     return {"--health-check was not tried, because nothing listens on port " + port + " of this machine now"};
-  if (std::ranges::count(ports, port) != 0)
+  if (std::ranges::contains(ports, port))
     return {failure + "; give the address on which the service listens, as in --health-check HOST:" + port};
   return {failure + ", which listens on port " + listed(ports, "and") +
               "; correct the port, or restart the service if you have changed its port",

@@ -52,8 +52,7 @@ void read_descriptors(const std::string& directory, const std::map<uint64_t, bas
 }  // namespace
 
 bool LocalProcess::belongs_to(const std::string& unit) const {
-  return control_groups.find("/" + unit + "\n") != std::string::npos ||
-         control_groups.find("/" + unit + "/") != std::string::npos;
+  return control_groups.contains("/" + unit + "\n") || control_groups.contains("/" + unit + "/");
 }
 
 bool LocalProcess::belongs_to_any(const std::vector<std::string>& units) const {
@@ -62,7 +61,7 @@ bool LocalProcess::belongs_to_any(const std::vector<std::string>& units) const {
 
 bool LocalProcess::is_program_of(const std::string& unit) const {
   constexpr std::array kOwnNames{"dqlite-run", "dqlite-files", "dqlite-forward", "dqlite-signals"};
-  return std::ranges::count(kOwnNames, name) == 0 && belongs_to(unit);
+  return !std::ranges::contains(kOwnNames, name) && belongs_to(unit);
 }
 
 std::string LocalProcess::service() const {
@@ -96,7 +95,7 @@ bool LocalProcess::uses_node(const std::string& directory) const {
   if (has_file_of_node(directory)) return true;
 
   const std::string maps = base::read_text_file("/proc/" + id + "/maps").value_or("");
-  return maps.empty() || maps.find("/dqlite.so") != std::string::npos;
+  return maps.empty() || maps.contains("/dqlite.so");
 }
 
 std::chrono::seconds LocalProcess::age() const {

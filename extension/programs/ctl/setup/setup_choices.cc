@@ -78,9 +78,7 @@ Choice forward_choice(const std::vector<std::string>& ports) {
 
 // Returns the operator's command with `choice`, which replaces the earlier values of its options.
 std::string command_with(const SetupRequest& request, const std::string& choice) {
-  const auto is_chosen = [&choice](const std::string& name) {
-    return choice.find("--" + name + " ") != std::string::npos;
-  };
+  const auto is_chosen = [&choice](const std::string& name) { return choice.contains("--" + name + " "); };
   RunOptions options = request.options;
   if (is_chosen("forward")) options = options.without({"forward", "forward_to"});
 

@@ -144,7 +144,7 @@ Status Planner::choose_units() {
   std::vector<std::string> names = token_ ? base::parts_of(token_->units, " ") : std::vector<std::string>();
   for (const std::string& typed : request_.units) {
     DQLITE_TRY_VALUE(const Service named, load_service(typed));
-    if (token_ && std::ranges::count(names, named.name) == 0 && typed == request_.units.front())
+    if (token_ && !std::ranges::contains(names, named.name) && typed == request_.units.front())
       return {Code::kRefused,
               "the token is for " + token_->units + ", not for " + named.name + "; check both"};
     names.push_back(named.name);
@@ -162,7 +162,7 @@ Status Planner::choose_units() {
 
   setup_ = installed_.value_or(Setup{names.front()});
   for (const std::string& name : names) {
-    if (std::ranges::count(setup_.units(), name) == 0) setup_.further_units.push_back(name);
+    if (!std::ranges::contains(setup_.units(), name)) setup_.further_units.push_back(name);
   }
   for (const std::string& name : setup_.units()) {
     DQLITE_TRY_VALUE(plan_.services.emplace_back(), load_unit(setup_, name));

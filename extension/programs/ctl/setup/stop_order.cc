@@ -46,7 +46,7 @@ Status stop_until_node_returns(const Setup& setup, const Service& service) {
   if (service.is_job()) return systemctl({"stop", "--no-block"}, {service.name}).status();
 
   std::vector<std::string> units = service.companions;
-  std::erase_if(units, [&](const std::string& unit) { return std::ranges::count(setup.units(), unit) != 0; });
+  std::erase_if(units, [&](const std::string& unit) { return std::ranges::contains(setup.units(), unit); });
   units.push_back(service.name);
   DQLITE_TRY(systemctl({"stop", "--no-block"}, units));
 

@@ -65,7 +65,7 @@ Status add_unit_file(const std::string& path, Service& service) {
     if (setting.name.starts_with("StartLimit")) service.settings.push_back(std::move(setting));
   }
   for (UnitSetting& setting : settings_of_section(*text, "Service")) {
-    if (is_later && std::ranges::count(kCommandSettings, setting.name) != 0) service.overriding_file = path;
+    if (is_later && std::ranges::contains(kCommandSettings, setting.name)) service.overriding_file = path;
     service.settings.push_back(std::move(setting));
   }
   return Status::ok();
@@ -86,7 +86,7 @@ std::vector<std::string> companions_of(const Service& service) {
   for (const char* relation : {"TriggeredBy", "RequiredBy", "BoundBy", "ConsistsOf"}) {
     for (const std::string& unit : split_unit_words(service.property(relation))) {
       if (unit == stop_note_unit(service.name)) continue;  // it could not be started again
-      if (std::ranges::count(units, unit) == 0 && !Service{unit, unit_properties(unit)}.is_stopped())
+      if (!std::ranges::contains(units, unit) && !Service{unit, unit_properties(unit)}.is_stopped())
         units.push_back(unit);
     }
   }

@@ -284,11 +284,11 @@ Status undo_setup(const SetupRequest& request) {
   std::vector<std::string> units;
   for (const std::string& typed : request.units) {
     units.push_back(unit_properties(typed)["Id"]);
-    if (std::ranges::count(setup.units(), units.back()) == 0)
+    if (!std::ranges::contains(setup.units(), units.back()))
       return {Code::kNotFound,
               typed + " does not belong to the setup of " + setup.service + "; nothing was changed"};
   }
-  if (!units.empty() && std::ranges::count(units, setup.service) == 0)
+  if (!units.empty() && !std::ranges::contains(units, setup.service))
     return remove_further_units(setup, units, request.is_confirmed);
   return Undo(std::move(setup)).run(request.is_confirmed);
 }

@@ -21,7 +21,7 @@ bool has_timer(const Service& service) {
   }
 
   const Result<std::string> targets = systemctl({"show", "--property=Unit", "--value"}, timers);
-  return targets.is_ok() && std::ranges::count(base::parts_of(*targets, "\n"), service.name) != 0;
+  return targets.is_ok() && std::ranges::contains(base::parts_of(*targets, "\n"), service.name);
 }
 
 // A timer only delays the start of a unit that never ends.
@@ -32,7 +32,7 @@ Result<Service> load_further_unit(const std::string& name) {
 }
 
 bool lists_unit(const Service& service, const char* property, const std::string& unit) {
-  return std::ranges::count(split_unit_words(service.property(property)), unit) != 0;
+  return std::ranges::contains(split_unit_words(service.property(property)), unit);
 }
 
 // systemd shows both sides of a dependency only while both units are loaded.
@@ -58,7 +58,7 @@ bool precedes_server(const Setup& setup, const Service& job) {
   std::vector<const Service*> reached{&job};
   for (size_t index = 0; index < reached.size(); index++) {
     for (const Service& other : others) {
-      if (std::ranges::count(reached, &other) != 0 || !is_ordered_before(*reached[index], other)) continue;
+      if (std::ranges::contains(reached, &other) || !is_ordered_before(*reached[index], other)) continue;
       if (!other.is_job()) return true;
 
       reached.push_back(&other);

@@ -161,7 +161,7 @@ class RemoteLink : public ShellLink {
     const Result<Table> rows = call("query", "SELECT address FROM dqlite_cluster", timeout());
     for (size_t row = 0; rows.is_ok() && row < rows->rows.size(); row++) {
       const std::string address = rows->at(row, "address").text;
-      if (!address.empty() && std::ranges::count(members_, address) == 0) members_.push_back(address);
+      if (!address.empty() && !std::ranges::contains(members_, address)) members_.push_back(address);
     }
   }
 

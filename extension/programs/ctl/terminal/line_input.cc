@@ -36,7 +36,7 @@ Status discarded_line(const std::string& cause) {
 }
 
 Result<LineInput::Line> checked_line(LineInput::Line line) {
-  if (line.text.find('\0') != std::string::npos) return discarded_line("it contains a NUL byte");
+  if (line.text.contains('\0')) return discarded_line("it contains a NUL byte");
   return line;
 }
 
@@ -88,7 +88,7 @@ std::optional<char> editing_byte(const std::string& key) {
   }
 
   for (const EditingKey& each : kEditingKeys) {
-    if (std::ranges::count(each.sequences, std::string_view(key).substr(1)) != 0) return each.key;
+    if (std::ranges::contains(each.sequences, std::string_view(key).substr(1))) return each.key;
   }
   return std::nullopt;
 }

@@ -102,8 +102,7 @@ MappedFiles mapped_files(const Tree& tree, pid_t ancestor) {
       found.hidden_processes.insert(std::stoi(process.substr(process.rfind('/') + 1)));
 
     for (const std::string& line : base::parts_of(maps.value_or(""), "\n")) {
-      if (is_writable_mapping(line) && line.find('/') != std::string::npos)
-        paths.insert(line.substr(line.find('/')));
+      if (is_writable_mapping(line) && line.contains('/')) paths.insert(line.substr(line.find('/')));
     }
   }
 

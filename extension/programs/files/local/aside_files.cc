@@ -131,7 +131,7 @@ void remove_empty_directory(const AsideParent& parent, const std::string& path) 
 std::optional<time_t> AsideFile::moved_at() const {
   tm parts{};
   const bool has_time = ::strptime(relative.c_str(), "%Y%m%dT%H%M%SZ-", &parts) != nullptr;
-  if (!has_time || relative.find('/') == std::string::npos) return std::nullopt;
+  if (!has_time || !relative.contains('/')) return std::nullopt;
   return ::timegm(&parts);
 }
 
@@ -187,7 +187,7 @@ Status delete_older_copies(const std::string& directory, const std::string& newe
       if (update == newest_update || !are_identical(parent, unit, kept->second)) continue;
 
       for (const auto& [path, file] : unit) DQLITE_TRY(delete_if_unchanged(parent, file));
-      for (std::string above = unit.begin()->second.relative; above.find('/') != std::string::npos;) {
+      for (std::string above = unit.begin()->second.relative; above.contains('/');) {
         above.erase(above.rfind('/'));
         remove_empty_directory(parent, parent.prefix + above);
       }

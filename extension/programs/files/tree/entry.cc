@@ -17,7 +17,7 @@ bool Entry::is_valid() const {
     return codec::is_page_size(pages->page_size) && size != 0 && size % pages->page_size == 0 &&
            page_count() <= UINT32_MAX;
   if (is_file()) return chunks.size() == size / kChunkBytes + (size % kChunkBytes == 0 ? 0 : 1);
-  if (is_link()) return !target.empty() && target.find('\0') == std::string::npos;
+  if (is_link()) return !target.empty() && !target.contains('\0');
   return is_directory();
 }
 

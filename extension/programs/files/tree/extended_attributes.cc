@@ -187,7 +187,7 @@ bool ExtendedAttributes::has_unknown_name() const {
 bool ExtendedAttributes::is_valid(mode_t mode) const {
   const auto is_user_attribute = [](const UserAttribute& each) {
     return each.name.starts_with(kUserNamespace) && each.name.size() > kUserNamespace.size() &&
-           each.name.size() <= XATTR_NAME_MAX && each.name.find('\0') == std::string::npos &&
+           each.name.size() <= XATTR_NAME_MAX && !each.name.contains('\0') &&
            each.value.size() <= XATTR_SIZE_MAX;
   };
   return (empty() || !S_ISLNK(mode)) && (default_acl.empty() || S_ISDIR(mode)) && is_valid_acl(access_acl) &&
@@ -197,7 +197,7 @@ bool ExtendedAttributes::is_valid(mode_t mode) const {
 mode_t ExtendedAttributes::mode_with_acl(mode_t mode) const {
   if (access_acl.empty()) return mode;
 
-  const bool has_mask = std::ranges::count(access_acl, ACL_MASK, &AclEntry::tag) != 0;
+  const bool has_mask = std::ranges::contains(access_acl, ACL_MASK, &AclEntry::tag);
   const mode_t group = common_access(access_acl, has_mask ? ACL_MASK : ACL_GROUP_OBJ);
   return (mode & ~mode_t{0777}) | common_access(access_acl, ACL_USER_OBJ) << 6 | group << 3 |
          common_access(access_acl, ACL_OTHER);

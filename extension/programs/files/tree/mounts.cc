@@ -41,13 +41,13 @@ bool Mount::is_network() const {
       "nfs",          "nfs4",        "cifs",      "smb3",           "ceph",         "afs",
       "lustre",       "gfs2",        "ocfs2",     "fuse.ceph-fuse", "fuse.gcsfuse", "fuse.glusterfs",
       "fuse.juicefs", "fuse.rclone", "fuse.s3fs", "fuse.sshfs"};
-  return std::ranges::count(kTypes, type) != 0;
+  return std::ranges::contains(kTypes, type);
 }
 
 bool Mount::is_local_disk() const {
   constexpr std::string_view kLocalTypes[] = {"btrfs",   "ext2",  "ext3", "ext4", "f2fs",
                                               "overlay", "tmpfs", "xfs",  "zfs"};
-  return std::ranges::count(kLocalTypes, type) != 0;
+  return std::ranges::contains(kLocalTypes, type);
 }
 
 bool Mount::may_be_shared() const {

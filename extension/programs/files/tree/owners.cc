@@ -101,7 +101,7 @@ void note_owner(KnownOwners& known, OwnerKind kind, const std::string& name, uin
   const bool is_new_name = former == before.end();
   if (is_new_name ? Clock::now() > *known.watched_since + kEntryPointTime : former->second == id) return;
 
-  const bool is_new_id = std::ranges::count(before, id, &IdsByName::value_type::second) == 0;
+  const bool is_new_id = !std::ranges::contains(before, id, &IdsByName::value_type::second);
   std::erase_if(known.changed,
                 [&](const ChangedOwner& each) { return each.kind == kind && each.name == name; });
   known.changed.push_back({kind, name, id, is_new_name && is_new_id});

@@ -28,7 +28,7 @@ bool is_reserved_name(std::string_view name) {
 }  // namespace
 
 bool is_plain_path(std::string_view path) {
-  if (path.find('\0') != std::string_view::npos) return false;
+  if (path.contains('\0')) return false;
   for (;;) {
     const std::string_view name = path.substr(0, path.find('/'));
     if (name.empty() || name == "." || name == "..") return false;
@@ -104,7 +104,7 @@ Status Selection::add_exclusion(std::string pattern) {
   const auto root =
       std::ranges::find_if(roots_, [&](const Root& each) { return pattern.starts_with(each.path + "/"); });
   if (root != roots_.end()) pattern.erase(0, root->path.size());
-  if (pattern.find('/') != std::string::npos && !pattern.starts_with('/')) pattern.insert(0, "/");
+  if (pattern.contains('/') && !pattern.starts_with('/')) pattern.insert(0, "/");
 
   if (!is_plain_path(std::string_view(pattern).substr(pattern.starts_with('/') ? 1 : 0)))
     return {Code::kInvalid,

@@ -68,7 +68,7 @@ uint32_t page_size_from(uint32_t stored) {
 uint64_t continue_checksum(uint64_t checksum, ByteView bytes, bool is_big_endian) {
   const auto word = [&](size_t offset) {
     const auto native = get_native<uint32_t>(&bytes[offset]);
-    return is_big_endian == kIsBigEndianMachine ? native : __builtin_bswap32(native);
+    return is_big_endian == kIsBigEndianMachine ? native : std::byteswap(native);
   };
 
   auto first = static_cast<uint32_t>(checksum >> 32);

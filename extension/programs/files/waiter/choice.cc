@@ -271,8 +271,7 @@ class ChoiceFinder {
     }
 
     // A changed side file must not cause the deletion of its database.
-    if (std::ranges::count(choice_.ignored_deletions, main_file_of(file.key)) == 0)
-      choice_.files.merge(group);
+    if (!std::ranges::contains(choice_.ignored_deletions, main_file_of(file.key))) choice_.files.merge(group);
     return Status::ok();
   }
 

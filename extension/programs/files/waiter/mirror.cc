@@ -55,7 +55,7 @@ void remove_empty_parents(const std::string& path, const std::string& top) {
   const Result<Directory> above = Directory::open(parent_prefix(top));
   if (!above.is_ok()) return;
 
-  for (std::string relative = path.substr(above->path().size()); relative.find('/') != std::string::npos;) {
+  for (std::string relative = path.substr(above->path().size()); relative.contains('/');) {
     relative.erase(relative.rfind('/'));
     if (const Result<Place> place = above->locate(relative); place.is_ok()) (void)remove_if_empty(*place);
   }

@@ -105,7 +105,7 @@ Result<std::vector<std::string>> Session::list_databases() {
     known.databases.push_back(is_file ? name + base::kCandidateSuffix : name);
   }
 
-  if (task_.paging == Paging::kRequired && std::ranges::count(known.databases, named_database_) != 0)
+  if (task_.paging == Paging::kRequired && std::ranges::contains(known.databases, named_database_))
     return refuse_replicated_database();
 
   // The program may not have opened its database yet.

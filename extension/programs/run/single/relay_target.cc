@@ -21,7 +21,7 @@ constexpr size_t kMaxTargetHosts = 16;
 constexpr std::chrono::seconds kPortReuseDelay{1};
 
 void add_distinct_address(base::SocketAddresses& addresses, const base::SocketAddress& address) {
-  if (std::ranges::count(addresses, address) == 0) addresses.push_back(address);
+  if (!std::ranges::contains(addresses, address)) addresses.push_back(address);
 }
 
 }  // namespace
@@ -53,7 +53,7 @@ void RelayTarget::note_client(int client) {
   if (target_.hosts.size() >= kMaxTargetHosts) return;
 
   const std::string host = arrival.numeric().host;
-  if (std::ranges::count(target_.hosts, host) != 0) return;
+  if (std::ranges::contains(target_.hosts, host)) return;
 
   target_.hosts.push_back(host);
   lookups_.emplace_back(base::Address{host, target_.port});

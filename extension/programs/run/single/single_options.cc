@@ -201,7 +201,7 @@ Status read_health_options(const CommandLine& line, SingleOptions& options) {
 }
 
 Result<bool> is_switched_off(const CommandLine& line, const std::string& name) {
-  if (!line.lists.contains(name) || std::ranges::count(line.lists.at(name), kOffValue) == 0) return false;
+  if (!line.lists.contains(name) || !std::ranges::contains(line.lists.at(name), kOffValue)) return false;
   if (line.lists.at(name).size() == 1) return true;
   return Status(Code::kInvalid, option_text(name) + " off cannot be combined with another " +
                                     option_text(name) + "; omit one of them");
@@ -240,7 +240,7 @@ Status check_single_program(const CommandLine& line) {
   // The name has ended the options, and so is the first word.
   const bool has_separate_name = line.flags.contains("single") && line.words.size() > 1 &&
                                  codec::is_lock_name(line.words[0]) && line.last_option == "single" &&
-                                 std::ranges::count(line.words, "--") != 0 && line.words[1].starts_with("--");
+                                 std::ranges::contains(line.words, "--") && line.words[1].starts_with("--");
   if (!has_separate_name) return Status::ok();
   return {Code::kInvalid, "'" + line.words[0] +
                               "' follows --single; if it is the lock's name, write --single=" +

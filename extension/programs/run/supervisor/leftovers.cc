@@ -83,7 +83,7 @@ std::vector<ProcessInfo> Leftovers::find(const LauncherProcesses& own) const {
 
   std::erase_if(*children, [&](const ProcessInfo& child) {
     return child.pid == own.node || child.pid == own.relay || child.pid == own.files ||
-           std::ranges::count(inherited_, child.pid, &ProcessInfo::pid) != 0;
+           std::ranges::contains(inherited_, child.pid, &ProcessInfo::pid);
   });
   return *children;
 }

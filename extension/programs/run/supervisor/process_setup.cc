@@ -46,7 +46,7 @@ void give_up_descriptors(std::initializer_list<int> kept) {
   ::dup2(nothing, STDIN_FILENO);
   ::dup2(STDERR_FILENO, STDOUT_FILENO);
   for (const int descriptor : possible_descriptors()) {
-    if (descriptor > STDERR_FILENO && std::ranges::count(kept, descriptor) == 0) ::close(descriptor);
+    if (descriptor > STDERR_FILENO && !std::ranges::contains(kept, descriptor)) ::close(descriptor);
   }
 }
 

@@ -69,7 +69,7 @@ void add_hidden_children(const ProcessStatus& self, std::vector<ProcessInfo>& ch
   const std::string path = "/proc/self/task/" + std::to_string(self.pids[0]) + "/children";
   for (const std::string& word : base::parts_of(base::read_text_file(path).value_or(""), " \n")) {
     const pid_t pid = std::stoi(word);
-    if (std::ranges::count(children, pid, &ProcessInfo::pid) == 0)
+    if (!std::ranges::contains(children, pid, &ProcessInfo::pid))
       children.push_back({.pid = pid, .group = ::getpgid(pid)});
   }
 }

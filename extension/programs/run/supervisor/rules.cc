@@ -12,7 +12,7 @@ constexpr std::chrono::milliseconds kFirstRestartPause{125};
 bool is_container_init(const ProcessInfo& process) {
   constexpr std::string_view kInits[] = {"tini",      "tini-static", "docker-init",
                                          "dumb-init", "catatonit",   "podman-init"};
-  return process.pid == 1 && std::ranges::count(kInits, process.command) != 0;
+  return process.pid == 1 && std::ranges::contains(kInits, process.command);
 }
 
 bool is_terminal_access(int signal) {
@@ -117,7 +117,7 @@ std::optional<std::chrono::milliseconds> RestartPolicy::after_failure(Clock::dur
 
 bool is_shell(std::string_view command) {
   constexpr std::string_view kShells[] = {"sh", "ash", "bash", "dash", "ksh", "mksh", "zsh"};
-  return std::ranges::count(kShells, command) != 0;
+  return std::ranges::contains(kShells, command);
 }
 
 bool is_main_process_of_container(std::span<const ProcessInfo> lineage) {

@@ -60,7 +60,7 @@ std::vector<pid_t> service_processes(pid_t launcher) {
   for (size_t index = 0; index < parents.size(); index++) {
     for (const ProcessStatus& process : processes) {
       if (process.parent != parents[index] || process.pids.size() <= depth) continue;
-      if (std::ranges::count(parents, process.pids[0]) != 0) continue;
+      if (std::ranges::contains(parents, process.pids[0])) continue;
 
       parents.push_back(process.pids[0]);
       found.push_back(process.pids[depth]);

@@ -207,7 +207,7 @@ void UnitProcesses::check_main() {
 }
 
 bool UnitProcesses::is_service_process(pid_t process) const {
-  return process > 0 && std::ranges::count(service_processes(supervisor_), process) != 0;
+  return process > 0 && std::ranges::contains(service_processes(supervisor_), process);
 }
 
 pid_t UnitProcesses::process_in_pid_file() const {
@@ -245,7 +245,7 @@ void UnitProcesses::find_daemon() {
   const std::vector<pid_t> children = service_children();
   const auto named = process_in_pid_file();
   if (children.size() == 1) main_ = children.front();
-  if (std::ranges::count(children, named) != 0) main_ = named;
+  if (std::ranges::contains(children, named)) main_ = named;
 }
 
 // If a signal is refused, the supervisor's kill meets the same refusal, and reports it.
@@ -273,7 +273,7 @@ void UnitProcesses::signal_all(int signal) {
     // A process that was just forked is still in the group of its parent.
     const pid_t group = ::getpgid(process);
     const pid_t target = group <= 1 || group == ::getpgrp() ? process : -group;
-    if (std::ranges::count(targets, target) == 0) targets.push_back(target);
+    if (!std::ranges::contains(targets, target)) targets.push_back(target);
   }
   for (const pid_t target : targets) (void)send_signal(target, signal);
 }

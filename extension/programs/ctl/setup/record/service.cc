@@ -34,7 +34,7 @@ bool allows_unix_sockets(const Service& service) {
   // Without the setting, systemd prints an empty list of denied families.
   const std::string families = service.property("RestrictAddressFamilies");
   if (!service.properties.contains("RestrictAddressFamilies") || families.starts_with('[')) return true;
-  return (families.find("AF_UNIX") != std::string::npos) != families.starts_with('~');
+  return (families.contains("AF_UNIX")) != families.starts_with('~');
 }
 
 std::string obstacle_in_settings(const Service& service) {

@@ -96,7 +96,7 @@ std::vector<Setup> installed_setups() {
 
 std::optional<Setup> installed_setup(const std::string& unit) {
   for (Setup& setup : installed_setups()) {
-    if (std::ranges::count(setup.units(), unit) != 0) return std::move(setup);
+    if (std::ranges::contains(setup.units(), unit)) return std::move(setup);
   }
   return std::nullopt;
 }

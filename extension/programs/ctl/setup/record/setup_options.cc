@@ -30,7 +30,7 @@ constexpr std::string_view kDatabaseOptions[] = {"database", "subdirectories", "
                                                  "allow_unreplicated"};
 
 bool is_one_of(const std::string& name, const auto& names) {
-  return std::ranges::count(names, name) != 0;
+  return std::ranges::contains(names, name);
 }
 
 bool has_scope(const std::string& name, parameter::Scope scope) {
@@ -185,7 +185,7 @@ Status check_combination(const SetupRequest& request) {
   RunOptions::Words own_names{"listen", "http"};
   for (const std::string name : {"files", "forward"}) {
     const RunOptions::Words values = request.options.values(name);
-    if (std::ranges::count(values, launcher::kOffValue) == 0) continue;
+    if (!std::ranges::contains(values, launcher::kOffValue)) continue;
     if (values.size() > 1)
       return {Code::kInvalid, option_text(name) + " off cannot be combined with another " +
                                   option_text(name) + "; omit one of them"};

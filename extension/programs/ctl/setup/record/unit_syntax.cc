@@ -70,7 +70,7 @@ UnitWord take_unit_word(std::string_view& value) {
   const std::string_view whole = value;
   std::string text;
   char quote = 0;
-  while (!value.empty() && (quote != 0 || kUnitSpace.find(value.front()) == std::string_view::npos)) {
+  while (!value.empty() && (quote != 0 || !kUnitSpace.contains(value.front()))) {
     const char c = value.front();
     value.remove_prefix(1);
 
@@ -167,7 +167,7 @@ std::optional<std::pair<std::string, UnitCommand>> UnitCommand::split_launcher()
 
   // An argument has `$$` where a program has `$`. With a variable, the program is not known.
   const UnitWord& inner = separator[1];
-  if (inner.text.find('$') != std::string::npos) return std::nullopt;
+  if (inner.text.contains('$')) return std::nullopt;
 
   const auto offset_of = [this](const UnitWord& word) {
     return static_cast<size_t>(word.written.data() - arguments.data());

@@ -33,7 +33,7 @@ struct UnitCommand {
   std::string program;    // without quotes, but with specifiers
   std::string arguments;  // as written
 
-  [[nodiscard]] bool has_prefix(char prefix) const { return prefixes.find(prefix) != std::string::npos; }
+  [[nodiscard]] bool has_prefix(char prefix) const { return prefixes.contains(prefix); }
   [[nodiscard]] bool is_launcher() const { return program.ends_with("dqlite-run"); }
   // Splits a command of dqlite-run at `--`. Returns its options as written, and the command that it runs. Unset without those.
   [[nodiscard]] std::optional<std::pair<std::string, UnitCommand>> split_launcher() const;
