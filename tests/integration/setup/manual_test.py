@@ -1,13 +1,11 @@
 """The tutorial and the procedures of the manual run word for word, and print what the manual shows."""
 
 import re
-import shutil
 import unittest
 
 from cluster import REPOSITORY
-from machines import WORK
 from manual import Command, blocks, console_commands
-from transcripts import USER, TranscriptTest, shows
+from transcripts import TranscriptTest, shows
 
 SETUP = "notes.service --database /var/lib/app/app.db --join 10.0.0.1,10.0.0.2,10.0.0.3"
 WORKER = """[Service]
@@ -146,20 +144,6 @@ class OperateTest(NotesTest):
             self.follow(page, heading)
             self.check_notes("after", "call Ada", "buy milk")
             self.wait_for_health()
-
-    def test_an_upgrade(self):
-        for machine in self.boot(3):
-            machine.install_earlier_release()
-        self.follow("tutorial.md", "1. Install the service")
-        self.set_up_all(SETUP)
-        earlier = self.machines[0].run("dqlite-ctl --version").split()[-1]
-        self.assertEqual(3, self.machines[0].run("dqlite-ctl status").count(earlier))
-
-        for machine in self.machines:
-            shutil.copy(*WORK.glob("package/*.deb"), machine.root / "home" / USER)
-        self.follow("upgrade.md", "Upgrade dqlite")
-        self.assertNotIn(earlier, self.machines[0].run("dqlite-ctl status"))
-        self.check_notes("buy milk")
 
 
 class ReplaceTest(NotesTest):

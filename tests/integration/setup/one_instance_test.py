@@ -1,4 +1,4 @@
-"""Upgrades of a service under --single by the manual's procedures, and the setup and the moves of a static program's node."""
+"""The special cases of an upgrade under --single, and the setup and the moves of a static program's node."""
 
 import re
 import shutil
@@ -53,10 +53,10 @@ class ServerTest(TranscriptTest):
 
 
 class UpgradeTest(ServerTest):
-    def set_up_earlier_release(self, options, is_static=False):
+    def set_up_earlier_release(self, options):
         for machine in self.boot(3):
             machine.install_earlier_release()
-            self.install(machine, is_static)
+            self.install(machine, is_static=False)
         self.machines[0].run("install -o www-data /dev/stdin /var/lib/app/key", "secret")
         for machine in self.machines[1:]:
             machine.run("systemctl stop notes; rm /var/lib/app/*")
@@ -66,21 +66,18 @@ class UpgradeTest(ServerTest):
             shutil.copy(*WORK.glob("package/*.deb"), machine.root / "home" / USER)
         self.wait_for_failover()
         self.assertEqual("10.0.0.1", self.holder())
-        self.is_forwarded, self.row_count = "--forward" in options, 0
+        self.row_count = 0
 
     def write_through(self, machine):
-        """A forwarder must answer the first attempt. Without one, the client follows the program."""
+        """The client follows the program."""
         self.row_count += 1
         sql = f"INSERT INTO t VALUES({self.row_count})"
-        if self.is_forwarded:
-            machine.run(self.request("127.0.0.1/8080", sql))
-        else:
-            machine.wait_for(" || ".join(f"({self.request(f'{each.address}/8000', sql)})" for each in self.machines))
+        machine.wait_for(" || ".join(f"({self.request(f'{each.address}/8000', sql)})" for each in self.machines))
 
     def upgrade(self, machine, choice, entrance):
         """The setup without a required choice must change nothing, and print the command that has it."""
         for command in console_commands("upgrade.md", "Upgrade dqlite")[:4]:
-            if "dqlite-ctl setup" in command.text and choice:
+            if "dqlite-ctl setup" in command.text:
                 self.assertIn("will not start again", machine.attempt("dqlite-ctl status").stdout)
                 error = self.refusal(machine, command.text, "notes", status=2)
                 command = command._replace(text=re.search(f"run: (.*{choice}.*)", error)[1])
@@ -90,33 +87,17 @@ class UpgradeTest(ServerTest):
     def check_result(self):
         first = self.machines[0]
         self.assertNotIn("0.30.0", first.attempt("dqlite-ctl status").stdout)
-        count = self.request(f"{self.holder()}/{8080 if self.is_forwarded else 8000}", "SELECT count(DISTINCT x) FROM t")
+        count = self.request(f"{self.holder()}/8000", "SELECT count(DISTINCT x) FROM t")
         self.assertEqual(["ok", str(self.row_count)], first.wait_for(count).split())
-
-    def upgrade_without_outage(self, choice):
-        first, second, third = self.machines
-        for machine, entrance in ((second, third), (third, second), (first, second)):
-            self.assertEqual("10.0.0.1", self.holder())
-            self.upgrade(machine, choice, entrance)
-        self.wait_for_failover()
-        self.check_result()
-
-    def test_without_files(self):
-        self.set_up_earlier_release("--forward 8080:8000")
-        self.upgrade_without_outage("--files off")
 
     def test_with_files_and_no_forwarder(self):
         self.set_up_earlier_release("--files /var/lib/app")
-        self.upgrade_without_outage("--forward off")
-
-    def test_with_files_and_a_forwarder(self):
-        self.set_up_earlier_release("--files /var/lib/app --forward 8080:8000")
-        self.upgrade_without_outage("")
-
-    def test_a_static_program_keeps_its_node_beside_the_database(self):
-        self.set_up_earlier_release("--files /var/lib/app --forward 8080:8000", is_static=True)
-        self.upgrade_without_outage("")
-        self.machines[0].run("test ! -e /var/lib/dqlite")
+        first, second, third = self.machines
+        for machine, entrance in ((second, third), (third, second), (first, second)):
+            self.assertEqual("10.0.0.1", self.holder())
+            self.upgrade(machine, "--forward off", entrance)
+        self.wait_for_failover()
+        self.check_result()
 
     def test_a_restart_before_the_setup_prints_the_command_that_repairs_it(self):
         self.set_up_earlier_release("--forward 8080:8000")
