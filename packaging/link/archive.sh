@@ -11,9 +11,11 @@ export LC_ALL=C
 
 # The program's linker would merge a COMDAT group with the program's group of the same name, so the groups are dissolved.
 # libgcc's unwinder is not included: a static program tells only its own unwinder where the tables for exceptions are.
+# A libstdc++ for an old glibc has weak references to the C library, for which a static link would take no object from libc.a.
 link_partially() {
   "$CXX" -r -nostdlib -fuse-ld=bfd -o "$object" -Wl,--force-group-allocation,-d,--build-id=none,--wrap=pthread_create \
-    -Wl,--undefined=__cxa_pure_virtual -Wl,--start-group "$@" -l:libstdc++.a -lgcc -Wl,--end-group
+    -Wl,-u,__cxa_pure_virtual,-u,__cxa_thread_atexit_impl,-u,__pthread_key_create,-u,pthread_detach,-u,getentropy \
+    -Wl,--start-group "$@" -l:libstdc++.a -lgcc -Wl,--end-group
 }
 
 # objcopy makes GNU's unique symbols local only after they have become weak.
@@ -25,9 +27,9 @@ hide_symbols() {
       --rename-section .init_array=.init_array.00100 "$object"
 }
 
-# Prints the symbols that the object would share with the program's C++ code or libraries.
+# Prints the symbols that the object would share with the program's C++ code or libraries, and any weak reference to a thread function.
 shared_symbols() {
-  "$NM" --portability --extern-only "$object" | awk '$2 !~ /^[Uvw]$/ || ($2 == "U" && $1 ~ /^_Z/) { print $1 }'
+  "$NM" --portability --extern-only "$object" | awk '$2 !~ /^[Uvw]$/ || ($2 == "U" && $1 ~ /^_Z/) || ($2 == "w" && $1 ~ /pthread_/) { print $1 }'
 }
 
 check_symbols() {
