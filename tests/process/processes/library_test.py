@@ -11,7 +11,7 @@ import threading
 from child import connect, last_error
 from build_settings import require_static, runs_on_old_glibc
 from cluster import REPOSITORY
-from processes import EXTENSION, ScratchTest, free_port
+from processes import EXTENSION, ScratchTest, free_port, wait_until
 
 PRELOAD = EXTENSION.with_name("dqlite-preload.so")
 BINARIES = (EXTENSION, PRELOAD, EXTENSION.with_name("dqlite-run"), EXTENSION.with_name("dqlite-ctl"))
@@ -228,11 +228,12 @@ SELECT dqlite_stop();
                 node = connect(uri)
                 node.execute("INSERT INTO t VALUES(?)", (request,))
                 node.close()
-            print(count("task") - threads, count("fd") - files)
+            # A checkpoint has a file open for a moment.
+            wait_until(lambda: count("task") <= threads and count("fd") <= files, "the former numbers of threads and descriptors")
             print(connect(uri).execute("SELECT count(*) FROM t").fetchone())
 
         said = self.program(program)
-        self.assertEqual("0 0\n(220,)\n", said)
+        self.assertEqual("(220,)\n", said)
 
     def test_a_large_transaction_does_not_make_the_heaps_of_the_process_keep_more(self):
         """The C library's threshold for this rises when a large block is freed that came from the system
