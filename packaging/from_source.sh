@@ -42,9 +42,9 @@ tell_terminal "$notice"
 rm -f "$1/configured" "$1/succeeded"  # sh has no pipefail
 { cmake -S "$(dirname "$0")/.." -B "$1" -DBUILD_TESTING=OFF 2>&1 && touch "$1/configured"; } | show_progress
 if [ ! -e "$1/configured" ]; then
-  echo "sqlite-quorum: cannot configure the build: a tool or library is missing; install them with:"
+  echo "sqlite-quorum: cannot configure the build: a tool or library is missing, or GCC is older than 16, or CMake older than 4.4."
+  echo "packaging/toolchain.sh of a clone installs those two. Install the rest with:"
   echo "  $(install_command)"
-  echo "The build needs GCC 16 and CMake 4.4. If this system has older ones, packaging/toolchain.sh of a clone installs them."
   exit 1
 fi
 { cmake --build "$1" --parallel "${CMAKE_BUILD_PARALLEL_LEVEL:-$(nproc)}" 2>&1 && touch "$1/succeeded"; } | show_progress
