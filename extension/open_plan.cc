@@ -144,7 +144,7 @@ class OpenPlan {
                        (!std::filesystem::is_regular_file(named_, ignored) ||
                         vfs::bytes_to_adopt(vfs::posix_files(), named_) != 0);
     if (codec::is_file_store(path_.name)) {
-      say(named_.string() + " would be replicated, which is the store of --files.");
+      say(named_.string() + " would be replicated, which has the stored files of --files.");
     } else if (named_.has_filename()) {
       const bool has_others = recorded.size() > recorded.count(path_.name);
       say(named_.string() + " would be replicated. Other databases" +

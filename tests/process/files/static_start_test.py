@@ -347,7 +347,7 @@ class OperatorTest(StartTest):
             self.assert_refused(self.ctl("n1", *words))
         self.assertIn("dqlite-ctl files extract", self.execute(CTL, "sql", "SELECT 1", "--node", f"{self.addresses['n1']}/app.db").stderr)
 
-        self.assertIn("a backup of the store of --files", self.execute(CTL, "backup", "store.db", "--database", "n1").stderr)
+        self.assertIn("a backup of the stored files", self.execute(CTL, "backup", "store.db", "--database", "n1").stderr)
         self.assertEqual("first,second", self.extracted("local", "--database", "n1/app.db"))
         self.assertEqual("first,second", self.extracted("remote", "--node", self.addresses["n1"]))
         self.assertEqual("first", self.extracted("backup", "--backup", "all"))

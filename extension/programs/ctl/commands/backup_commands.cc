@@ -30,7 +30,7 @@ void note_omitted_files(const Invocation& invocation) {
       invocation.option("database").ends_with(name) || invocation.option("node").ends_with(name);
   if (codec::is_file_store(name) && !is_named) {
     std::cerr
-        << "note: this is a backup of the store of --files, and no database of the program; for one that is stored page by "
+        << "note: this is a backup of the stored files, and no database of the program; for one that is stored page by "
            "page, name its file in --database, or use 'files extract'\n";
   }
 

@@ -134,7 +134,7 @@ Status ServiceData::check_other_users(const Setup& setup, bool allows_guests) co
     if (const std::string unit = process.service(); !unit.empty())
       message += ", or if it is the program of " + unit + ", name that unit after the service";
     return {Code::kRefused,
-            message + ". While the database is replicated, other programs must run under dqlite-run"};
+            message + ". While the database is replicated, other programs must run through 'dqlite-ctl run'"};
   }
   return Status::ok();
 }
