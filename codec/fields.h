@@ -62,7 +62,7 @@ class FieldWriter : public codec::Writer {
   void flags(bool first, bool second) { u8(static_cast<uint8_t>((first ? 1 : 0) | (second ? 2 : 0))); }
   void require(bool /*holds*/) {}
   template <typename T>
-  void appended(const T& value, std::type_identity_t<T> absent) {
+  void appended(const T& value, const std::type_identity_t<T>& absent) {
     if (value != absent) write(value);
   }
   bool follows(bool is_present) { return is_present; }
@@ -112,7 +112,7 @@ class FieldReader : public codec::Reader {
   }
   void require(bool holds) { is_valid_ = is_valid_ && holds; }
   template <typename T>
-  void appended(T& value, std::type_identity_t<T> absent) {
+  void appended(T& value, const std::type_identity_t<T>& absent) {
     value = absent;
     if (remaining() >= sizeof(T)) read(value);
   }

@@ -120,8 +120,11 @@ class [[nodiscard]] Result {
   template <typename Other>
   void construct(Other&& other) {
     is_ok_ = other.is_ok_;
-    if (is_ok_) new (&value_) T(std::forward<Other>(other).value_);
-    if (!is_ok_) new (&status_) Status(std::forward<Other>(other).status_);
+    if (is_ok_) {
+      new (&value_) T(std::forward<Other>(other).value_);
+    } else {
+      new (&status_) Status(std::forward<Other>(other).status_);
+    }
   }
   void destroy() { is_ok_ ? value_.~T() : status_.~Status(); }
 

@@ -1,6 +1,7 @@
 #include "raft/bootstrap/founding_client.h"
 
 #include <algorithm>
+#include <ranges>
 
 #include "codec/base/net/address.h"
 #include "raft/log/node_files.h"
@@ -111,8 +112,7 @@ void FoundingClient::begin_round() {
 }
 
 void FoundingClient::ask_all() {
-  std::vector<std::string> texts;
-  for (const base::Address& position : addresses_) texts.push_back(position.text());
+  auto texts = addresses_ | std::views::transform(&base::Address::text) | std::ranges::to<std::vector>();
   founding_.set_list(std::move(texts), is_name() ? least_ : 2, !is_name());
   const std::vector<Founding::Question> questions = founding_.begin_round();
   const uint64_t round = founding_.round();

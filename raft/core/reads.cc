@@ -1,5 +1,7 @@
 #include "raft/core/reads.h"
 
+#include <ranges>
+
 namespace dqlite::raft {
 
 void ReadRounds::begin_round(Index index) {
@@ -18,8 +20,7 @@ std::vector<ConfirmedRead> ReadRounds::confirm(uint64_t round, Index commit) {
 }
 
 std::vector<ReadOrigin> ReadRounds::take_all() {
-  std::vector<ReadOrigin> all;
-  for (const Pending& read : pending_) all.push_back(read.origin);
+  auto all = pending_ | std::views::transform(&Pending::origin) | std::ranges::to<std::vector>();
   all.insert(all.end(), waiting_.begin(), waiting_.end());
   pending_.clear();
   waiting_.clear();

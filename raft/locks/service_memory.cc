@@ -1,5 +1,7 @@
 #include "raft/locks/service_memory.h"
 
+#include <ranges>
+
 #include "codec/base/text/lists.h"
 
 namespace dqlite::raft {
@@ -87,9 +89,7 @@ void ServiceMemory::note_release(Service& service, const codec::LockRequest& req
 }
 
 std::vector<std::string> ServiceMemory::names() const {
-  std::vector<std::string> names;
-  for (const auto& [name, service] : services_) names.push_back(name);
-  return names;
+  return services_ | std::views::keys | std::ranges::to<std::vector>();
 }
 
 bool ServiceMemory::has_failed_on(const std::string& name, NodeId member) const {

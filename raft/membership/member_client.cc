@@ -1,6 +1,7 @@
 #include "raft/membership/member_client.h"
 
 #include <algorithm>
+#include <ranges>
 
 #include "raft/membership/peer_links.h"
 
@@ -140,8 +141,7 @@ void MemberClient::handle_link_lost(NodeId peer) {
 
 void MemberClient::tick() {
   const Deadline now = loop_.now();
-  std::vector<uint64_t> waiting;
-  for (const auto& [id, ask] : asks_) waiting.push_back(id);
+  const auto waiting = asks_ | std::views::keys | std::ranges::to<std::vector>();
   for (uint64_t id : waiting) {
     const auto found = asks_.find(id);
     if (found == asks_.end()) continue;

@@ -1,6 +1,7 @@
 #include "raft/net/transport.h"
 
 #include <algorithm>
+#include <ranges>
 #include <utility>
 
 #include "codec/base/log/log_queue.h"
@@ -158,9 +159,7 @@ void Transport::keep_peers(const std::vector<NodeId>& peers) {
 }
 
 std::vector<NodeId> Transport::peers() const {
-  std::vector<NodeId> peers;
-  for (const auto& [peer, link] : links_) peers.push_back(peer);
-  return peers;
+  return links_ | std::views::keys | std::ranges::to<std::vector>();
 }
 
 std::string Transport::address_of(NodeId peer) const {
@@ -336,6 +335,7 @@ void Transport::tick() {
   limits_.begin_tick();
   const uint64_t now = uv_now(context_.loop);
   std::vector<Inbound*> inbound;
+  inbound.reserve(inbound_.size());
   for (const auto& [id, each] : inbound_) inbound.push_back(each.get());
   for (Inbound* each : inbound) each->tick(now);
   for (const auto& [peer, link] : links_) link->tick(now);

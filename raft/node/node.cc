@@ -210,7 +210,7 @@ class RealNode final : public Node {
   template <typename T, typename Part, typename... Parameters>
   std::shared_ptr<Completion<T>> call_on_loop(void (Part::*method)(Parameters...), auto... arguments) {
     auto completion = std::make_shared<Completion<T>>();
-    const bool posted = driver_.loop().post([this, method, arguments..., completion] {
+    const bool posted = driver_.loop().post([this, method, ... arguments = std::move(arguments), completion] {
       if constexpr (std::is_same_v<Part, Driver>) {
         (driver_.*method)(arguments..., completion);
       } else if (MemberRuntime* member = driver_.member()) {

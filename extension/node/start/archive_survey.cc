@@ -22,7 +22,7 @@ constexpr size_t kPiecesBeforeSkip = 1000;
 
 // Returns `if_empty` for an archive without data, and otherwise the result of `read`, which may outlive this call.
 template <typename Answer>
-Result<Answer> survey(const std::string& location, Answer if_empty,
+Result<Answer> survey(const std::string& location, const Answer& if_empty,
                       const std::function<Result<Answer>(archive::ObjectStore&, const Cancel&)>& read) {
   const Deadline begin = Clock::now();
   const auto deadline = std::make_shared<std::atomic<Deadline>>(begin + kFirstAnswerTime);

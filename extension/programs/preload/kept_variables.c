@@ -21,7 +21,7 @@ struct List {
 static char* kept[kMostVariables + 1];
 static char* secret_names[kMostSecrets + 1];
 static char guest_only[] = "DQLITE_MAY_HOST=0";
-static struct List lists[kLists] = {{"LD_PRELOAD", NULL}, {"LD_LIBRARY_PATH", NULL}};
+static struct List lists[kLists] = {{"LD_PRELOAD", nullptr}, {"LD_LIBRARY_PATH", nullptr}};
 
 static size_t length_of_name(const char* variable) {
   return strcspn(variable, "=");
@@ -37,7 +37,7 @@ static const char* value_in(char* const* environment, const char* name) {
   for (; environment && *environment; environment++) {
     if (has_name(*environment, name)) return *environment + length_of_name(name) + 1;
   }
-  return NULL;
+  return nullptr;
 }
 
 static size_t count_of(char* const* environment) {
@@ -87,7 +87,7 @@ void keep_variables(void) {
 
 const char* kept_value(const char* name) {
   const char* value = value_in(kept, name);
-  return value && *value ? value : NULL;
+  return value && *value ? value : nullptr;
 }
 
 /* --- the named database --- */
@@ -139,7 +139,7 @@ static int matches_name(const char* database, const char* path) {
 }
 
 static int wants_subdirectories(void) {
-  static const char* const words[] = {"1", "on", "true", "yes", NULL};
+  static const char* const words[] = {"1", "on", "true", "yes", nullptr};
   const char* value = getenv("DQLITE_SUBDIRECTORIES");
   if (!value) value = kept_value("DQLITE_SUBDIRECTORIES");
   if (!value) return 0;
@@ -180,9 +180,9 @@ static int is_named_by(const char* database, const char* path) {
 
 const char* named_database(void) {
   const char* first = kept_value("DQLITE_DATABASE");
-  const char* present = first ? getenv("DQLITE_DATABASE") : NULL;
+  const char* present = first ? getenv("DQLITE_DATABASE") : nullptr;
   if (!present) return first;
-  return *present ? present : NULL;
+  return *present ? present : nullptr;
 }
 
 int is_named_database(const char* path) {
@@ -241,7 +241,7 @@ static int is_emptied_setting(char* const* environment, const char* name) {
   for (char* const* secret = secret_names; *secret; secret++) {
     if (has_name(name, *secret)) return 1;
   }
-  return kept_value(name) != NULL;
+  return kept_value(name) != nullptr;
 }
 
 /* The last two are for `guest_only` and the null. */
@@ -267,7 +267,7 @@ static char* write_list(char* const* environment, const struct List* list, char*
 }
 
 struct Restored restore_variables(char* const* environment, char** room) {
-  const struct Restored unchanged = {environment, NULL};
+  const struct Restored unchanged = {environment, nullptr};
   const char* own = kept_value("DQLITE_DATABASE");
   const char* named = value_in(environment, "DQLITE_DATABASE");
   if (!is_meant_to_replicate(environment)) return unchanged;
@@ -295,6 +295,6 @@ struct Restored restore_variables(char* const* environment, char** room) {
     *next++ = text;
     text = write_list(environment, list, text);
   }
-  *next = NULL;
+  *next = nullptr;
   return next == added ? unchanged : (struct Restored){room, added};
 }

@@ -57,7 +57,7 @@ static int visit_from_first(struct dl_phdr_info* loaded, size_t size, void* data
   (void)size;
   struct Visit* visit = data;
   if (visit->first && visit->first->l_addr != loaded->dlpi_addr) return 0;
-  visit->first = NULL;
+  visit->first = nullptr;
   struct Image image;
   make_image(loaded, &image);
   visit->visit(&image);
@@ -65,7 +65,7 @@ static int visit_from_first(struct dl_phdr_info* loaded, size_t size, void* data
 }
 
 void visit_loaded_files(void* first, void (*visit)(const struct Image* image)) {
-  struct Visit state = {NULL, visit};
+  struct Visit state = {nullptr, visit};
   if (!first || dlinfo(first, RTLD_DI_LINKMAP, &state.first) == 0) dl_iterate_phdr(visit_from_first, &state);
 }
 
@@ -86,27 +86,27 @@ static int copy_later_path(struct dl_phdr_info* loaded, size_t size, void* data)
 }
 
 int path_of_later_file(void* first, int number, char* path) {
-  struct LaterFile later = {NULL, number, NULL};
+  struct LaterFile later = {nullptr, number, nullptr};
   later.path = path;
   return dlinfo(first, RTLD_DI_LINKMAP, &later.file) == 0 && dl_iterate_phdr(copy_later_path, &later) && later.file;
 }
 
 void* handle_of(const struct LoadedFile* file) {
-  return *file->path ? dlopen(file->path, RTLD_LAZY | RTLD_NOLOAD) : dlopen(NULL, RTLD_LAZY);
+  return *file->path ? dlopen(file->path, RTLD_LAZY | RTLD_NOLOAD) : dlopen(nullptr, RTLD_LAZY);
 }
 
 void* library_at(const void* address) {
   struct LoadedFile file;
-  return find_loaded_file(address, &file) && *file.path ? handle_of(&file) : NULL;
+  return find_loaded_file(address, &file) && *file.path ? handle_of(&file) : nullptr;
 }
 
 void* find_in_libraries(const char* name, const void* except) {
   struct LoadedFile file;
   for (int number = 1;; number++) {
     struct Search search = {.wanted = number, .file = &file};
-    if (!dl_iterate_phdr(find, &search)) return NULL;
-    void* library = *file.path ? handle_of(&file) : NULL;
-    void* found = library ? dlsym(library, name) : NULL;
+    if (!dl_iterate_phdr(find, &search)) return nullptr;
+    void* library = *file.path ? handle_of(&file) : nullptr;
+    void* found = library ? dlsym(library, name) : nullptr;
     if (found && found != except) return found;
   }
 }
@@ -116,7 +116,7 @@ void* find_in_libraries(const char* name, const void* except) {
    paths, so a caller that has some also has a longer search path. */
 static size_t size_of_search_path(const void* address) {
   Dl_info symbol;
-  void* file = NULL;
+  void* file = nullptr;
   Dl_serinfo path = {0};
   if (dladdr1(address, &symbol, &file, RTLD_DL_LINKMAP)) dlinfo(file, RTLD_DI_SERINFOSIZE, &path);
   return path.dls_size;
@@ -141,7 +141,7 @@ int duplicate_library(const char* library, char* path, size_t size) {
   /* Older versions of glibc have no function for this call. */
   const int copy = (int)syscall(SYS_memfd_create, "dqlite.so", MFD_CLOEXEC);
   ssize_t sent = copy < 0 ? -1 : 1;
-  while (sent > 0) sent = sendfile(copy, source, NULL, INT_MAX);
+  while (sent > 0) sent = sendfile(copy, source, nullptr, INT_MAX);
   close(source);
 
   /* The descriptor stays open, because the dynamic linker would take another file with the same path for this one. */

@@ -44,19 +44,19 @@ __attribute__((constructor)) static void begin(void) {
   if (next_open_file) return;
   next_open_file = (OpenFile*)dlsym(RTLD_NEXT, OPEN_SYMBOL);
   keep_variables();
-  if (kept_value("DQLITE_EXTENSION")) discover_instances(NULL);
+  if (kept_value("DQLITE_EXTENSION")) discover_instances(nullptr);
 }
 
 static int is_enabled(void) {
   begin();
-  return kept_value("DQLITE_EXTENSION") != NULL;
+  return kept_value("DQLITE_EXTENSION") != nullptr;
 }
 
 /* --- 1. SQLite's functions --- */
 
 /* Loads the extension into the SQLite that contains `function`. */
 static void load_into_owner_of(const void* function) {
-  struct SqliteInstance* instance = function && is_enabled() ? instance_with(function) : NULL;
+  struct SqliteInstance* instance = function && is_enabled() ? instance_with(function) : nullptr;
   if (!instance || instance->state == kFailed) return;
   load_extension_into(instance, kBeforeOpen);
   struct LoadedFile file;
@@ -85,7 +85,7 @@ static void* prepare(const char* name, const void* caller) {
 }
 
 static int without_sqlite(sqlite3** handle) {
-  *handle = NULL;
+  *handle = nullptr;
   return SQLITE_CANTOPEN;
 }
 
@@ -108,7 +108,7 @@ EXPORTED int sqlite3_open16(const void* name, sqlite3** handle) {
 
 /* Returns `module`, which may be null. */
 static __attribute__((noinline)) void* discover_in(void* module, int mode) {
-  if (!module) return NULL;
+  if (!module) return nullptr;
   discover_instances(module);
 #ifdef RTLD_DEEPBIND
   /* Such a module calls its own dependencies directly, and not the functions above. PHP loads its modules this way. */

@@ -138,14 +138,14 @@ EXPORTED int execveat(int directory, const char* file, char* const arguments[], 
 
 EXPORTED int posix_spawn(pid_t* child, const char* file, const posix_spawn_file_actions_t* actions,
                          const posix_spawnattr_t* attributes, char* const arguments[], char* const environment[]) {
-  warn_if_unreachable(file, kAsGiven, NULL, environment);
+  warn_if_unreachable(file, kAsGiven, nullptr, environment);
   char* room[room_to_restore(environment)];
   return next()->posix_spawn(child, file, actions, attributes, arguments, restore_variables(environment, room).environment);
 }
 
 EXPORTED int posix_spawnp(pid_t* child, const char* file, const posix_spawn_file_actions_t* actions,
                           const posix_spawnattr_t* attributes, char* const arguments[], char* const environment[]) {
-  warn_if_unreachable(file, kInPath, NULL, environment);
+  warn_if_unreachable(file, kInPath, nullptr, environment);
   char* room[room_to_restore(environment)];
   return next()->posix_spawnp(child, file, actions, attributes, arguments, restore_variables(environment, room).environment);
 }
@@ -208,11 +208,11 @@ static char* with_exports(const char* command) {
   char* const* environment = environ;
   char* room[room_to_restore(environment)];
   char* const* added = restore_variables(environment, room).added;
-  if (!command || !added) return NULL;
+  if (!command || !added) return nullptr;
   size_t size = sizeof "exec /bin/sh -c  sh" + size_in_quotes(command);
   for (char* const* each = added; *each; each++) size += strlen("export ; ") + size_in_quotes(*each);
   char* const whole = malloc(size);
-  if (!whole) return NULL;
+  if (!whole) return nullptr;
   char* end = whole;
   for (char* const* each = added; *each; each++) end = stpcpy(write_in_quotes(stpcpy(end, "export "), *each), "; ");
   stpcpy(write_in_quotes(stpcpy(end, "exec /bin/sh -c "), command), " sh");

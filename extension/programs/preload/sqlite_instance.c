@@ -26,7 +26,7 @@ static _Thread_local int is_loading; /* 1 while this thread holds load_mutex for
 static const void* replicating_copy;
 
 static int is_replicating(void) {
-  return __atomic_load_n(&replicating_copy, __ATOMIC_SEQ_CST) != NULL;
+  return __atomic_load_n(&replicating_copy, __ATOMIC_SEQ_CST) != nullptr;
 }
 
 /* The extension looks this up by name (vfs/os/launcher.h). `function` is its sqlite3_vfs_find(). */
@@ -100,7 +100,7 @@ static void report_other_database(const struct SqliteInstance* instance, const c
 
 /* Until the load, a URI that asks for "unix" gets the loading VFS. */
 static int asks_for_plain_vfs(const struct SqliteInstance* instance, const char* path) {
-  const char* asked = is_connected(instance) ? instance->routines->uri_parameter(path, "vfs") : NULL;
+  const char* asked = is_connected(instance) ? instance->routines->uri_parameter(path, "vfs") : nullptr;
   return asked && strcmp(asked, "unix") == 0;
 }
 
@@ -167,7 +167,7 @@ static void install_loading_vfs(int number, sqlite3_vfs* unix_vfs) {
 
 /* Called before the load: gives the name "unix" to the copy, on which the extension is then layered. */
 static void register_plain_vfs(struct SqliteInstance* instance) {
-  if (instance->routines->vfs_find(NULL) != &instance->plain_vfs)
+  if (instance->routines->vfs_find(nullptr) != &instance->plain_vfs)
     instance->routines->vfs_register(&instance->plain_vfs, 0);
   __atomic_store_n(&instance->loading_vfs->zName, "dqlite-run", __ATOMIC_RELEASE); /* see vfs/os/launcher.h */
 }
@@ -179,7 +179,7 @@ static void restore_name_of_loading_vfs(struct SqliteInstance* instance) {
 
 /* Called after the load: forwards all later calls to the extension's default VFS. */
 static void connect_loading_vfs(struct SqliteInstance* instance, enum LoadMoment moment) {
-  sqlite3_vfs* replicating = instance->routines->vfs_find(NULL);
+  sqlite3_vfs* replicating = instance->routines->vfs_find(nullptr);
   if (replicating == instance->loading_vfs || replicating->szOsFile > instance->loading_vfs->szOsFile) return;
   instance->target = replicating;
   /* Connections may exist already, and they share a cache or an in-memory database only with those of the same VFS. */
@@ -190,7 +190,7 @@ static void connect_loading_vfs(struct SqliteInstance* instance, enum LoadMoment
    SQLite's own VFSs in front of the extension's. */
 static int is_loading_vfs_kept(const struct SqliteInstance* instance) {
   const sqlite3_api_routines* sqlite = instance->routines;
-  sqlite3_mutex* list_mutex = sqlite->mutex_alloc ? sqlite->mutex_alloc(SQLITE_MUTEX_STATIC_MAIN) : NULL;
+  sqlite3_mutex* list_mutex = sqlite->mutex_alloc ? sqlite->mutex_alloc(SQLITE_MUTEX_STATIC_MAIN) : nullptr;
   if (list_mutex) sqlite->mutex_enter(list_mutex);
   const sqlite3_vfs* next = instance->loading_vfs->pNext;
   while (next && next != instance->target && strcmp(next->zName, "unix-none") != 0) next = next->pNext;
@@ -222,7 +222,7 @@ static int may_bypass_cipher_vfs(const struct SqliteInstance* instance, const sq
 static sqlite3_vfs* copy_cipher_vfs(struct SqliteInstance* instance, sqlite3_vfs* cipher) {
   const sqlite3_uint64 size = instance->routines->msize(cipher);
   sqlite3_vfs* copy = instance->routines->malloc64(size);
-  if (!copy) return NULL;
+  if (!copy) return nullptr;
 
   memcpy(copy, cipher, size);
   *copy = instance->plain_vfs;
@@ -263,7 +263,7 @@ struct SqliteInstance* instance_at(const void* address) {
   for (int i = 0; i < count; i++) {
     if (is_code_at(&instances[i].image, (uintptr_t)address)) return &instances[i];
   }
-  return NULL;
+  return nullptr;
 }
 
 /* `unix_vfs` is null if it must not be changed. */
@@ -309,7 +309,7 @@ struct SqliteInstance* instance_with(const void* function) {
   struct LoadedFile file;
   if (!instance_at(function) && find_loaded_file(function, &file) && handle_of(&file)) {
     lock_list();
-    if (!instance_at(function)) add_instance(&file.image, function, NULL);
+    if (!instance_at(function)) add_instance(&file.image, function, nullptr);
     unlock_list();
   }
   return instance_at(function);
@@ -319,15 +319,15 @@ struct SqliteInstance* instance_with(const void* function) {
 
 static const sqlite3_api_routines* find_routines(const struct SqliteInstance* instance) {
   struct LoadedFile file;
-  void* library = find_loaded_file(instance->function, &file) ? handle_of(&file) : NULL;
+  void* library = find_loaded_file(instance->function, &file) ? handle_of(&file) : nullptr;
   /* dlsym() also searches the libraries that a file depends on. */
   const int has_symbols = library && is_code_at(&instance->image, (uintptr_t)dlsym(library, "sqlite3_open")) &&
                           is_code_at(&instance->image, (uintptr_t)dlsym(library, "sqlite3_auto_extension"));
-  const sqlite3_api_routines* routines = has_symbols ? routines_of_library(library) : NULL;
+  const sqlite3_api_routines* routines = has_symbols ? routines_of_library(library) : nullptr;
   (void)dlerror(); /* the program must not see an error of these lookups */
   if (routines) return routines;
   const struct RoutineTable table = find_routine_table(&instance->image, (uintptr_t)instance->function);
-  return table.address ? (const sqlite3_api_routines*)bytes_at(&instance->image, table.address, 1) : NULL;
+  return table.address ? (const sqlite3_api_routines*)bytes_at(&instance->image, table.address, 1) : nullptr;
 }
 
 /* Returns the path of the library to load. If no duplicate can be made, the original refuses the load and gives the reason. */
@@ -353,7 +353,7 @@ static int load_with_variables(struct SqliteInstance* instance) {
     snprintf(instance->failure, sizeof instance->failure, "out of memory");
     return 0;
   }
-  const int is_restored = restore_variables(variables, room).added != NULL;
+  const int is_restored = restore_variables(variables, room).added != nullptr;
   if (is_restored) environ = room;
   const int is_loaded = load_extension_with(instance->routines, extension_for(instance), instance->failure,
                                             sizeof instance->failure);
@@ -364,13 +364,13 @@ static int load_with_variables(struct SqliteInstance* instance) {
 /* The extension is layered on the default VFS. */
 static enum InstanceState load_over_default(struct SqliteInstance* instance, enum LoadMoment moment) {
   const sqlite3_api_routines* sqlite = instance->routines;
-  const sqlite3_vfs* former = sqlite ? sqlite->vfs_find(NULL) : NULL;
+  const sqlite3_vfs* former = sqlite ? sqlite->vfs_find(nullptr) : nullptr;
   if (sqlite && instance->loading_vfs) register_plain_vfs(instance);
   if (!load_with_variables(instance)) {
     if (instance->loading_vfs) restore_name_of_loading_vfs(instance);
     return kFailed;
   }
-  if (sqlite->vfs_find(NULL) != former) instance->default_before_load = former;
+  if (sqlite->vfs_find(nullptr) != former) instance->default_before_load = former;
   /* Otherwise the program has a default VFS of its own. The extension is then layered on that, and that may be layered
      on the loading VFS, which must not lead back to the extension. */
   if (former == instance->loading_vfs) connect_loading_vfs(instance, moment);
@@ -381,7 +381,7 @@ static enum InstanceState load_over_default(struct SqliteInstance* instance, enu
    a copy of it, so that their keys work (vfs/sqlite/cipher_vfs.h). The copy outlives sqlite3_shutdown(). */
 static enum InstanceState load_with_cipher(struct SqliteInstance* instance, sqlite3_vfs* cipher) {
   const sqlite3_api_routines* sqlite = instance->routines;
-  sqlite3_vfs* copy = NULL;
+  sqlite3_vfs* copy = nullptr;
   if (!is_connected(instance)) copy = copy_cipher_vfs(instance, cipher);
   if (!is_connected(instance) && !copy) {
     snprintf(instance->failure, sizeof instance->failure, "out of memory");
@@ -406,7 +406,7 @@ static enum InstanceState load_with_cipher(struct SqliteInstance* instance, sqli
 /* Without `routines`, this works only after the program has registered libsqlite-quorum.a, and returns null before. */
 static const sqlite3_vfs* find_vfs(const struct SqliteInstance* instance, const char* name) {
   VfsFind* find = instance->routines ? instance->routines->vfs_find : instance->vfs_find;
-  return find ? find(name) : NULL;
+  return find ? find(name) : nullptr;
 }
 
 static enum InstanceState load(struct SqliteInstance* instance, enum LoadMoment moment) {
@@ -414,7 +414,7 @@ static enum InstanceState load(struct SqliteInstance* instance, enum LoadMoment 
   const sqlite3_api_routines* sqlite = instance->routines;
   /* The program's copy may come from another file, and is layered on the loading VFS. */
   if (instance->state != kWithExtension && find_vfs(instance, "dqlite")) return kLoadedByProgram;
-  sqlite3_vfs* chosen = sqlite ? sqlite->vfs_find(NULL) : NULL;
+  sqlite3_vfs* chosen = sqlite ? sqlite->vfs_find(nullptr) : nullptr;
   if (!chosen || moment == kBeforeOpen || chosen == instance->loading_vfs) return load_over_default(instance, moment);
   if (!may_load_below(instance, chosen)) return instance->state;
   if (!opens_like_loading_vfs(instance, chosen)) {
@@ -434,7 +434,7 @@ static enum InstanceState load(struct SqliteInstance* instance, enum LoadMoment 
 /* sqlite3_shutdown() discards automatic extensions, and the next initialization restores SQLite's default VFS. */
 static int needs_load(const struct SqliteInstance* instance) {
   if (instance->state == kWithoutExtension || instance->state == kFailed) return instance->state != kFailed;
-  const sqlite3_vfs* present = find_vfs(instance, NULL);
+  const sqlite3_vfs* present = find_vfs(instance, nullptr);
   if (instance->state == kLoadedByProgram) return strcmp(present->zName, "unix") == 0;
   if (present == instance->loading_vfs) return !is_loading_vfs_kept(instance);
   /* An initialization makes a new default VFS of SQLite3 Multiple Ciphers. */
@@ -446,7 +446,7 @@ static int needs_load(const struct SqliteInstance* instance) {
 static const char* why_not_loaded(struct SqliteInstance* instance) {
   if (instance->state == kLoadedByProgram)
     return "the program has loaded dqlite.so itself, but that is not the default VFS; open the database with vfs=dqlite";
-  if (instance->has_opened_other && is_cipher_vfs(instance->routines->vfs_find(NULL)))
+  if (instance->has_opened_other && is_cipher_vfs(instance->routines->vfs_find(nullptr)))
     return "the program has chosen another default VFS, which has already opened a file that may be encrypted; open the "
            "replicated database first, or make the program load dqlite.so on a connection to :memory: before the open";
   if (instance->obstacle[0]) return instance->obstacle;
@@ -462,7 +462,7 @@ static const char* why_not_loaded(struct SqliteInstance* instance) {
 
 const char* load_extension_into(struct SqliteInstance* instance, enum LoadMoment moment) {
   if (is_loading) return "an automatic extension opens the database while dqlite.so is being loaded";
-  const char* obstacle = NULL;
+  const char* obstacle = nullptr;
   if (needs_load(instance)) {
     pthread_mutex_lock(&load_mutex);
     is_loading = 1;

@@ -91,7 +91,7 @@ Failure ClientTransaction::begin_request(sqlite3* handle, const char* sql) {
     return {};
   }
   if (word == "ROLLBACK") return {};
-  const codec::ClientFailure reason = *gone_;
+  codec::ClientFailure reason = *gone_;
   if (!ends && word != "BEGIN") return reason;
   gone_.reset();
   run(handle, "ROLLBACK");

@@ -35,7 +35,7 @@ static void map_privately(const char* path, struct ElfFile* elf) {
   if (descriptor < 0) return;
   struct stat file;
   const size_t size = fstat(descriptor, &file) == 0 ? (size_t)file.st_size : 0;
-  void* mapped = mmap(NULL, size, PROT_READ, MAP_PRIVATE | MAP_NORESERVE, descriptor, 0);
+  void* mapped = mmap(nullptr, size, PROT_READ, MAP_PRIVATE | MAP_NORESERVE, descriptor, 0);
   close(descriptor);
   if (mapped == MAP_FAILED) return;
   elf->bytes = mapped;
@@ -172,5 +172,5 @@ int exports_symbol(const struct ElfFile* elf, const char* name) {
 int has_section(const struct ElfFile* elf, const char* name) {
   const Elf64_Shdr names = section_at(elf, elf->header.e_shstrndx);
   return elf->bytes && is_within(elf, names.sh_offset, names.sh_size) &&
-         memmem(elf->bytes + names.sh_offset, names.sh_size, name, strlen(name) + 1) != NULL;
+         memmem(elf->bytes + names.sh_offset, names.sh_size, name, strlen(name) + 1) != nullptr;
 }

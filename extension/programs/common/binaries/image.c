@@ -7,12 +7,12 @@ static const struct Segment* segment_at(const struct Image* image, uint64_t addr
     const struct Segment* segment = &image->segments[i];
     if (size <= segment->size && address - segment->address <= segment->size - size) return segment;
   }
-  return NULL;
+  return nullptr;
 }
 
 const unsigned char* bytes_at(const struct Image* image, uint64_t address, uint64_t size) {
   const struct Segment* segment = segment_at(image, address, size);
-  return segment ? segment->bytes + (address - segment->address) : NULL;
+  return segment ? segment->bytes + (address - segment->address) : nullptr;
 }
 
 uint64_t pointer_at(const struct Image* image, uint64_t address) {
@@ -23,7 +23,7 @@ uint64_t pointer_at(const struct Image* image, uint64_t address) {
 }
 
 int is_code_at(const struct Image* image, uint64_t address) {
-  const struct Segment* segment = address != 0 ? segment_at(image, address, 1) : NULL;
+  const struct Segment* segment = address != 0 ? segment_at(image, address, 1) : nullptr;
   return segment && segment->is_code;
 }
 

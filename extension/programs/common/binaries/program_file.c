@@ -44,11 +44,11 @@ static int read_first_line(const char* file, char* line) {
 int follow_interpreters(char* file, enum Interpreter wanted) {
   char line[kFirstLineBytes + 1];
   for (int i = 0; i < kMostInterpreters && read_first_line(file, line); i++) {
-    char* rest = NULL;
+    char* rest = nullptr;
     const char* word = strtok_r(line + 2, " \t\r", &rest);
-    const char* name = word ? strrchr(word, '/') : NULL;
+    const char* name = word ? strrchr(word, '/') : nullptr;
     const int skips_env = wanted == kProgramOfEnv && name && strcmp(name, "/env") == 0;
-    while (skips_env && (word = strtok_r(NULL, " \t\r", &rest)) && (*word == '-' || strchr(word, '='))) {
+    while (skips_env && (word = strtok_r(nullptr, " \t\r", &rest)) && (*word == '-' || strchr(word, '='))) {
     }
     if (!word) break;
     if (!find_command(word, skips_env ? kInPath : kAsGiven, file)) return 0;
@@ -61,5 +61,5 @@ int is_privileged(const char* file) {
   if (stat(file, &found) != 0) return 0;
   return ((found.st_mode & S_ISUID) && found.st_uid != getuid()) ||
          ((found.st_mode & S_ISGID) && found.st_gid != getgid()) ||
-         (getuid() != 0 && getxattr(file, "security.capability", NULL, 0) > 0);
+         (getuid() != 0 && getxattr(file, "security.capability", nullptr, 0) > 0);
 }

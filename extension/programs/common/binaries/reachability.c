@@ -45,7 +45,7 @@ static int is_for_other_c_library(const struct ElfFile* elf) {
 
 /* Searches the whole file, so its format does not matter. */
 static int uses_sqlite(const struct ElfFile* elf) {
-  const struct Image whole = {.segment_count = elf->bytes != NULL,
+  const struct Image whole = {.segment_count = elf->bytes != nullptr,
                               .segments = {{.size = elf->size, .bytes = elf->bytes}}};
   return contains_sqlite(&whole) || contains_text(&whole, "libsqlite3.so");
 }
@@ -70,7 +70,7 @@ static int links_library(const struct ElfFile* elf) {
 
 /* Returns 1 for a command that runs another program with privileges. */
 static int changes_user(const char* file) {
-  static const char* const names[] = {"sudo", "su", "doas", "pkexec", NULL};
+  static const char* const names[] = {"sudo", "su", "doas", "pkexec", nullptr};
   const char* slash = strrchr(file, '/');
   for (const char* const* name = names; *name; name++) {
     if (strcmp(slash ? slash + 1 : file, *name) == 0) return 1;

@@ -25,9 +25,9 @@ const sqlite3_api_routines* routines_of_library(void* library) {
   Close* close_database = (Close*)dlsym(library, "sqlite3_close");
   AutoExtension* begin = (AutoExtension*)dlsym(library, "sqlite3_auto_extension");
   AutoExtension* cancel = (AutoExtension*)dlsym(library, "sqlite3_cancel_auto_extension");
-  if (!open_database || !close_database || !begin || !cancel) return NULL;
-  void* handle = NULL;
-  passed_routines = NULL;
+  if (!open_database || !close_database || !begin || !cancel) return nullptr;
+  void* handle = nullptr;
+  passed_routines = nullptr;
   begin(note_routines);
   open_database(":memory:", &handle);
   cancel(note_routines);
@@ -44,14 +44,14 @@ int load_extension_with(const sqlite3_api_routines* routines, const char* extens
     return 0;
   }
   void* loaded = dlopen(extension, RTLD_NOW | RTLD_LOCAL);
-  EntryPoint* entry_point = loaded ? (EntryPoint*)dlsym(loaded, "sqlite3_dqlite_init") : NULL;
+  EntryPoint* entry_point = loaded ? (EntryPoint*)dlsym(loaded, "sqlite3_dqlite_init") : nullptr;
   if (!entry_point) {
     const char* why = dlerror();
     snprintf(reason, size, "cannot load %s: %s", extension, why ? why : "it is not the dqlite library");
     return 0;
   }
-  char* error = NULL;
-  const int is_loaded = (entry_point(NULL, &error, routines) & 0xff) == SQLITE_OK;
+  char* error = nullptr;
+  const int is_loaded = (entry_point(nullptr, &error, routines) & 0xff) == SQLITE_OK;
   if (!is_loaded) snprintf(reason, size, "%s", error ? error : "out of memory");
   routines->free(error);
   return is_loaded;

@@ -46,7 +46,7 @@ std::optional<std::string> value_to_unset(const std::string& name) {
   if (declared->scope == parameter::Scope::kConnection) return std::nullopt;
   if (declared->may_be_empty) return "";
 
-  const std::string default_value = codec::default_text(*declared);
+  std::string default_value = codec::default_text(*declared);
   if (!default_value.empty()) return default_value;
   if (declared->is_number())
     return std::to_string(declared->highest);  // without a default, there is no limit
