@@ -28,8 +28,8 @@ Code code_of_sqlite(int code) {
 
 Result<SqlDatabase> SqlDatabase::open(const std::string& path, std::string_view parameters, Links links) {
   const std::string uri = file_uri(path) + "?" + std::string(parameters);
-  const int flags =
-      SQLITE_OPEN_CREATE | SQLITE_OPEN_URI | (links == Links::kRefuse ? SQLITE_OPEN_NOFOLLOW : 0);
+  const int flags = SQLITE_OPEN_CREATE | SQLITE_OPEN_URI | SQLITE_OPEN_NOMUTEX |
+                    (links == Links::kRefuse ? SQLITE_OPEN_NOFOLLOW : 0);
 
   SqlDatabase database(path, parameters.starts_with("vfs=dqlite"));
   DQLITE_TRY(database.connect(uri, flags));
