@@ -197,7 +197,7 @@ std::string files_summary(const std::string& directory) {
   for (const codec::FilesStatus& status : read_files_status(directory)) {
     const uint64_t lag_ms = files_lag_ms(status);
     text += (text.empty() ? "lock " : "; lock ") + status.lock + ": " + std::to_string(status.count) +
-            " files, " + base::amount_text(status.bytes);
+            (status.count == 1 ? " file, " : " files, ") + base::amount_text(status.bytes);
     text += lag_ms == 0 ? ", current" : ", behind for " + std::to_string(lag_ms / 1000) + " s";
 
     if (const uint64_t count = read_files_risks(directory, status.lock).unprotected_count; count != 0) {

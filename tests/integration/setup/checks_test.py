@@ -141,6 +141,11 @@ class ChecksTest(AppTest):
         machine.run("systemctl start nginx")
         self.assertIn("(nginx) listens on", self.refusal(machine, f"{ALONE} --single --files off --forward 80:8000", "app"))
 
+    def test_the_programs_own_port_is_refused_until_it_has_moved(self):
+        machine, = self.boot(1)
+        self.install_web_server(machine)
+        self.assertIn("let it listen on port 8001 instead", self.refusal(machine, f"{ALONE} --single --files off --forward 8000:8001", "app"))
+
     def test_a_health_check_that_can_never_pass_is_refused(self):
         machine, = self.boot(1)
         self.install_web_server(machine)

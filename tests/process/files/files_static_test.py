@@ -142,7 +142,7 @@ class OneMachineTest(StaticMachinesTest):
 
         client.ask(f"PRAGMA wal_autocheckpoint = 0; {MAKE_LARGE}")
         self.assertLess(os.path.getsize(self.directory / "n1/app.db"), 1 << 20)
-        self.expect_status("n1", "1 files, 10 MB, current\n")
+        self.expect_status("n1", "1 file, 10 MB, current\n")
         self.assertEqual([], self.warnings("n1"))
 
     def test_the_database_survives_a_crash_and_returns_from_the_archive_after_the_loss_of_the_disk(self):

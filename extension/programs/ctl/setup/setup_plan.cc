@@ -327,7 +327,15 @@ Status Planner::check_ports() {
   for (const LocalProcess& process : processes_) {
     for (const launcher::ForwardRule& rule : setup_.options.forward_rules()) {
       const auto takes_port = [&](const base::Address& listener) { return listener.overlaps(rule.listen); };
-      if (std::ranges::none_of(process.listeners, takes_port) || process.belongs_to(setup_.service)) continue;
+      if (std::ranges::none_of(process.listeners, takes_port)) continue;
+
+      // On a further machine, the program may get other settings with the cluster's files.
+      if (rule.is_mapped() && !installed_ && !token_ && process.is_program_of(setup_.service)) {
+        return refusal(setup_.service + " listens on " + rule.listen.text() +
+                       ", which --forward needs; let it listen on port " + std::to_string(rule.program.port) +
+                       " instead, and restart it");
+      }
+      if (process.belongs_to(setup_.service)) continue;
       return refusal(process.description() + " listens on " + rule.listen.text() +
                      ", which --forward needs; stop it, or choose another port");
     }

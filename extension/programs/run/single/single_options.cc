@@ -82,7 +82,9 @@ Result<ForwardRule> read_forward_rule(const CommandLine& line, const std::string
         Code::kInvalid,
         invalid +
             "dqlite-run and the program cannot both listen on that port; use two ports, as in --forward " +
-            (port == "8080" ? "8000:" : "8080:") + port + ", or let them take turns with --forward " + port);
+            (port == "8080" ? "8000:" : "8080:") + port +
+            "; to keep your clients' port, move the program to another one, or without --files DIR give --forward " +
+            port);
   }
   for (const ForwardRule& other : earlier) {
     if (rule->listen.overlaps(other.listen) || takes_program_port(*rule, other) ||

@@ -138,7 +138,9 @@ Status tool_wait_failure(const codec::LockAnswer& answer, const std::string& obs
     cause =
         "this machine holds the lock, but the program is still starting or stopping, or another tool runs; repeat the command later";
   }
-  if (!answer.status.is_ok()) cause = answer.status.message();
+  if (!answer.status.is_ok())
+    cause =
+        answer.status.message() + "; a tool for stored files needs a majority, so start the missing machines";
   if (cause.empty()) cause = "this node is not ready; see dqlite-ctl status";
   return {Code::kTimeout, kToolNotStarted + cause};
 }
