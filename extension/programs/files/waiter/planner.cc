@@ -112,6 +112,7 @@ Result<Plan> Planner::make(Comparison comparison) {
 
 // The marker has affected the comparison too, so all of it is repeated.
 Result<Plan> Planner::make_without_edits() {
+  plan_.items.clear();  // or two comparisons would be in memory at once
   Planner again(tree_, store_, applied_, settings_);
   again.discards_marker_ = true;
   DQLITE_TRY_VALUE(Plan plan, again.make(Comparison::kTakeover));
