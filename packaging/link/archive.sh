@@ -13,9 +13,10 @@ export LC_ALL=C
 # libgcc's unwinder is not included: a static program tells only its own unwinder where the tables for exceptions are.
 # A libstdc++ for an old glibc has weak references to the C library, for which a static link would take no object from libc.a.
 link_partially() {
+  printf '__asm__(".globl %s");\n' __cxa_thread_atexit_impl __pthread_key_create pthread_detach getentropy |
+    "$CXX" -c -x c - -o "$folder/strong_references.o" || return
   "$CXX" -r -nostdlib -fuse-ld=bfd -o "$object" -Wl,--force-group-allocation,-d,--build-id=none,--wrap=pthread_create \
-    -Wl,-u,__cxa_pure_virtual,-u,__cxa_thread_atexit_impl,-u,__pthread_key_create,-u,pthread_detach,-u,getentropy \
-    -Wl,--start-group "$@" -l:libstdc++.a -lgcc -Wl,--end-group
+    -Wl,--undefined=__cxa_pure_virtual "$folder/strong_references.o" -Wl,--start-group "$@" -l:libstdc++.a -lgcc -Wl,--end-group
 }
 
 # objcopy makes GNU's unique symbols local only after they have become weak.
