@@ -232,4 +232,5 @@ class SingleStatusTest(SingleTest):
         make_key(self.directory / "n1.key")
         for options in commands:
             options = options.replace("/var/lib/app", "n1").replace("10.0.0.", "127.0.0.").replace("/etc/dqlite/notes.key", "n1.key")
+            options = options.replace("--may-host 0", "--may-host 1")  # the node's unit does not run here
             self.output(CTL.with_name("dqlite-run"), "--check", *options.split(), "--", "sqlite3", DQLITE_DATABASE="n1/app.db")
