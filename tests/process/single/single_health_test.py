@@ -126,9 +126,9 @@ class ClosedPortsTest(SiteTest):
         self.assertIn(f"warning: the program on {self.addresses[waiter]} has not opened a port of --forward yet", done.stderr)
 
         until(lambda: all(self.metrics(name)[FAILING] == 1 for name in NODES), "the metric")
-        done = self.ctl(active, "status")
-        self.assertEqual(1, done.returncode)
-        self.assertIn("does not serve: no port of --forward has been open for 45 s", done.stdout)
+        self.assertEqual(1, self.ctl(active, "status").returncode)
+        # The leader counts from the end of the former run, so its general text comes before the holder's.
+        self.expect_status(active, "does not serve: no port of --forward has been open for 45 s")
 
         self.set_mode("well", waiter)
         until(lambda: self.ctl(active, "status").returncode == 0, "the recovery")
