@@ -76,6 +76,28 @@ class OwnersTest(FilesTest):
         self.assertEqual("n2", self.run_number(2).launcher)
         self.assertEqual({ACCESS_ACL: acl(61002)}, attributes_of(self.directory / "n2/photo"))
 
+    def test_a_machine_that_does_not_know_a_user_keeps_the_entry_in_a_changed_and_renamed_file(self):
+        for name in "photo", "replaced":
+            write(self.directory / "n1" / name, "content")
+            self.set_attributes(f"n1/{name}", {ACCESS_ACL: acl(61001)})
+        self.launch_with_users("n1", app=61001)
+        self.launch_with_users("n2")
+        self.launch_with_users("n3", app=61003)
+        self.run_number(1)
+        self.wait_for_voters("n1")
+        self.wait_for_waiters("n1", 2)
+        self.assertEqual(0, self.ctl("n1", "switchover", self.addresses["n2"]).returncode)
+
+        _, program = self.program_of_run(2)
+        program.run(os.rename, "n2/photo", "n2/renamed")
+        program.run(os.remove, "n2/replaced")
+        for name in "renamed", "replaced":
+            program.run(write, f"n2/{name}", "changed")
+        program.insert(1)
+        for name, attributes in ("renamed", {ACCESS_ACL: acl(61003)}), ("replaced", {}):
+            self.expect_content(f"n3/{name}", "changed")
+            self.assertEqual(attributes, attributes_of(self.directory / "n3" / name))
+
     def test_an_id_that_the_entry_point_has_changed_counts_also_after_a_restart_of_its_container(self):
         write(self.directory / "n1/seed", "")
         self.launch_with_users("n1", app=911)
@@ -103,7 +125,8 @@ class OwnersTest(FilesTest):
         for name in NODES:
             (self.directory / name / "album").mkdir()
         write(self.directory / "n1/album/photo", "content")
-        self.set_attributes("n1/album/photo", {ACCESS_ACL: acl(61001)})
+        attributes = {ACCESS_ACL: acl(61001), "user.origin": b"camera"}
+        self.set_attributes("n1/album/photo", attributes)
         for name in NODES:
             self.launch_with_files(name, prefix=in_namespace("-t ramfs none n2/album") if name == "n2" else ())
         self.run_number(1)
@@ -116,5 +139,13 @@ class OwnersTest(FilesTest):
 
         done = self.ctl("n1", "switchover", self.addresses["n2"])
         self.assertEqual(0, done.returncode, done.stderr)
-        self.assertEqual("n2", self.run_number(2).launcher)
-        self.assertEqual({ACCESS_ACL: acl(61001)}, attributes_of(self.directory / "n3/album/photo"))
+        name, program = self.program_of_run(2)
+        self.assertEqual("n2", name)
+        program.run(write, "n2/album/photo", "changed")
+        program.insert(1)
+        self.expect_content("n3/album/photo", "changed")
+        self.assertEqual(attributes, attributes_of(self.directory / "n3/album/photo"))
+
+        program.run(os.chmod, "n2/album/photo", 0o440)
+        program.insert(2)
+        until(lambda: attributes_of(self.directory / "n3/album/photo") == {**attributes, ACCESS_ACL: acl(61001, owner=4, mask=4)}, "the new mode")

@@ -19,9 +19,9 @@ def write(path, content):
     pathlib.Path(path).write_text(content)
 
 
-def acl(user):
+def acl(user, owner=6, mask=6):
     """Returns the value of an ACL that lets only the owner and this user read and write. The mode then shows 660."""
-    entries = [(0x01, 6, -1), (0x02, 6, user), (0x04, 0, -1), (0x10, 6, -1), (0x20, 0, -1)]
+    entries = [(0x01, owner, -1), (0x02, 6, user), (0x04, 0, -1), (0x10, mask, -1), (0x20, 0, -1)]
     return struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in entries)
 
 

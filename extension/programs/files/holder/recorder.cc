@@ -86,6 +86,7 @@ Status Recorder::load_last_run() {
 Status Recorder::begin(const std::set<std::string>& kept, Changes unverified) {
   watch_.drain(unverified);
   DQLITE_TRY(load_last_run());
+  DQLITE_TRY(omitted_.load(store_));
   changes_.keys = kept;
 
   const auto add = [&unverified](const std::string& key) { unverified.keys.insert(key); };
@@ -504,6 +505,7 @@ Status Recorder::publish(int64_t flushed_ns) {
   DQLITE_TRY(writer_.write_spooled_pages([this] { notice_changes(); }));
 
   Batch& batch = states_.batch();
+  omitted_.add_to(batch);
   held_.set_links(links_.data_links());
   DQLITE_TRY_VALUE(Marks marks, held_.prepare_marks(batch));
   marks.insert(other_marks_.begin(), other_marks_.end());

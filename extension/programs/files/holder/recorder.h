@@ -19,6 +19,7 @@
 #include "extension/programs/files/holder/held_back.h"
 #include "extension/programs/files/holder/link_survey.h"
 #include "extension/programs/files/holder/mounted_files.h"
+#include "extension/programs/files/holder/omitted_attributes.h"
 #include "extension/programs/files/holder/open_files.h"
 #include "extension/programs/files/holder/store_writer.h"
 #include "extension/programs/files/holder/uploads.h"
@@ -136,6 +137,7 @@ class Recorder {
   HeldBack held_{tree_, store_, applied_, states_};
   LinkSurvey links_{tree_};
   MountedFiles mounted_{tree_};
+  OmittedAttributes omitted_{tree_};
   FollowedDatabases databases_{tree_, store_, writer_, watch_, [this] { drain(); }};
   OpenFiles open_files_;
   Uploads uploads_{tree_, writer_, states_};

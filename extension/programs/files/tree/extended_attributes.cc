@@ -38,6 +38,14 @@ OwnerKind kind_of(const AclEntry& entry) {
   return entry.tag == ACL_USER ? OwnerKind::kUser : OwnerKind::kGroup;
 }
 
+bool is_unknown_entry(const AclEntry& entry) {
+  return is_named(entry) && owner_id(kind_of(entry), entry.owner) == kUnknownOwner;
+}
+
+bool has_mask(const Acl& acl) {
+  return std::ranges::contains(acl, ACL_MASK, &AclEntry::tag);
+}
+
 // Returns the permissions that all entries with this tag have within `mask`.
 mode_t common_access(const Acl& acl, uint16_t tag, mode_t mask = kAllAccess) {
   mode_t access = kAllAccess;
@@ -93,8 +101,9 @@ std::string encode_acl(const Acl& acl) {
 
 // The kernel takes this for a mode, and removes the file's ACL in the same step.
 std::string acl_of_mode(mode_t mode) {
-  const auto bits = [mode](int shift) { return static_cast<uint16_t>((mode >> shift) & kAllAccess); };
-  return encode_acl({{ACL_USER_OBJ, bits(6)}, {ACL_GROUP_OBJ, bits(3)}, {ACL_OTHER, bits(0)}});
+  Acl acl{{ACL_USER_OBJ}, {ACL_GROUP_OBJ}, {ACL_OTHER}};
+  apply_mode(acl, mode);
+  return encode_acl(acl);
 }
 
 // `get` behaves like getxattr(). Returns nothing after a failure, with errno.
@@ -177,11 +186,44 @@ Status change_attribute(int file, const std::string& path, const std::string& na
 
 }  // namespace
 
+void apply_mode(Acl& acl, mode_t mode) {
+  const auto bits = [mode](int shift) { return static_cast<uint16_t>((mode >> shift) & kAllAccess); };
+  const uint16_t group_tag = has_mask(acl) ? ACL_MASK : ACL_GROUP_OBJ;
+  for (AclEntry& entry : acl) {
+    if (entry.tag == ACL_USER_OBJ) entry.permissions = bits(6);
+    if (entry.tag == group_tag) entry.permissions = bits(3);
+    if (entry.tag == ACL_OTHER) entry.permissions = bits(0);
+  }
+}
+
+void add_named_entries(Acl& acl, Acl& named) {
+  if (!has_mask(acl)) return;
+
+  std::erase_if(named, [&acl](const AclEntry& entry) {
+    const auto has_name = [&](const AclEntry& own) {
+      return own.tag == entry.tag && own.owner == entry.owner;
+    };
+    return !is_unknown_entry(entry) && std::ranges::any_of(acl, has_name);
+  });
+  for (const AclEntry& entry : named) {
+    if (!std::ranges::contains(acl, entry)) acl.push_back(entry);
+  }
+  std::ranges::sort(acl);
+}
+
 bool ExtendedAttributes::has_unknown_name() const {
-  const auto is_unknown = [](const AclEntry& entry) {
-    return is_named(entry) && owner_id(kind_of(entry), entry.owner) == kUnknownOwner;
-  };
-  return std::ranges::any_of(access_acl, is_unknown) || std::ranges::any_of(default_acl, is_unknown);
+  return std::ranges::any_of(access_acl, is_unknown_entry) ||
+         std::ranges::any_of(default_acl, is_unknown_entry);
+}
+
+ExtendedAttributes ExtendedAttributes::omitted_with(const AttributeSupport& support) const {
+  ExtendedAttributes omitted = *this;
+  if (support.has_user_attributes) omitted.user.clear();
+  if (!support.has_acls) return omitted;
+
+  std::erase_if(omitted.access_acl, std::not_fn(is_unknown_entry));
+  std::erase_if(omitted.default_acl, std::not_fn(is_unknown_entry));
+  return omitted;
 }
 
 bool ExtendedAttributes::is_valid(mode_t mode) const {
@@ -197,8 +239,7 @@ bool ExtendedAttributes::is_valid(mode_t mode) const {
 mode_t ExtendedAttributes::mode_with_acl(mode_t mode) const {
   if (access_acl.empty()) return mode;
 
-  const bool has_mask = std::ranges::contains(access_acl, ACL_MASK, &AclEntry::tag);
-  const mode_t group = common_access(access_acl, has_mask ? ACL_MASK : ACL_GROUP_OBJ);
+  const mode_t group = common_access(access_acl, has_mask(access_acl) ? ACL_MASK : ACL_GROUP_OBJ);
   return (mode & ~mode_t{0777}) | common_access(access_acl, ACL_USER_OBJ) << 6 | group << 3 |
          common_access(access_acl, ACL_OTHER);
 }

@@ -24,6 +24,14 @@ struct AclEntry {
 
 using Acl = std::vector<AclEntry>;  // sorted; empty if there is none
 
+// Changes an ACL as chmod() does.
+void apply_mode(Acl& acl, mode_t mode);
+// Adds entries of users and groups, unless the ACL was removed. Those that it has already are erased from `named`, because they are
+// the ACL's own from then on.
+void add_named_entries(Acl& acl, Acl& named);
+
+struct AttributeSupport;
+
 struct UserAttribute {
   std::string name;
   std::string value;
@@ -41,6 +49,8 @@ struct ExtendedAttributes {
   [[nodiscard]] bool empty() const { return !has_acl() && user.empty(); }
   // True if an ACL names a user or group that this machine does not know.
   [[nodiscard]] bool has_unknown_name() const;
+  // Returns the part that a file on this machine lacks. If its file system has ACLs, these have only the entries with unknown names.
+  [[nodiscard]] ExtendedAttributes omitted_with(const AttributeSupport& support) const;
   // False for any attribute in another namespace, which could grant privileges, and for a malformed ACL. `mode` has the type.
   [[nodiscard]] bool is_valid(mode_t mode) const;
   // With an ACL, the group's bits of a mode are its mask. The first function returns that mode. The second returns the widest mode that,
