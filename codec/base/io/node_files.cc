@@ -77,8 +77,8 @@ void settle(int descriptor, const struct stat& directory, mode_t mode) {
 // between.
 class Parent {
  public:
-  explicit Parent(const std::string& path)
-      : descriptor_(open_retrying(AT_FDCWD, parent_of(path, name_).c_str(), O_PATH | O_DIRECTORY, 0)) {
+  explicit Parent(const std::string& path, int base = AT_FDCWD)
+      : descriptor_(open_retrying(base, parent_of(path, name_).c_str(), O_PATH | O_DIRECTORY, 0)) {
     if (descriptor_ < 0 || ::fstat(descriptor_, &status_) == 0) return;
     const int error = errno;
     close_file(descriptor_);
@@ -180,7 +180,11 @@ int create_file(const std::string& path, int flags, mode_t mode) {
 }
 
 int create_node_file(const std::string& path, int flags) {
-  const Parent parent(path);
+  return create_node_file_at(AT_FDCWD, path, flags);
+}
+
+int create_node_file_at(int base, const std::string& path, int flags) {
+  const Parent parent(path, base);
   const int descriptor = create_in(parent, flags, S_IRUSR | S_IWUSR);
   if (descriptor >= 0) close_unless_owned(descriptor, [&] { follow_directory(descriptor, parent); });
   return descriptor;

@@ -32,6 +32,8 @@ int open_database_file(const std::string& path);
 int create_file(const std::string& path, int flags, mode_t mode);
 // Creates a file like `create_file`, for exactly those who may write its directory, whatever the umask is.
 int create_node_file(const std::string& path, int flags);
+// Does the same for a path that is relative to the descriptor `base`.
+int create_node_file_at(int base, const std::string& path, int flags);
 // Returns the result of `make`, which must own the descriptor and close it some day. If `make` throws, the
 // descriptor is closed here.
 template <typename Make>

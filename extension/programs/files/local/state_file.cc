@@ -17,16 +17,17 @@ Status replace_state_file(const std::string& node_directory, const std::string& 
   DQLITE_TRY_VALUE(const Directory directory, Directory::open(node_directory + base::kFilesStateDirectory));
 
   const std::string path = codec::files_state_path(node_directory, lock, ending);
-  const std::string temporary = path + "-new";
-  ::unlink(temporary.c_str());
-  const Descriptor file(base::create_node_file(temporary, O_WRONLY));
-  if (!file.is_open()) return failed_to("create", temporary);
+  const std::string name = lock + ending;
+  const std::string temporary = name + "-new";
+  ::unlinkat(directory.descriptor(), temporary.c_str(), 0);
+  const Descriptor file(base::create_node_file_at(directory.descriptor(), temporary, O_WRONLY));
+  if (!file.is_open()) return failed_to("create", path + "-new");
 
-  errno = base::rename_or_discard(base::write_durably(file.get(), content), AT_FDCWD, temporary, path);
+  const int write_error = base::write_durably(file.get(), content);
+  errno = base::rename_or_discard(write_error, directory.descriptor(), temporary, name);
   if (errno != 0) return failed_to("write", path);
 
-  DQLITE_TRY_VALUE(const Descriptor opened, directory.open_directory(""));
-  return ::fsync(opened.get()) == 0 ? Status::ok() : failed_to("sync", directory.path());
+  return ::fsync(directory.descriptor()) == 0 ? Status::ok() : failed_to("sync", directory.path());
 }
 
 }  // namespace dqlite::launcher::files

@@ -12,6 +12,7 @@
 #include "codec/base/io/small_file.h"
 #include "codec/fields.h"
 #include "extension/programs/common/descriptor.h"
+#include "extension/programs/files/tree/directory.h"
 
 namespace dqlite::launcher::files {
 namespace {
@@ -52,15 +53,18 @@ void record_output_files(const std::string& node_directory, const std::string& l
   if (paths == read_output_list(path)) return;
 
   // The node's user must not lead root's writes elsewhere with a link.
-  struct stat info {};
-  if (::stat(base::node_directory_in(node_directory).c_str(), &info) != 0) return;
-  base::make_directory(directory, info.st_mode & 07777, /*is_exact=*/true);
-  if (::lstat(directory.c_str(), &info) != 0 || !S_ISDIR(info.st_mode)) return;
+  const Result<Directory> node = Directory::open(base::node_directory_in(node_directory));
+  FileInfo info{};
+  if (!node.is_ok() || ::fstat(node->descriptor(), &info) != 0) return;
 
-  ::unlink(path.c_str());
+  base::make_directory(directory, info.st_mode & 07777, /*is_exact=*/true);
+  const Result<Descriptor> lists = open_subdirectory(node->descriptor(), kOutputsDirectory, directory);
+  if (!lists.is_ok()) return;
+
+  ::unlinkat(lists->get(), launcher.c_str(), 0);
   if (paths.empty()) return;
 
-  if (const Descriptor list(base::create_node_file(path, O_WRONLY)); list.is_open())
+  if (const Descriptor list(base::create_node_file_at(lists->get(), launcher, O_WRONLY)); list.is_open())
     (void)base::write_at(list.get(), 0, write_fields(paths));
 }
 
