@@ -325,6 +325,17 @@ class ContainerTest(ToolTest):
         self.assertEqual(f"{NOBODY}\n", self.output("nsenter", f"--target={self.init}", "--pid", "--mount", "--wd=/", CTL, "run",
                                                     "--as-root", "stat", "-c%u", self.directory / "n1"))
 
+    def test_root_takes_the_launcher_of_another_login_only_by_name(self):
+        log_in = ["sh", "-c", 'printf 4242 >/proc/self/loginuid && exec "$@"', "sh"]
+        if self.execute(*log_in, "true").returncode != 0:
+            self.skipTest("no login ID can be set")
+        self.start_container(*log_in, *self.AS_NOBODY, "./dqlite-run", *self.OPTIONS)
+
+        done = self.execute("nsenter", f"--target={self.init}", "--pid", "--mount", "--wd=/", CTL, "run", "id", "-u")
+        self.assertEqual((2, ""), (done.returncode, done.stdout))
+        self.assertIn(f"another user's login; to use it, give --database {self.directory}/n1/app.db", done.stderr)
+        self.assertEqual(f"{NOBODY}\n", self.exec("--database", self.directory / "n1/app.db", "id", "-u"))
+
     def test_another_user_is_told_to_use_sudo(self):
         self.start_container(*self.AS_NOBODY, "./dqlite-run", *self.OPTIONS)
         for options in ([], ["--database", "n1/app.db"]):

@@ -52,6 +52,13 @@ ProcessStart start_of(const ProcessStatus& process) {
   return start;
 }
 
+// True if another person has started the process after a login. Services and containers have no login ID, and `sudo` keeps it.
+bool is_of_other_login(const std::string& pid) {
+  constexpr std::string_view kNoLogin = "4294967295";
+  const std::optional<std::string> login = base::read_text_file("/proc/" + pid + "/loginuid");
+  return login && *login != kNoLogin && login != base::read_text_file("/proc/self/loginuid");
+}
+
 // The host of containers sees their processes too, but not their files.
 ProcessTable processes_of_own_namespace() {
   const std::optional<ProcessStatus> own = launcher::read_process_status("self");
@@ -158,6 +165,7 @@ std::vector<RunningLauncher> running_launchers() {
     if (candidates.contains(processes.at(pid).parent)) continue;
 
     found.users = users_below(processes, pid);
+    found.is_personal = found.users.front().user != 0 && is_of_other_login(std::to_string(pid));
     const auto known =
         by_directory.try_emplace(directory_of_database(found.options.value("database")), found).first;
     if (rank(found) > rank(known->second)) known->second = found;

@@ -13,6 +13,7 @@ struct RunningLauncher {
   RunOptions options{};  // from its arguments and variables; those that locate the database are absolute
   bool has_program = true;
   bool is_supervisor = true;  // false if dqlite-run has become its program
+  bool is_personal = false;   // true if another person has started it from a login, and not as root
   // Those of the launcher, of its program, and then of that program's descendants.
   std::vector<launcher::Credentials> users{};
 

@@ -192,7 +192,9 @@ Result<RunOptions> named_location(const launcher::CommandLine& line) {
 
 Result<ToolService> service_of_only_launcher(const RunOptions& named) {
   const std::vector<RunningLauncher> launchers = running_launchers();
-  if (launchers.size() == 1) return service_without_setup(named, launchers.front());
+  // The intended service may be stopped. Root's tool must not then get another person's database, nor give them its terminal.
+  const bool is_clear = launchers.size() == 1 && !(launchers.front().is_personal && ::geteuid() == 0);
+  if (is_clear) return service_without_setup(named, launchers.front());
   if (launchers.empty()) {
     const char* const rest =
         ::geteuid() == 0 ? "; give --database FILE" : " as this user; use sudo, or give --database FILE";
@@ -205,6 +207,12 @@ Result<ToolService> service_of_only_launcher(const RunOptions& named) {
   choices.reserve(launchers.size());
   for (const RunningLauncher& each : launchers)
     choices.push_back("--database " + base::shell_word(each.options.value("database")));
+  if (launchers.size() == 1) {
+    return Status(
+        Code::kInvalid,
+        "no service was found: the only dqlite-run was started from another user's login; to use it, give " +
+            choices.front());
+  }
   return Status(Code::kInvalid, "several services run on this machine; give " + listed(choices, "or"));
 }
 
