@@ -50,9 +50,9 @@ class StartTest(StaticMachinesTest):
         self.assertEqual(0, done.returncode, done.stderr)
         return done.stdout
 
-    def assert_refused(self, done):
+    def assert_refused(self, done, refusal=REFUSAL):
         self.assertNotEqual(0, done.returncode, done.stdout)
-        self.assertRegex(done.stderr, REFUSAL)
+        self.assertRegex(done.stderr, refusal)
 
 
 class OptionsTest(StartTest):
@@ -343,8 +343,10 @@ class OperatorTest(StartTest):
         moment = json.loads(self.succeed("n1", "backup", "--all", "all", "--json"))["position"]
         client.ask("INSERT INTO t VALUES('second')")
 
-        for words in (["sql", "SELECT 1"], ["history"], ["restore", "copy.db", "--yes"], ["restore", "--at", "latest", "--to", "old.db"]):
+        for words in (["sql", "SELECT 1"], ["history"]):
             self.assert_refused(self.ctl("n1", *words))
+        self.assert_refused(self.ctl("n1", "restore", "copy.db", "--yes"), "cannot restore app.db: .*copy the backup over it")
+        self.assert_refused(self.ctl("n1", "restore", "--at", "latest", "--to", "old.db"), "cannot restore app.db: .*files extract DIRECTORY --at")
         self.assertIn("dqlite-ctl files extract", self.execute(CTL, "sql", "SELECT 1", "--node", f"{self.addresses['n1']}/app.db").stderr)
 
         self.assertIn("a backup of the stored files", self.execute(CTL, "backup", "store.db", "--database", "n1").stderr)

@@ -230,7 +230,12 @@ Status restore_moment(const Invocation& invocation) {
   if (path.empty() || invocation.option("at").empty() || !invocation.arguments.empty())
     return {Code::kInvalid,
             "a restore from the archive writes a new file; give --at MOMENT and --to FILE, and no argument"};
-  DQLITE_TRY(invocation.target.check_not_paged());
+  if (!invocation.target.check_not_paged().is_ok()) {
+    return {Code::kRefused,
+            "cannot restore " + invocation.target.location().database +
+                ": it is stored page by page, as a plain file of --files; get its past state with "
+                "'dqlite-ctl files extract DIRECTORY --at MOMENT'"};
+  }
   DQLITE_TRY(new_file_path(path, "the past state", "old.db"));
   DQLITE_TRY_VALUE(const Table json, write_past_state(invocation.target, invocation.option("at"), path));
   DQLITE_TRY_VALUE(

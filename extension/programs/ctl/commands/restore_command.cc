@@ -305,6 +305,19 @@ Result<Backup> prepare_restore(const Invocation& invocation, const std::string& 
   return open_backup(path);
 }
 
+// The program has such a database open as a plain file, so no transaction of the cluster could replace it.
+Status check_not_plain_file(Target& target) {
+  if (target.check_not_paged().is_ok()) return Status::ok();
+
+  const std::string& name = target.location().database;
+  return {
+      Code::kRefused,
+      "cannot restore " + name +
+          ": it is stored page by page, as a plain file of --files; stop the service on all machines, the active one last; "
+          "on that machine, delete the database's -wal, -shm and -journal, copy the backup over it with cp, and start "
+          "the service there first"};
+}
+
 // The open of a plain file copies it to all members.
 Status confirm_adoption(const Invocation& invocation) {
   const Location& location = invocation.target.location();
@@ -325,7 +338,7 @@ Status restore(const Invocation& invocation) {
     return {Code::kInvalid, "wrong number of arguments; give either FILE, or --at MOMENT and --to FILE"};
   Target& target = invocation.target;
   const std::string path = codec::with_home(invocation.arguments[0]);
-  DQLITE_TRY(target.check_not_paged());
+  DQLITE_TRY(check_not_plain_file(target));
   target.lift_transaction_limit();  // the copy cannot be split, and the operator confirms its size
   Result<Backup> backup = prepare_restore(invocation, path);
   DQLITE_TRY(backup.status().in("cannot restore " + path));
