@@ -98,7 +98,7 @@ Advice aside_warning(const std::string& directory) {
       .text =
           "files that the cluster has not stored were moved to " + directory + base::kFilesAsideDirectory +
           amount +
-          ": they are edits made while this machine was not running the program, or changes lost in a crash; "
+          ": they were added or changed while this machine was not running the program, or just before a crash; "
           "publish those that you need with 'dqlite-ctl files choose PATH', and delete the rest with 'files clear-aside'; "
           "to list them, run",
       .command = "files aside",

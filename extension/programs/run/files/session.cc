@@ -194,7 +194,8 @@ std::string Session::paths_text(const std::vector<std::string>& keys) const {
 
 void Session::announce(const Plan& plan) const {
   if (!plan.edited.empty())
-    print_problem(LOG_INFO, "storing the edits since the last run: " + paths_text(plan.edited));
+    print_problem(LOG_INFO, "storing the files that were added, changed or deleted since the last run: " +
+                                paths_text(plan.edited));
   if (!plan.emptied_directory.empty())
     warn_unless_repeated("no change since the last run counts: most files of " +
                          tree_->path_of(plan.emptied_directory) + " were deleted, which needs an order" +
@@ -241,8 +242,7 @@ Result<Plan> Session::update_files(Comparison comparison, const std::set<std::st
                                                      : "; to use them on all machines, run: " +
                                                            choose_command({report.aside_directory});
     print_warning("moved " + std::to_string(count) + (count == 1 ? " file" : " files") + " to " +
-                  report.aside_directory +
-                  ": the cluster has not stored this machine's edits or last changes of " +
+                  report.aside_directory + ": the cluster has not stored this machine's version of " +
                   paths_text(report.moved_aside) + remedy);
   }
   if (!report.why_not_kept.empty())
