@@ -227,6 +227,15 @@ class ChecksTest(AppTest):
         machine.boot()
         machine.run("dqlite-ctl restore --at latest --to /root/copy.db --archive /srv/export/app; sqlite3 /root/copy.db 'SELECT * FROM last'")
 
+    def test_a_changed_archive_is_tried_before_any_change(self):
+        machine, = self.boot(1)
+        self.install(machine)
+        machine.run(f"{ALONE}; dqlite-ctl sql 'SELECT dqlite_archive_now()'")
+        self.assertIn("cannot open the archive /var/tmp/mistyped", self.refusal(machine, "dqlite-ctl setup app --archive /var/tmp/mistyped --yes", "app"))
+
+        machine.run("mv /var/tmp/archive /var/tmp/moved; dqlite-ctl setup app --archive /var/tmp/moved --yes")
+        machine.wait_for("dqlite-ctl archive")
+
     def test_untidy_tokens(self):
         first, second = self.boot(2)
         for machine in self.machines:

@@ -521,7 +521,9 @@ Status Planner::plan_files(const ServiceData& data) {
   std::erase_if(changes, is_installed);
   if (changes.empty()) return Status::ok();
 
-  NodeStart start = NodeStart::kAsBefore;
+  const bool has_other_archive = plan_.installed && setup_.options.is_on("archive") &&
+                                 plan_.installed->options.value("archive") != setup_.options.value("archive");
+  NodeStart start = has_other_archive ? NodeStart::kWithOtherArchive : NodeStart::kAsBefore;
   if (plan_.origin == Origin::kOwnData) start = NodeStart::kWithOwnData;
   if (plan_.replaces_databases()) start = NodeStart::kEmpty;
   const Progress progress("checking " + setup_.service);

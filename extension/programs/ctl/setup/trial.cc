@@ -137,16 +137,20 @@ Status try_node(const Setup& setup, const Service& service, const Machine& machi
                 const RunOptions& scratch) {
   RunOptions options = setup.options.without(setup.options.erased());
   if (start != NodeStart::kWithOwnData) options = options.without({"paged", "node_directory"}).with(scratch);
-  if (start == NodeStart::kAsBefore)
-    options = options.without(
-        {"listen", "advertise", "http", "join", "role", "archive", "restore", "restore_from"});
+  const bool has_node = start == NodeStart::kAsBefore || start == NodeStart::kWithOtherArchive;
+  if (has_node)
+    options = options.without({"listen", "advertise", "http", "join", "role", "restore", "restore_from"});
+  // A node starts although its usual archive is unreachable, but refuses a new one that it cannot open.
+  if (start == NodeStart::kAsBefore) options = options.without({"archive"});
+  if (start == NodeStart::kWithOtherArchive)
+    options.add("restore", "none");  // the archive may have this cluster's data
   options.add("check");
   // The key of the setup is written only after the trials. A check serves nobody.
   if (options.needs_key()) options.add("tls", "off");
   if (setup.shares_environment) options.add("may_host", "1");
 
   UnitSettings settings = node_settings(setup, service, machine);
-  if (start == NodeStart::kAsBefore) settings.push_back(without_node_variables());
+  if (has_node) settings.push_back(without_node_variables());
   settings.push_back({"ExecStart", command_value(launcher_words(machine, options))});
   return run_trial_unit(service.name, settings,
                         "the node would not start as the user " + machine.account.user + ":")

@@ -8,8 +8,8 @@
 
 namespace dqlite::ctl {
 
-// What the node will find in its directory.
-enum class NodeStart : uint8_t { kWithOwnData, kEmpty, kAsBefore };
+// What the node will find in its directory. With kWithOtherArchive it finds its former data too, but the setup changes its archive.
+enum class NodeStart : uint8_t { kWithOwnData, kEmpty, kAsBefore, kWithOtherArchive };
 
 // Returns the warnings about --files. `has_new_files` is false if the machine replicates the same files already. A path that cannot be
 // stored is then only a warning, because the setup does not cause that problem, and must stay repeatable for an upgrade.
