@@ -70,7 +70,7 @@ compile_libraries() {
   local processor=$1 prefix=$MUSL/$1 sources=$MUSL/sources name
   export PATH=$prefix/bin:$PATH CC=musl-cc AR=$1-linux-gnu-ar RANLIB=$1-linux-gnu-ranlib
   CFLAGS="${LIBRARY_FLAGS[*]} -ffile-prefix-map=$sources=." cmake -S "$sources/libuv1" -B uv -G Ninja -DLIBUV_BUILD_TESTS=OFF -DBUILD_TESTING=OFF \
-    --toolchain "$ROOT/packaging/musl/toolchain.cmake" -DCMAKE_SYSTEM_PROCESSOR="$processor" &&
+    --toolchain "$ROOT/packaging/musl/toolchain.cmake" -DCMAKE_SYSTEM_PROCESSOR="$processor" -DCMAKE_POLICY_VERSION_MINIMUM=3.5 &&
     cmake --build uv --target uv_a &&
     musl-cc "${LIBRARY_FLAGS[@]}" -O3 -c "$sources/lz4/lib/lz4.c" -o lz4.o &&
     "$AR" rcs liblz4.a lz4.o &&
