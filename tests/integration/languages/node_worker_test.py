@@ -34,7 +34,7 @@ class NodeWorkerTest(JavaScriptRuntimes):
         (self.directory / "database.mjs").write_text(ANNOUNCE_WRITES + recipe)
         (self.directory / "server.mjs").write_text(SERVER)
         variables = {"DQLITE_DATABASE": "n3/app.db", "DQLITE_LISTEN": cluster.address("n3"), "DQLITE_JOIN": cluster.address("n1"),
-                     "DQLITE_TIMEOUT": "100s", "DQLITE_WEIGHT": "1"}
+                     "DQLITE_TIMEOUT": "100s", "DQLITE_WEIGHT": "1", "DQLITE_READ": "local"}
         self.server = self.enterContext(subprocess.Popen([*runtime, "server.mjs"], cwd=self.directory, env={**os.environ, **variables},
                                                          text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE))
         self.addCleanup(self.server.kill)
