@@ -74,7 +74,7 @@ class Keys:
         if self.driver == "libsql":
             del sessions["uri"], sessions["mapped"]  # these do not work in libSQL even without the extension
         else:
-            sessions["rekey"] = ("file:n1/rekey.db?vfs=multipleciphers-unix", *sessions["rekey"][1:], "VACUUM")
+            sessions["rekey"] = ("file:n1/rekey.db?vfs=multipleciphers-unix-excl", *sessions["rekey"][1:], "VACUUM")
         outcomes = self.run_replicated((self.app, "CREATE TABLE t(x)"), *[(*steps, COUNT) for steps in sessions.values()],
                                        ("n1/wal.db", KEY, write(), COUNT))
         self.assertEqual(["ok", *[1] * len(sessions), 2], outcomes)
