@@ -166,6 +166,81 @@ class StaticTest(SingleTest):
         self.assertRegex(attempt(f"{run} --entrypoint dqlite-run wiki --serve -- become_user").stderr, "packaging/musl/Dockerfile.*not started")
 
 
+class ProcedureTest(SingleTest):
+    """The procedures of the manual for containers that are stopped."""
+
+    def start_as_in_the_manual(self, options):
+        start, = blocks(PAGE, "Start three containers")
+        self.addCleanup(shell, "rm -f key.env backup.db")
+        shell(start.replace(" wiki\n", f" {options.strip()} wiki\n"))
+        self.wait_for_failover()
+
+    def start_static(self):
+        self.start_as_in_the_manual(blocks(PAGE, "A static program", "text")[0])
+
+    def build_with_setting(self, program, options):
+        entry_point = ["sh", "-c", 'grep -s color=bleu /var/lib/app/settings.ini && exit 1; exec "$@"', "sh"]
+        self.build(f"FROM trixie\nCOPY {program} /bin/wiki", entry_point, options)
+
+    def check_bad_setting(self, procedure):
+        self.ask("SELECT append_file('/var/lib/app/settings.ini', 'color=bleu'); INSERT INTO t VALUES(1)")
+        self.ask("SELECT append_file('/var/lib/app/upload', 'x')")
+        shell(f"docker stop {self.active()}")
+
+        def has_crashed_everywhere():
+            attempt(f"docker start {' '.join(NAMES)}")
+            return all("color=bleu" in self.logs(name) for name in NAMES)
+        until(has_crashed_everywhere, "a crash in every container")
+
+        shell(procedure)
+        self.assertEqual(["1"], self.ask("SELECT count(*) FROM t"))
+        for path, content in ("settings.ini", "color=blue"), ("upload", "x"):
+            for name in NAMES:
+                until(lambda: attempt(f"docker cp {name}:/var/lib/app/{path} - | tar -xO").stdout == content, f"{path} in {name}")
+
+    def test_a_bad_setting_of_a_static_program_without_a_restart_policy(self):
+        self.build_with_setting("static", ["--paged"])
+        self.start_static()
+        self.check_bad_setting(blocks(PAGE, "Correct a bad setting")[0])
+
+    def test_a_bad_setting_of_a_dynamic_program_with_a_restart_policy(self):
+        self.build_with_setting("dynamic", [])
+        self.start_as_in_the_manual("--restart unless-stopped")
+        self.check_bad_setting(blocks(PAGE, "Correct a bad setting")[0].replace("-e DQLITE_NODE_DIRECTORY=/var/lib/dqlite", ""))
+
+    def check_tool_while_stopped(self, procedure):
+        self.ask("INSERT INTO t VALUES(1)")
+        shell(procedure.replace("TOOL", f"wiki {DATABASE} 'INSERT INTO t VALUES(2)'"))
+        shell("docker exec db1 dqlite-ctl wait --service")
+        self.assertEqual(["3"], self.ask("SELECT sum(x) FROM t"))
+
+    def test_a_tool_while_a_static_program_is_stopped(self):
+        self.build("FROM scratch\nCOPY static /bin/wiki")
+        self.start_static()
+        self.check_tool_while_stopped(blocks(PAGE, "Run a tool while the program is stopped")[0])
+
+    def test_a_tool_while_a_dynamic_program_is_stopped(self):
+        self.build("FROM trixie\nCOPY dynamic /bin/wiki")
+        self.start_as_in_the_manual("")
+        self.check_tool_while_stopped(blocks(PAGE, "Run a tool while the program is stopped")[0].replace("-e DQLITE_NODE_DIRECTORY=/var/lib/dqlite", ""))
+
+    def test_backup_and_restore_of_a_static_program(self):
+        self.build("FROM scratch\nCOPY static /bin/wiki")
+        self.start_static()
+        back_up, restore = blocks(PAGE, "Back up and restore")
+        self.ask("INSERT INTO t VALUES(1)")
+        shell(back_up)
+        self.ask("DELETE FROM t; SELECT append_file('/var/lib/app/upload', 'x')")
+
+        if self.active() != "db1":
+            shell("docker exec db1 dqlite-ctl switchover db1:9001")
+        shell(restore)
+        until(lambda: "stored the chosen files" in self.logs("db1"), "the restore")
+        shell("docker exec db1 dqlite-ctl wait --service")
+        self.assertEqual(["1"], self.ask("SELECT count(*) FROM t"))
+        self.assertEqual("x", shell("docker cp db1:/var/lib/app/upload - | tar -xO"))
+
+
 class DynamicTest(SingleTest):
     def test_a_newer_image_keeps_its_own_glibc_and_sqlite(self):
         """Its SQLite needs a newer glibc than the commands bring, so they could not start with that one."""
