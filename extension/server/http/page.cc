@@ -162,6 +162,7 @@ std::string holder_html(const raft::LockStatus& lock) {
 
   const archive::UtcTime since{std::chrono::milliseconds(view.since_unix_ms)};
   const char* state = view.is_program_stopping() ? " <strong>stopping</strong>" : "";
+  if (!lock.is_from_leader) state = "<small>last known</small>";
   return escaped(view.address) + state + (lock.is_active_here ? "<small>runs on this machine</small>" : "") +
          "<td>" + archive::time_text(since) + "&nbsp;UTC";
 }

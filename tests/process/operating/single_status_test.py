@@ -121,7 +121,7 @@ class SingleStatusTest(SingleTest):
         self.expect_http("n1", "/", 200, "unknown without a leader")
         self.assertEqual({'dqlite_single_active{name="default"}': 0}, self.lock_metrics("n1"))
         for place in self.places("n1"):
-            self.assertRegex(self.control("status", *place, code=1), rf"\ndefault +{self.addresses['n1']} .* unknown without a leader\n")
+            self.assertRegex(self.control("status", *place, code=1), rf"\ndefault +{self.addresses['n1']} \(last known\) .* unknown without a leader\n")
 
     def test_two_machines_move_the_only_vote_as_the_switchover_advises(self):
         del self.addresses["n3"]

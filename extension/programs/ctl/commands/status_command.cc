@@ -70,6 +70,9 @@ Table lock_table(const Table& locks) {
     Cell holder = locks.at(row, "address");
     if (const std::string state = locks.at(row, "state").text; state == "stopping" || state == "tool")
       holder.text.append(" (").append(state).append(")");
+    // Without a majority, that machine stops its program.
+    if (locks.at(row, "waiting").type == Cell::Type::kNull && holder.type != Cell::Type::kNull)
+      holder.text = locks.at(row, "address").text + " (last known)";
     table.rows.push_back({locks.at(row, "name"),
                           holder,
                           locks.at(row, "since"),
