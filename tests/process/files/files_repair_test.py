@@ -223,6 +223,9 @@ class ChooseTest(RepairTest):
         (self.directory / "n2/uploads/photo.jpg").unlink()
         for path, refusal in (("n2/app.db", "does not store it"), ("runs", "it is not in"), ("n2/dqlite-node/files-aside", "does not exist")):
             self.assertIn(refusal, self.choose("n2", path).stderr)
+        unchanged = self.choose("n2", "n2/plugins", "--force")
+        self.assertEqual(1, unchanged.returncode)
+        self.assertIn("nothing was chosen", unchanged.stderr)
 
         # The second order adds to the first, unless only the first is forced.
         self.choose("n2", "n2/uploads", "--force")

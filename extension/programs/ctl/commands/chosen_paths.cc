@@ -355,6 +355,14 @@ class PathChooser {
       return {Code::kRefused, "nothing was chosen: this machine has no change there now" + remedy};
     if (!choice.ignored_deletions.empty() || !choice.left_out.empty())
       return {Code::kRefused, "nothing was chosen: no other change is left"};
+
+    // A backup may equal this machine's outdated copy, and its restore must not seem to have succeeded.
+    if (settings_.is_forced) {
+      return {
+          Code::kRefused,
+          "nothing was chosen: the files there equal the stored ones, or those that this machine had last; to go back to "
+          "the latter, start the service here until its files are current, and then repeat the change"};
+    }
     report("unchanged", 0, "nothing to choose: this machine has no change there that the cluster lacks");
     return Status::ok();
   }
