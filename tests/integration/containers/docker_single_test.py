@@ -180,7 +180,7 @@ class ProcedureTest(SingleTest):
 
     def build_with_setting(self, program, options):
         entry_point = ["sh", "-c", 'grep -s color=bleu /var/lib/app/settings.ini && exit 1; exec "$@"', "sh"]
-        self.build(f"FROM trixie\nCOPY {program} /bin/wiki", entry_point, options)
+        self.build(f"FROM debian:12-slim\nRUN apt-get update && apt-get install -y libsqlite3-0\nCOPY {program} /usr/bin/wiki", entry_point, options)
 
     def check_bad_setting(self, procedure):
         self.ask("SELECT append_file('/var/lib/app/settings.ini', 'color=bleu'); INSERT INTO t VALUES(1)")
