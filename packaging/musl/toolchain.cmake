@@ -15,3 +15,4 @@ set(CMAKE_INSTALL_LIBDIR lib CACHE STRING "Where libraries are installed")
 set(ENV{PKG_CONFIG_LIBDIR} ${musl}/lib/pkgconfig)
 set(CMAKE_MODULE_LINKER_FLAGS_INIT "\"${CMAKE_CURRENT_LIST_DIR}/runtime.c\"")
 set(CMAKE_EXE_LINKER_FLAGS_INIT ${CMAKE_MODULE_LINKER_FLAGS_INIT})
+set(CMAKE_LINK_DEPENDS_USE_LINKER OFF)  # the linker of zig has no --dependency-file
