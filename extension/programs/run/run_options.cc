@@ -31,7 +31,9 @@ std::string option_name_in(const std::string& word, const CommandSyntax& syntax)
   std::string name = codec::lower_case(word.substr(begin, word.find('=') - begin));
   if (name.starts_with("dqlite_")) name.erase(0, name.find('_') + 1);
   std::ranges::replace(name, '-', '_');
-  return std::ranges::count(syntax.options, name) + std::ranges::contains(syntax.flags, name) ? name : "";
+  const bool is_known =
+      std::ranges::contains(syntax.options, name) || std::ranges::contains(syntax.flags, name);
+  return is_known ? name : "";
 }
 
 // Returns an empty text if no option is similar.
