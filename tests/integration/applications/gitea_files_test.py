@@ -128,7 +128,7 @@ class GiteaWithFiles(FilesTest):
         stored = f"git -C stored/{GIT_DIRECTORY}"
         subjects = server.run(f"{stored} fsck --full --strict && {stored} log --format=%s main")
         self.assertLessEqual(set(self.acknowledged["push"]), set(subjects.split()))
-        self.assertFalse((server.directory / "stored" / "log").exists())
+        self.assertEqual([], list((server.directory / "stored" / "log").iterdir()))
 
         self.kill_during_a_push(server)
         successor = self.active_machine()

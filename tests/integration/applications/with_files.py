@@ -25,19 +25,24 @@ def content_of(name):
 
 
 class MountedMachine(Machine):
-    """Mounts its data at a path that is equal on all machines, because applications write absolute paths into their files."""
+    """Mounts its data at a path that is equal on all machines, because applications write absolute paths into their files.
+
+    The node's directory is a mount too. If the tests run in a container, dqlite-run requires that both are volumes.
+    """
 
     def __init__(self, root, number):
         super().__init__(root, number)
         self.mount_point = root / "app"
         self.mount_point.mkdir(exist_ok=True)
+        (self.directory / "node").mkdir()
 
     def localize(self, text):
         return super().localize(text.replace("/var/lib/app", str(self.mount_point)))
 
     def _shell(self, script):
         shell = super()._shell(script)
-        mount = f'mount --bind data {shlex.quote(str(self.mount_point))} && exec unshare --map-user=www-data --map-group=www-data "$@"'
+        mount = (f"mount --bind data {shlex.quote(str(self.mount_point))} && mount --bind node node && "
+                 'exec unshare --map-user=www-data --map-group=www-data "$@"')
         return {**shell, "args": ["unshare", "--map-root-user", "--mount", "sh", "-c", mount, "sh", *shell["args"]]}
 
 
