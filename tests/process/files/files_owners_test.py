@@ -77,7 +77,7 @@ class OwnersTest(FilesTest):
         self.assertEqual({ACCESS_ACL: acl(61002)}, attributes_of(self.directory / "n2/photo"))
 
     def test_a_machine_that_does_not_know_a_user_keeps_the_entry_in_a_changed_and_renamed_file(self):
-        for name in "photo", "replaced":
+        for name in "photo", "replaced", "saved", "revoked":
             write(self.directory / "n1" / name, "content")
             self.set_attributes(f"n1/{name}", {ACCESS_ACL: acl(61001)})
         self.launch_with_users("n1", app=61001)
@@ -91,10 +91,16 @@ class OwnersTest(FilesTest):
         _, program = self.program_of_run(2)
         program.run(os.rename, "n2/photo", "n2/renamed")
         program.run(os.remove, "n2/replaced")
-        for name in "renamed", "replaced":
-            program.run(write, f"n2/{name}", "changed")
+        program.run(os.removexattr, "n2/revoked", ACCESS_ACL)
+        self.output("sed", "-i", "s/content/new/", "n2/saved")  # writes another file, with a copy of the ACL
         program.insert(1)
-        for name, attributes in ("renamed", {ACCESS_ACL: acl(61003)}), ("replaced", {}):
+
+        program.run(os.setxattr, "n2/revoked", ACCESS_ACL, acl(0))
+        expected = {"renamed": {ACCESS_ACL: acl(61003)}, "replaced": {}, "saved": {ACCESS_ACL: acl(61003)}, "revoked": {ACCESS_ACL: acl(0)}}
+        for name in expected:
+            program.run(write, f"n2/{name}", "changed")
+        program.insert(2)
+        for name, attributes in expected.items():
             self.expect_content(f"n3/{name}", "changed")
             self.assertEqual(attributes, attributes_of(self.directory / "n3" / name))
 
@@ -146,6 +152,6 @@ class OwnersTest(FilesTest):
         self.expect_content("n3/album/photo", "changed")
         self.assertEqual(attributes, attributes_of(self.directory / "n3/album/photo"))
 
-        program.run(os.chmod, "n2/album/photo", 0o440)
-        program.insert(2)
-        until(lambda: attributes_of(self.directory / "n3/album/photo") == {**attributes, ACCESS_ACL: acl(61001, owner=4, mask=4)}, "the new mode")
+        for mode, changed in (0o700, acl(61001, owner=7)), (0o440, acl(61001, owner=4, mask=4)):
+            program.run(os.chmod, "n2/album/photo", mode)
+            until(lambda: attributes_of(self.directory / "n3/album/photo") == {**attributes, ACCESS_ACL: changed}, "the new mode")

@@ -3,6 +3,9 @@
 // denies access would grant it. Part of the Recorder. One thread; calls block on the disk.
 #pragma once
 
+#include <sys/types.h>
+
+#include <cstdint>
 #include <map>
 #include <optional>
 #include <string>
@@ -17,26 +20,27 @@ class OmittedAttributes {
  public:
   explicit OmittedAttributes(const Tree& tree) : tree_(tree) {}
 
-  // Called while the directories have the stored state.
+  // Called before the program starts.
   Status load(Store& store);
-  // Adds the omitted attributes to the entries of those files, also after a rename. A second call changes nothing.
-  void add_to(Batch& batch);
+  // Called once for each entry that was read from a file. Follows a renamed file if its file system has birth times.
+  void add_to(const std::string& key, Entry& entry);
 
  private:
   // The device, the inode and the birth time. Without a birth time, the key keeps a reused inode from passing for the former file.
   using Identity = std::tuple<dev_t, uint64_t, int64_t, std::string>;
   struct Omission {
     ExtendedAttributes attributes;
-    bool has_whole_acls = false;  // otherwise the ACLs have only the entries with unknown names
+    bool has_whole_acls =
+        false;  // true without ACLs in the file system; otherwise they have only the entries with unknown names
     uint32_t stored_mode = 0;
   };
 
   [[nodiscard]] std::optional<Identity> identity_of_key(const std::string& key) const;
-  // `local` is the attributes of `entry`.
-  static void complete(Entry& entry, ExtendedAttributes& local, Omission& omission);
+  Omission* find(const std::string& key, const ExtendedAttributes& local);
 
   const Tree& tree_;
   std::map<Identity, Omission> omissions_;
+  std::map<std::string, Identity> identities_;  // by key, of the last file there that had an omission
 };
 
 }  // namespace dqlite::launcher::files

@@ -78,6 +78,7 @@ Status Recorder::load_last_run() {
   // The caller is told only of later mounts.
   DQLITE_TRY(tree_.check_mounts());
   DQLITE_TRY(mounted_.begin(watch_, stored.marks));
+  DQLITE_TRY(omitted_.load(store_));
   return held_.load();
 }
 
@@ -86,7 +87,6 @@ Status Recorder::load_last_run() {
 Status Recorder::begin(const std::set<std::string>& kept, Changes unverified) {
   watch_.drain(unverified);
   DQLITE_TRY(load_last_run());
-  DQLITE_TRY(omitted_.load(store_));
   changes_.keys = kept;
 
   const auto add = [&unverified](const std::string& key) { unverified.keys.insert(key); };
@@ -258,7 +258,7 @@ Result<bool> Recorder::read_round(bool wants_silence) {
   for (const std::string& key : databases_.lost_keys(has_program_ended_))
     handle(key, Event::kFollowEnded, changes_);
   DQLITE_TRY(databases_.read_ahead(has_published_));
-  const auto take_commit = std::bind_front(&FileStates::note_read, &states_);
+  const auto take_commit = std::bind_front(&Recorder::note_entry, this);
   DQLITE_TRY_VALUE(std::set<std::string> unstable, databases_.fix_moment(take_commit));
 
   Changes taken = std::exchange(changes_, {});
@@ -398,7 +398,7 @@ Status Recorder::read_directory(const std::string& key, const std::optional<Tree
   if (found && S_ISDIR(found->info.st_mode)) {
     DQLITE_TRY_VALUE(entry, found->place.attributes(found->info));
   }
-  states_.note_read(key, std::move(entry));
+  note_entry(key, std::move(entry));
   return Status::ok();
 }
 
@@ -483,8 +483,13 @@ Status Recorder::read_file(const std::string& key, const Place& place) {
 
   open_files_.note_read(key);
   entry.size = *read;
-  states_.note_read(key, std::move(entry));
+  note_entry(key, std::move(entry));
   return Status::ok();
+}
+
+void Recorder::note_entry(const std::string& key, std::optional<Entry> entry) {
+  if (entry) omitted_.add_to(key, *entry);
+  states_.note_read(key, std::move(entry));
 }
 
 // Returns the size and the chunks that the same file had last. At the same offset, an equal checksum is taken for equal content.
@@ -505,7 +510,6 @@ Status Recorder::publish(int64_t flushed_ns) {
   DQLITE_TRY(writer_.write_spooled_pages([this] { notice_changes(); }));
 
   Batch& batch = states_.batch();
-  omitted_.add_to(batch);
   held_.set_links(links_.data_links());
   DQLITE_TRY_VALUE(Marks marks, held_.prepare_marks(batch));
   marks.insert(other_marks_.begin(), other_marks_.end());

@@ -110,6 +110,7 @@ class Recorder {
   Status read_directory(const std::string& key, const std::optional<Tree::Found>& found);
   Status read_link(const std::string& key, const Tree::Found& found);
   Status read_file(const std::string& key, const Place& place);
+  void note_entry(const std::string& key, std::optional<Entry> entry);
   Result<Entry> last_content(const std::string& key, ino_t inode);
   Status publish(int64_t flushed_ns);
   Status record_applied(const Batch& published, int64_t flushed_ns);

@@ -197,17 +197,14 @@ void apply_mode(Acl& acl, mode_t mode) {
 }
 
 void add_named_entries(Acl& acl, Acl& named) {
-  if (!has_mask(acl)) return;
+  if (!has_mask(acl)) named.clear();
 
-  std::erase_if(named, [&acl](const AclEntry& entry) {
-    const auto has_name = [&](const AclEntry& own) {
-      return own.tag == entry.tag && own.owner == entry.owner;
-    };
-    return !is_unknown_entry(entry) && std::ranges::any_of(acl, has_name);
-  });
-  for (const AclEntry& entry : named) {
-    if (!std::ranges::contains(acl, entry)) acl.push_back(entry);
-  }
+  const auto name_of = [](const AclEntry& entry) {
+    return std::pair(entry.tag, entry.owner.substr(0, entry.owner.find(':')));
+  };
+  std::erase_if(named,
+                [&](const AclEntry& entry) { return std::ranges::contains(acl, name_of(entry), name_of); });
+  acl.insert(acl.end(), named.begin(), named.end());
   std::ranges::sort(acl);
 }
 
@@ -312,10 +309,10 @@ std::string unsupported_attributes_text(const std::string& path, const Attribute
   if (!support.has_acls && wanted.has_acl())
     return "cannot set the ACL of " + path +
            ": its file system has no ACLs, so the users and groups that the ACL names get no access through it; use a file system with "
-           "ACLs, or remove the ACL on the active machine with setfacl -b";
+           "ACLs, or run the program on a machine that has them, and remove the ACL there with setfacl -b";
   return "cannot set the extended attributes of " + path +
-         ": its file system has none, so the file lacks them; use a file system with user. attributes, or remove them on the active "
-         "machine with setfattr -x";
+         ": its file system has none, so the file lacks them; use a file system with user. attributes, or run the program on a machine "
+         "that has them, and remove them there with setfattr -x";
 }
 
 }  // namespace dqlite::launcher::files

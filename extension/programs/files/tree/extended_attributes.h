@@ -26,8 +26,8 @@ using Acl = std::vector<AclEntry>;  // sorted; empty if there is none
 
 // Changes an ACL as chmod() does.
 void apply_mode(Acl& acl, mode_t mode);
-// Adds entries of users and groups, unless the ACL was removed. Those that it has already are erased from `named`, because they are
-// the ACL's own from then on.
+// Adds entries of users and groups to an ACL. First erases those from `named` that the ACL has overruled: all if it was removed, and
+// otherwise those for which it has an entry of its own.
 void add_named_entries(Acl& acl, Acl& named);
 
 struct AttributeSupport;
