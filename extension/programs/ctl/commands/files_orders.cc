@@ -1,20 +1,18 @@
 #include "extension/programs/ctl/commands/files_orders.h"
 
-#include <fcntl.h>
 #include <unistd.h>
 
-#include <cerrno>
 #include <filesystem>
 #include <set>
 
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
-#include "codec/base/io/posix_io.h"
 #include "codec/base/io/small_file.h"
 #include "codec/base/text/lists.h"
 #include "codec/file_store.h"
 #include "codec/options/path_values.h"
 #include "codec/unprotected_path_text.h"
+#include "extension/programs/files/local/state_file.h"
 #include "extension/programs/files/store/marks.h"
 #include "extension/programs/files/tree/directory.h"
 
@@ -23,13 +21,9 @@ namespace {
 
 namespace files = launcher::files;
 
-Status write_order(const std::string& path, const std::string& text) {
-  ::unlink(path.c_str());
-  const launcher::Descriptor file(base::create_node_file(path, O_WRONLY));
-  if (!file.is_open()) return files::failed_to("create", path);
-
-  errno = base::write_at(file.get(), 0, Bytes(text.begin(), text.end())).error;
-  return errno == 0 ? Status::ok() : files::failed_to("write", path);
+Status write_order(const std::string& directory, const std::string& lock, const char* ending,
+                   const std::string& text) {
+  return files::replace_state_file(directory, lock, ending, Bytes(text.begin(), text.end()));
 }
 
 Status choose_despite_marks(const Invocation& invocation, const std::string& lock, files::Store& store,
@@ -41,9 +35,8 @@ Status choose_despite_marks(const Invocation& invocation, const std::string& loc
   DQLITE_TRY(invocation.confirm("The files of this machine will replace all stored ones, although " +
                                 files::marked_machine_text(marks) + ". Continue?"));
   DQLITE_TRY_VALUE(const std::optional<files::Head> head, store.head());
-  DQLITE_TRY(
-      write_order(codec::files_state_path(invocation.target.location().directory, lock, files::kForcedEnding),
-                  files::forced_choice_text(head.value_or(files::Head()))));
+  DQLITE_TRY(write_order(invocation.target.location().directory, lock, files::kForcedEnding,
+                         files::forced_choice_text(head.value_or(files::Head()))));
   invocation.report(
       {{"lock"}, {{{Cell::Type::kText, lock}}}},
       "chose the files of this machine; this counts if its launcher gets the lock within 15 minutes, and before "
@@ -105,7 +98,7 @@ Status choose_files(const Invocation& invocation, const std::string& lock) {
   DQLITE_TRY(invocation.confirm(
       "If the cluster has no files yet, or was started with other --files options, it will store those of this "
       "machine. Other machines then move their differing files aside. Continue?"));
-  DQLITE_TRY(write_order(codec::files_state_path(directory, lock, base::kChosenEnding), ""));
+  DQLITE_TRY(write_order(directory, lock, base::kChosenEnding, ""));
   invocation.report(
       {{"lock"}, {{{Cell::Type::kText, lock}}}},
       "chose the files of this machine; this has no effect if the cluster already stores files with the same options");
