@@ -521,8 +521,9 @@ Status Planner::plan_files(const ServiceData& data) {
   std::erase_if(changes, is_installed);
   if (changes.empty()) return Status::ok();
 
-  const bool has_other_archive = plan_.installed && setup_.options.is_on("archive") &&
-                                 plan_.installed->options.value("archive") != setup_.options.value("archive");
+  const std::string former_archive = plan_.installed ? plan_.installed->options.value("archive") : "";
+  const bool has_other_archive =
+      setup_.options.is_on("archive") && setup_.options.value("archive") != former_archive;
   NodeStart start = has_other_archive ? NodeStart::kWithOtherArchive : NodeStart::kAsBefore;
   if (plan_.origin == Origin::kOwnData) start = NodeStart::kWithOwnData;
   if (plan_.replaces_databases()) start = NodeStart::kEmpty;

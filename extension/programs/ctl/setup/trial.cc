@@ -137,8 +137,8 @@ Status try_node(const Setup& setup, const Service& service, const Machine& machi
                 const RunOptions& scratch) {
   RunOptions options = setup.options.without(setup.options.erased());
   if (start != NodeStart::kWithOwnData) options = options.without({"paged", "node_directory"}).with(scratch);
-  const bool has_node = start == NodeStart::kAsBefore || start == NodeStart::kWithOtherArchive;
-  if (has_node)
+  const bool has_running_node = start == NodeStart::kAsBefore || start == NodeStart::kWithOtherArchive;
+  if (has_running_node)
     options = options.without({"listen", "advertise", "http", "join", "role", "restore", "restore_from"});
   // A node starts although its usual archive is unreachable, but refuses a new one that it cannot open.
   if (start == NodeStart::kAsBefore) options = options.without({"archive"});
@@ -150,7 +150,7 @@ Status try_node(const Setup& setup, const Service& service, const Machine& machi
   if (setup.shares_environment) options.add("may_host", "1");
 
   UnitSettings settings = node_settings(setup, service, machine);
-  if (has_node) settings.push_back(without_node_variables());
+  if (has_running_node) settings.push_back(without_node_variables());
   settings.push_back({"ExecStart", command_value(launcher_words(machine, options))});
   return run_trial_unit(service.name, settings,
                         "the node would not start as the user " + machine.account.user + ":")
