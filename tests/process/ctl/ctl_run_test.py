@@ -333,7 +333,7 @@ class ContainerTest(ToolTest):
 
         done = self.execute("nsenter", f"--target={self.init}", "--pid", "--mount", "--wd=/", CTL, "run", "id", "-u")
         self.assertEqual((2, ""), (done.returncode, done.stdout))
-        self.assertIn(f"another user's login; to use it, give --database {self.directory}/n1/app.db", done.stderr)
+        self.assertIn(f"another user's login, and runs as nobody; to use it, give --database {self.directory}/n1/app.db", done.stderr)
         self.assertEqual(f"{NOBODY}\n", self.exec("--database", self.directory / "n1/app.db", "id", "-u"))
 
     def test_another_user_is_told_to_use_sudo(self):

@@ -360,8 +360,8 @@ class PathChooser {
     if (settings_.is_forced) {
       return {
           Code::kRefused,
-          "nothing was chosen: the files there equal the stored ones, or those that this machine had last; to go back to "
-          "the latter, start the service here until its files are current, and then repeat the change"};
+          "nothing was chosen: the files equal the stored ones, or this machine's outdated copy; to restore that copy, start "
+          "the service here until its files are current, stop it, copy the backup again, and repeat this command"};
     }
     report("unchanged", 0, "nothing to choose: this machine has no change there that the cluster lacks");
     return Status::ok();

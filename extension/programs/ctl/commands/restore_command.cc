@@ -315,7 +315,7 @@ Status check_not_plain_file(Target& target) {
       "cannot restore " + name +
           ": it is stored page by page, as a plain file of --files; stop the service on all machines, the active one last; "
           "on that machine, delete the database's -wal, -shm and -journal, copy the backup over it with cp, and start "
-          "the service there first"};
+          "the service there first; for containers, see docs/containers.md"};
 }
 
 // The open of a plain file copies it to all members.

@@ -52,7 +52,7 @@ ProcessStart start_of(const ProcessStatus& process) {
   return start;
 }
 
-// True if another person has started the process after a login. Services and containers have no login ID, and `sudo` keeps it.
+// True if another person has started the process after a login. System services and their containers have no login ID, and `sudo` keeps it.
 bool is_of_other_login(const std::string& pid) {
   constexpr std::string_view kNoLogin = "4294967295";
   const std::optional<std::string> login = base::read_text_file("/proc/" + pid + "/loginuid");

@@ -210,7 +210,8 @@ Result<ToolService> service_of_only_launcher(const RunOptions& named) {
   if (launchers.size() == 1) {
     return Status(
         Code::kInvalid,
-        "no service was found: the only dqlite-run was started from another user's login; to use it, give " +
+        "no service was found: the only dqlite-run was started from another user's login, and runs as " +
+            launcher::user_name(launchers.front().users.front().user) + "; to use it, give " +
             choices.front());
   }
   return Status(Code::kInvalid, "several services run on this machine; give " + listed(choices, "or"));
