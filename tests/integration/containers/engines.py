@@ -71,6 +71,7 @@ def start_docker():
         directory.mkdir()
     subprocess.run(["git", "config", "--global", "safe.directory", "*"], check=True)  # the home directory is the sandbox's
     subprocess.run(["git", "clone", "-q", REPOSITORY, CLONE], check=True)
+    shell("echo /context/ >>.git/info/exclude")
     shell("mkdir -p context ~/.docker/cli-plugins; ln -s $(command -v docker-buildx docker-compose) ~/.docker/cli-plugins")
 
     shutil.copytree(pathlib.Path(__file__).with_name("settings"), STATE, dirs_exist_ok=True)
