@@ -248,7 +248,7 @@ TEST(SimFreshReads, F7_a_member_that_keeps_reading_can_be_removed) {
 
 TEST(SimFreshReads, F8_the_last_member_applies_the_commits_of_the_others_before_it_needs_no_lease) {
   form(3);
-  const auto remove = [this](SimHost* host) {
+  const auto remove = [](SimHost* host) {
     host->process()->change_members({MemberAction::kRemove, host->identity.node_id, ""}, 10 * kSecond);
   };
   remove(other);
