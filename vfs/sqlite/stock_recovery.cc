@@ -45,6 +45,16 @@ int ask_value(sqlite3* handle, const char* sql, std::string& value) {
   return sqlite3_exec(handle, sql, take, &value, nullptr) & 0xff;
 }
 
+// Like `ask_value`, but stops at the first row.
+int ask_first_value(sqlite3* handle, const char* sql, std::string& value) {
+  const auto take = [](void* out, int, char** values, char**) {
+    *static_cast<std::string*>(out) = values[0] != nullptr ? values[0] : "";
+    return 1;
+  };
+  const int code = sqlite3_exec(handle, sql, take, &value, nullptr) & 0xff;
+  return code == SQLITE_ABORT ? SQLITE_OK : code;
+}
+
 // Checks a database without the application's collations, functions, modules and tokenizers, which may also replace
 // built-in ones. The connection keeps the substitutes, so it must not search or write rows afterwards.
 class DamageSearch {
@@ -93,9 +103,9 @@ class DamageSearch {
     if (code != SQLITE_OK || !damage.empty()) return code;
 
     // One of the two findings may concern the largest root page. The first row has the findings about pages.
-    constexpr const char* kCheck = "SELECT * FROM pragma_quick_check(2) LIMIT 1";
+    // The function pragma_quick_check() would not do, because SQLite 3.46 takes its number for the name of a table.
     code = substitute_application();
-    if (code == SQLITE_OK) code = ask_value(handle_, kCheck, found);
+    if (code == SQLITE_OK) code = ask_first_value(handle_, "PRAGMA quick_check(2)", found);
     if (code != SQLITE_OK || !found.starts_with(kPageFinding)) return code == SQLITE_ERROR ? SQLITE_OK : code;
 
     std::istringstream findings(found.substr(found.find('\n') + 1));
