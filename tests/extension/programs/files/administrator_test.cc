@@ -45,6 +45,8 @@ void replace_files(const fs::path& directory, const Files& files) {
 
 // The remedy that the messages name.
 void give_to_program(const fs::path& directory) {
+  if (!AsUser::is_possible()) return;
+
   const AsUser root(AsUser::kRoot);
   for (const fs::directory_entry& each : fs::recursive_directory_iterator(directory))
     CHECK(::chown(each.path().c_str(), AsUser::kProgram, static_cast<gid_t>(-1)) == 0);
