@@ -30,8 +30,8 @@ class OmittedAttributes {
   using Identity = std::tuple<dev_t, uint64_t, int64_t, std::string>;
   struct Omission {
     ExtendedAttributes attributes;
-    bool has_whole_acls =
-        false;  // true without ACLs in the file system; otherwise they have only the entries with unknown names
+    // True if the file system has no ACLs. Otherwise those of `attributes` have only the entries with unknown names.
+    bool has_whole_acls = false;
     uint32_t stored_mode = 0;
   };
 
