@@ -7,6 +7,7 @@
 
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
+#include "codec/base/io/posix_io.h"
 #include "codec/base/io/small_file.h"
 #include "codec/base/text/lists.h"
 #include "codec/file_store.h"
