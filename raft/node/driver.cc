@@ -137,7 +137,7 @@ void EventReporter::report_member(const MemberStatus& member, const MemberStatus
 }
 
 Status refusal_of_stopped() {
-  return {Code::kPoisoned, "this node has stopped: it was shut down by dqlite_stop() or by process exit"};
+  return {Code::kPoisoned, "the node was shut down by dqlite_stop() or by process exit"};
 }
 
 Driver::Driver(const Parts& parts)
