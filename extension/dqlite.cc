@@ -217,8 +217,11 @@ int load(sqlite3* handle, char** error_message, const sqlite3_api_routines* api)
 // Returns the VFS that another copy of this library has registered with this SQLite, or null. That copy stays the only
 // one, because two would not know of each other's nodes and connections.
 const sqlite3_vfs* vfs_of_other_copy(const sqlite3_api_routines& api) {
+  // The search comes first. Otherwise the VFS of a thread that loads this copy meanwhile would pass for another copy's, and
+  // the caller would open its database before that load is complete.
+  const sqlite3_vfs* registered = api.vfs_find("dqlite");
   const bool is_loaded_here = sqlite3_api != nullptr && sqlite3_api->vfs_find == api.vfs_find;
-  return is_loaded_here ? nullptr : api.vfs_find("dqlite");
+  return is_loaded_here ? nullptr : registered;
 }
 
 int load_other_copy(const sqlite3_vfs& registered, sqlite3* handle, char** error_message,

@@ -76,6 +76,11 @@ class LinkTest(LinkedTest):
         (self.prefix / "include/sqlite3.h").write_text("#error not the program's header\n")
         self.check_single_node(self.compile("cc", "c/notes.c", *self.flags("sqlite-quorum", "sqlite3")))
 
+    def test_a_thread_waits_for_the_registration_that_another_has_begun(self):
+        wraps = "-Wl,--wrap=sqlite3_vfs_find,--wrap=sqlite3_auto_extension"
+        self.output("cc", "-o", "overtaken", HERE / "overtaken.c", wraps, *self.flags("sqlite-quorum", "sqlite3"))
+        self.assertEqual("ok\n", self.output("./overtaken"))
+
     def test_registration(self):
         program = self.compile_registering()
         with self.subTest("an automatic extension runs before later ones, and reads the environment once"):
