@@ -32,7 +32,12 @@ void SuccessorCheck::follow(const codec::LockAnswer& answer, Deadline now) {
   if (now < check_at_) return;
   check_at_ = now + kSuccessorCheckInterval;
 
-  obstacle_ = runs_on_other_machine(answer) ? taken_port() : "";
+  // A new leader does not know yet that the holder's program runs. If that cleared the finding, a failover would be promised
+  // until the next check.
+  const bool is_run_unknown = answer.lock.fence.is_set() && !answer.lock.is_running;
+  if (!is_run_unknown) port_obstacle_ = runs_on_other_machine(answer) ? taken_port() : "";
+
+  obstacle_ = port_obstacle_;
   if (!has_executable(options_.program))
     obstacle_ = options_.program + " or its interpreter is missing, or is not executable";
 }

@@ -25,6 +25,7 @@ class SuccessorCheck {
 
   const SingleOptions& options_;
   Deadline check_at_{};
+  std::string port_obstacle_;
   std::string obstacle_;
 };
 
