@@ -121,7 +121,7 @@ struct LeaseReport {
   bool needs_reply = false;  // with `holds`, this asks for a lease
 };
 
-enum class LeaseVerdict : uint8_t { kNoted = 1, kGranted, kRefused, kTooFar };
+enum class LeaseVerdict : uint8_t { kNoted = 1, kGranted, kRefused, kTooSlow };
 
 // The leader's answer to a LeaseReport, or a release. The core does not see it.
 struct LeaseReply {
