@@ -44,7 +44,7 @@ class LeaseHolder {
   [[nodiscard]] bool has_unapplied_grant() const { return !grants_.empty(); }
   // The highest index that the leader has released for this member's COMMITs.
   [[nodiscard]] Index released() const { return released_; }
-  [[nodiscard]] bool is_too_far() const { return is_too_far_; }
+  [[nodiscard]] bool is_too_slow() const { return is_too_slow_; }
 
  private:
   struct Request {
@@ -65,7 +65,7 @@ class LeaseHolder {
   Deadline commits_until_{};
   Deadline refused_until_{};
   bool is_stopped_ = false;
-  bool is_too_far_ = false;
+  bool is_too_slow_ = false;
 
   // As of the last report.
   uint64_t sequence_ = 0;

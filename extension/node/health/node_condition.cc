@@ -232,11 +232,6 @@ std::string reads_with_old_version(const std::string& machines) {
 }
 
 std::string reads_text(const raft::NodeStatus& status) {
-  std::string old_members;
-  for (const raft::MemberStatus& member : status.members) {
-    if (member.lacks_read_leases) base::append_item(old_members, member.member.address);
-  }
-  if (!old_members.empty()) return reads_with_old_version(old_members);
   if (!status.reads_locally_by_default) return kReadsAreFresh;
 
   const std::string local(kReadsAreLocal);

@@ -56,7 +56,7 @@ std::vector<Message> all_messages() {
           message(VoteConsent{true}),
           message(LeaderStored{11}),
           message(LeaseReport{1, 2, 3, 4, true, false, true}),
-          message(LeaseReply{1, 2, LeaseVerdict::kTooFar, 3, 4}),
+          message(LeaseReply{1, 2, LeaseVerdict::kTooSlow, 3, 4}),
           message(ReturnedEntries{{5, 2}, {{6, 2, EntryKind::kNoop, nullptr}}}),
           message(PromiseReport{{{5, 2}, 4}, {{1, {2, 5}}, {3, {1, 4}}}})};
 }

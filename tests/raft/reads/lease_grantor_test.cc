@@ -131,9 +131,9 @@ TEST(LeaseGrantor, a_member_far_beyond_the_majority_gets_no_lease) {
   measure(4, 6ms);
 
   CHECK(ask(3) == LeaseVerdict::kGranted);
-  CHECK_FALSE(grantor.is_refused_as_too_far(4, now));
-  CHECK(ask(4) == LeaseVerdict::kTooFar);
-  CHECK(grantor.is_refused_as_too_far(4, now));
+  CHECK_FALSE(grantor.is_refused_as_too_slow(4, now));
+  CHECK(ask(4) == LeaseVerdict::kTooSlow);
+  CHECK(grantor.is_refused_as_too_slow(4, now));
 }
 
 TEST(LeaseGrantor, a_distance_is_the_shortest_recent_round_trip) {
@@ -145,7 +145,7 @@ TEST(LeaseGrantor, a_distance_is_the_shortest_recent_round_trip) {
   CHECK(ask(3) == LeaseVerdict::kGranted);
 
   tick_for(LeaseGrantor::kDistancePeriod - 1s, 0);
-  CHECK(ask(3) == LeaseVerdict::kTooFar);
+  CHECK(ask(3) == LeaseVerdict::kTooSlow);
 }
 
 TEST(LeaseGrantor, a_near_standby_does_not_make_the_voters_far) {

@@ -129,13 +129,13 @@ TEST(LeaseHolder, F5_a_member_that_stops_asks_for_no_other_lease) {
 }
 
 TEST(LeaseHolder, a_refused_member_pauses_before_it_asks_again) {
-  answer(ask(), LeaseVerdict::kTooFar);
-  CHECK(holder.is_too_far());
+  answer(ask(), LeaseVerdict::kTooSlow);
+  CHECK(holder.is_too_slow());
   CHECK_FALSE(holder.next_report(0, now)->holds);
 
   now += codec::kReadLeaseTime;
   take_lease();
-  CHECK_FALSE(holder.is_too_far());
+  CHECK_FALSE(holder.is_too_slow());
 }
 
 TEST(LeaseHolder, F6_the_silence_counts_from_the_start_or_from_the_last_older_leader) {
