@@ -23,6 +23,7 @@ import time
 
 import calls
 import child
+from application_database import create_application
 from cluster import free_port, wait_until
 from retries import check_retry
 
@@ -204,6 +205,11 @@ class NodeCluster:
         self.wait_for_voters(len(NODES))
         for node in self.nodes.values():
             node.insist("CREATE TABLE IF NOT EXISTS t(x)")
+
+    def form_application(self, *parameters):
+        """Like `form`, and adds the tables of application_database.py."""
+        self.form(*parameters)
+        self.nodes["n1"].insist(create_application)
 
     def guest(self, name, prefix=()):
         """Returns another process of a running node."""
