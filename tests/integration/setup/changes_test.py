@@ -1,9 +1,10 @@
 """Removed options, clusters that were set up by hand, tokens of an earlier release, and required choices."""
 
 import re
+import shutil
 
 from app_service import ALONE, DATABASE, PAIR, AppTest
-from machines import JOIN, type_command
+from machines import EARLIER_RELEASE, JOIN, WORK, type_command
 from manual import blocks
 
 
@@ -109,9 +110,11 @@ class ChangesTest(AppTest):
         first, second, third = self.boot(3)
         for machine in self.machines:
             self.install(machine)
-        first.install_earlier_release()
-
+        first.install_release(EARLIER_RELEASE)
         old_token = first.run(f"dqlite-ctl setup {PAIR},10.0.0.3 --single --yes")
+        shutil.copy(*WORK.glob("package/*.deb"), first.root / "root")
+        first.run("systemctl stop app dqlite-app; apt-get install -y /root/*.deb; dqlite-ctl setup app --files off --yes")
+
         error = self.refusal(second, "dqlite-ctl setup --token --yes", "app", stdin=old_token, status=2)
         second.run(re.search("run: sudo (.*--files off.*)", error)[1], old_token)
         token = second.run("dqlite-ctl setup app --print-token --yes")

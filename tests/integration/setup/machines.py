@@ -17,7 +17,8 @@ from cluster import REPOSITORY, wait_until
 from networks import Network, Switch
 
 WORK = REPOSITORY / "build" / "machines"
-EARLIER_RELEASE = REPOSITORY / "build" / "released" / "aa9492e6"
+EARLIER_RELEASE = "aa9492e6"  # 0.30.0, the last release whose --single needs no --files
+PREVIOUS_RELEASE = (REPOSITORY / "tests/released/commits.txt").read_text().split()[-1]
 TIMEOUT_S = 180
 JOIN = "10.0.0.1,10.0.0.2,10.0.0.3"
 ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "LANG": "C.UTF-8", "HOME": "/root"}
@@ -137,9 +138,9 @@ class Machine:
     def show(self, unit: str, name: str) -> str:
         return self.run(f"systemctl show --value -p {name} {unit}")
 
-    def install_earlier_release(self) -> None:
+    def install_release(self, commit: str) -> None:
         """Running processes keep their version."""
-        for file in EARLIER_RELEASE.iterdir():
+        for file in (REPOSITORY / "build" / "released" / commit).iterdir():
             installed, = self.root.glob(f"usr/[bl]i[nb]/**/{file.name}")
             installed.unlink()
             shutil.copy(file, installed)

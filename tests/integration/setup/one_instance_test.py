@@ -1,9 +1,9 @@
-"""The special cases of an upgrade under --single, and the setup and the moves of a static program's node."""
+"""An upgrade of all machines together from 0.30.0 under --single, and the setup and the moves of a static program's node."""
 
 import re
 import shutil
 
-from machines import JOIN, WORK
+from machines import EARLIER_RELEASE, JOIN, WORK
 from manual import console_commands
 from static_program import WAL, static_server
 from transcripts import USER, TranscriptTest
@@ -55,7 +55,7 @@ class ServerTest(TranscriptTest):
 class UpgradeTest(ServerTest):
     def set_up_earlier_release(self, options):
         for machine in self.boot(3):
-            machine.install_earlier_release()
+            machine.install_release(EARLIER_RELEASE)
             self.install(machine, is_static=False)
         self.machines[0].run("install -o www-data /dev/stdin /var/lib/app/key", "secret")
         for machine in self.machines[1:]:
@@ -74,15 +74,25 @@ class UpgradeTest(ServerTest):
         sql = f"INSERT INTO t VALUES({self.row_count})"
         machine.wait_for(" || ".join(f"({self.request(f'{each.address}/8000', sql)})" for each in self.machines))
 
-    def upgrade(self, machine, choice, entrance):
+    def stop_all_and_install(self):
+        """The first machine is the active one. Returns the command that starts a machine again."""
+        self.write_through(self.machines[1])
+        stop_service, stop_node, install, set_up = console_commands("upgrade.md", "Upgrade all machines together")
+        for machine in reversed(self.machines):
+            self.enter(machine, stop_service)
+        for machine in self.machines:
+            self.enter(machine, stop_node)
+            self.enter(machine, install)
+        return set_up
+
+    def upgrade_all(self, choice):
         """The setup without a required choice must change nothing, and print the command that has it."""
-        for command in console_commands("upgrade.md", "Upgrade dqlite")[:4]:
-            if "dqlite-ctl setup" in command.text:
-                self.assertIn("will not start again", machine.attempt("dqlite-ctl status").stdout)
-                error = self.refusal(machine, command.text, "notes", status=2)
-                command = command._replace(text=re.search(f"run: (.*{choice}.*)", error)[1])
-            self.enter(machine, command)
-            self.write_through(entrance)
+        set_up = self.stop_all_and_install()
+        for machine in self.machines:
+            error = self.refusal(machine, set_up.text, "notes", status=2)
+            self.enter(machine, set_up._replace(text=re.search(f"run: (.*{choice}.*)", error)[1]))
+        self.write_through(self.machines[1])
+        self.assertEqual("10.0.0.1", self.holder())
 
     def check_result(self):
         first = self.machines[0]
@@ -92,19 +102,16 @@ class UpgradeTest(ServerTest):
 
     def test_with_files_and_no_forwarder(self):
         self.set_up_earlier_release("--files /var/lib/app")
-        first, second, third = self.machines
-        for machine, entrance in ((second, third), (third, second), (first, second)):
-            self.assertEqual("10.0.0.1", self.holder())
-            self.upgrade(machine, "--forward off", entrance)
+        self.upgrade_all("--forward off")
         self.wait_for_failover()
         self.check_result()
 
     def test_a_restart_before_the_setup_prints_the_command_that_repairs_it(self):
         self.set_up_earlier_release("--forward 8080:8000")
-        second = self.machines[1]
-        self.enter(second, console_commands("upgrade.md", "Upgrade dqlite")[0])
-        second.run("systemctl restart dqlite-notes notes || true")
-        second.run(second.wait_for("journalctl -u notes | grep -o 'dqlite-ctl setup notes.service --files off'").splitlines()[0] + " --yes")
+        self.stop_all_and_install()
+        for machine in self.machines:
+            machine.run("systemctl restart dqlite-notes notes || true")
+            machine.run(machine.wait_for("journalctl -u notes | grep -o 'dqlite-ctl setup notes.service --files off'").splitlines()[0] + " --yes")
         self.wait_for_failover()
 
     def test_a_downgrade_removes_the_choice(self):
@@ -112,21 +119,19 @@ class UpgradeTest(ServerTest):
         self.install(machine, is_static=False)
         machine.run("install -d -o www-data /var/tmp/archive; "
                     "dqlite-ctl setup notes --database /var/lib/app/app.db --archive /var/tmp/archive --single --files off --yes")
-        machine.install_earlier_release()
-        machine.run("dqlite-ctl setup notes --unset files --yes; systemctl restart dqlite-notes notes")
+        machine.run("systemctl stop notes dqlite-notes")
+        machine.install_release(EARLIER_RELEASE)
+        machine.run("dqlite-ctl setup notes --unset files --yes")
         machine.wait_for(self.request("127.0.0.1/8000", "INSERT INTO t VALUES(1)"))
         self.assertIn("0.30.0", machine.run("dqlite-ctl status"))
 
     def test_unprotected_paths_stay_with_the_program(self):
         self.set_up_earlier_release("--files /var/lib/app")
-        first, second, third = self.machines
+        first = self.machines[0]
         first.run("cd /var/lib/app; truncate -s 5G video; echo end >>video; chown www-data: video")
         first.wait_for("dqlite-ctl files unprotected | grep video")
 
-        self.follow("upgrade.md", "Upgrade with unprotected paths")
-        for machine in self.machines:
-            self.upgrade(machine, "--forward off", first)
-            self.assertEqual("10.0.0.1", self.holder())
+        self.upgrade_all("--forward off")
         self.check_result()
         self.assertEqual("end", first.run("tail -c 4 /var/lib/app/video"))
 

@@ -1,4 +1,4 @@
-"""An upgrade from the previous release follows the changelog and the page on upgrades word for word, while a client writes to every machine."""
+"""An upgrade from the previous release follows the page on upgrades word for word, while a client writes to every machine."""
 
 import contextlib
 import http.client
@@ -9,12 +9,12 @@ import threading
 import typing
 
 from cluster import wait_until
-from machines import JOIN, TIMEOUT_S, WORK, Machine, call
-from manual import Command, blocks, console_commands, section
+from machines import JOIN, PREVIOUS_RELEASE, TIMEOUT_S, WORK, Machine, call
+from manual import Command, console_commands
 from static_program import WAL, Client, SqlError, dynamic_server, static_server
 from transcripts import USER, TranscriptTest
 
-EARLIER_VERSION = "0.30.0"
+EARLIER_VERSION = "0.37.0"
 DATABASE, UPLOADS = "/var/lib/app/app.db", "/var/lib/app/uploads"
 PAUSE_S = 0.02
 # The table `start` gets a row at each start of the program.
@@ -80,7 +80,7 @@ class Writers:
 class UpgradeTest(TranscriptTest):
     def boot_earlier_release(self):
         for machine in self.boot(3):
-            machine.install_earlier_release()
+            machine.install_release(PREVIOUS_RELEASE)
             machine.run(f"useradd --create-home {USER}")
             shutil.copy(*WORK.glob("package/*.deb"), machine.root / "home" / USER)
         call("ip", "address", "add", "10.0.0.100/24", "dev", "switch")
@@ -93,8 +93,8 @@ class UpgradeTest(TranscriptTest):
         address = re.search(pattern, self.machines[0].wait_for("dqlite-ctl status"), re.M)[1]
         return next(machine for machine in self.machines if machine.address == address)
 
-    def upgrade(self, last, send, choice=""):
-        """Returns the writers. `choice` is the option that the changelog adds to `setup`."""
+    def upgrade(self, last, send):
+        """Returns the writers."""
         self.assertEqual([EARLIER_VERSION] * 3, self.versions())
         *commands, status = console_commands("upgrade.md", "Upgrade dqlite")
 
@@ -103,7 +103,7 @@ class UpgradeTest(TranscriptTest):
             for machine in sorted(self.machines, key=lambda machine: machine is last):
                 writers.upgrading = machine
                 for command in commands:
-                    self.enter(machine, command._replace(text=f"{command.text} {choice}") if "setup" in command.text else command)
+                    self.enter(machine, command)
                     writers.wait_for_answers(other for other in self.machines if other is not machine)
                 writers.upgrading = None
                 writers.wait_for_answers(self.machines)
@@ -178,11 +178,11 @@ class OneInstanceTest(UpgradeTest):
         """The file follows the COMMIT, so only the response waits for it."""
         self.ask(address, f"INSERT INTO note VALUES('{note}'); SELECT append_file('{UPLOADS}/{note}', '{note}')")
 
-    def upgrade_with_one_move(self, send, choice=""):
+    def upgrade_with_one_move(self, send):
         """Each writer has at most one request under way when the program moves."""
         last = self.active_machine()
         starts, = self.ask(last.address, "SELECT count(*) FROM start")
-        writers = self.upgrade(last, send, choice)
+        writers = self.upgrade(last, send)
         self.wait_for_failover()
 
         failures = writers.failures_of_visitors()
@@ -197,30 +197,16 @@ class OneInstanceTest(UpgradeTest):
 
     def upgrade_with_uploads(self, server):
         self.set_up_server(server, "--files /var/lib/app")
-        self.assertNotIn("/var/lib/app", self.type(self.active_machine(), self.step_before_the_installation("files unprotected")))
-
         writers = self.upgrade_with_one_move(self.insert_and_upload)
         uploads = self.active_machine().run(f"cd {UPLOADS}; grep -r .").splitlines()
         self.assertEqual(set(), {f"{note}:{note}" for note in writers.answered()} - set(uploads), "an answered upload is lost")
-
-    def step_before_the_installation(self, words):
-        step, = (block for block in blocks("CHANGELOG.md", "Before you install") if words in block)
-        return step
 
     def test_with_uploads(self):
         self.upgrade_with_uploads(dynamic_server())
 
     def test_a_static_program(self):
         self.upgrade_with_uploads(static_server())
-        for machine in self.machines:
-            machine.run("test -d /var/lib/app/dqlite-node; test ! -e /var/lib/dqlite")
 
-    def test_with_the_options_that_keep_the_former_behavior(self):
-        self.set_up_server(dynamic_server(), "")
-        for machine in self.machines:
-            self.type(machine, self.step_before_the_installation("--read local"))
-            self.wait_for_failover()
-
-        choice = re.search(r"without `--files` \| `(.*?)`", section("CHANGELOG.md", "During the upgrade"))[1]
-        self.upgrade_with_one_move(self.insert, f"{choice} --forward-as-remote=off")
-        self.assertIn("--read=local", self.active_machine().show("notes", "ExecStart"))
+    def test_without_files(self):
+        self.set_up_server(dynamic_server(), "--files off")
+        self.upgrade_with_one_move(self.insert)
