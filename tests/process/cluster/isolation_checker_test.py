@@ -197,6 +197,23 @@ class SeveralDatabasesTest(HistoryTest):
             self.add(read("x"), read("z", "b"), mode=mode)
             self.expect(*kinds, x="a", z="b")
 
+    def test_a_later_snapshot_must_have_the_transaction_that_an_earlier_one_has(self):
+        for freshness in ("local", "fresh", "linearizable"):
+            self.add(append("x", "a"), append("z", "b"))
+            self.add(read("x", "a"), read("z"), freshness=freshness)
+            self.expect("older snapshot", x="a", z="b")
+
+    def test_a_later_snapshot_must_have_what_precedes_an_earlier_one(self):
+        self.add(append("z", "a"))
+        self.add(touch("z", "a"), append("x", "b"))
+        self.add(read("x", "b"), read("z"))
+        self.expect("older snapshot", x="b", z="a")
+
+    def test_a_second_read_of_a_database_takes_no_new_snapshot(self):
+        self.add(append("y", "a"), append("z", "b"))
+        self.add(read("x"), read("z", "b"), read("y"))
+        self.expect(y="a", z="b")
+
     def test_only_an_immediate_writer_is_serialized_with_a_database_that_it_only_reads(self):
         for kinds, mode in ((), "deferred"), (["not serializable"], "immediate"):
             self.add(read("x"), append("z", "a"), mode=mode)

@@ -25,6 +25,9 @@ class IsolationTest(IsolationCampaign):
     def test_B14_transactions_that_each_read_what_the_other_changes_are_serializable(self):
         self.run_and_check([self.pause_between_databases], Conflicts(0, 0, 0))
 
+    def test_a_later_snapshot_of_another_database_is_never_older(self):
+        self.run_and_check([self.read_during_publication], Conflicts(0, 0, 0))
+
     @unittest.skipUnless(IS_LONG, "only with DQLITE_LONG=1")
     def test_isolation_while_members_change(self):
         troubles = 4 * [self.replace_machine, self.demote, self.depose, self.kill, self.pause, self.isolate_leader, self.isolate_paused_leader]

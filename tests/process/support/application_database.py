@@ -10,6 +10,7 @@ can add its own tables.
 """
 
 import sqlite3
+from typing import Any
 
 import child
 
@@ -95,7 +96,7 @@ def open_reader(uri: str, reader: str, busy_s: float = 60) -> sqlite3.Connection
     return connection
 
 
-def read_as(connection: sqlite3.Connection, reader: str, query: str) -> list[object]:
+def read_as(connection: sqlite3.Connection, reader: str, query: str) -> list[Any]:
     """Runs one request: the query, and then those of the application. Returns the first value of each row of the query."""
     try:
         for statement in READERS[reader][1]:
@@ -107,7 +108,7 @@ def read_as(connection: sqlite3.Connection, reader: str, query: str) -> list[obj
         connection.rollback()
 
 
-def read_once(uri: str, reader: str, query: str, busy_s: float = 60) -> list[object]:
+def read_once(uri: str, reader: str, query: str, busy_s: float = 60) -> list[Any]:
     """Like `read_as`, on a new connection. The message of an error includes its cause."""
     connection = open_reader(uri, reader, busy_s)
     try:

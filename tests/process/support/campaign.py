@@ -133,9 +133,12 @@ class CampaignTest(ScratchTest):
         """Returns the running processes of these machines."""
         return [process for process in self.all_processes if process.name in names and process.is_alive()]
 
+    def create_tables(self, node):
+        self.assertEqual([""], node.ask(self.SCHEMA))
+
     def form(self, extension=EXTENSION):
         """Starts one process on each machine, and lets it write."""
-        self.assertEqual([""], self.begin("n1", extension).ask(self.SCHEMA))
+        self.create_tables(self.begin("n1", extension))
         for name in NAMES[1:]:
             self.begin(name, extension)
         for name in NAMES:

@@ -59,6 +59,10 @@ def find_anomalies(transactions: Sequence[Transaction], final: Mapping[Key, Elem
     if cycle := analysis.find_cycle("not serializable"):
         return [cycle, *anomalies]
 
+    analysis.add_snapshot_order()
+    if cycle := analysis.find_cycle("older snapshot"):
+        return [cycle, *anomalies]
+
     analysis.add_real_time_order()
     analysis.add_fresh_order()
     analysis.add_process_order()
@@ -206,6 +210,17 @@ class Analysis:
                 before, after = self._writer_vertex(key, first), self._writer_vertex(key, second)
                 if before is not None and after is not None:
                     self._graph.add(before, after, f"ww: its append {first} to {key} precedes the append {second} of")
+
+    def add_snapshot_order(self) -> None:
+        """A reader takes its snapshot of each database at its first read there. A later snapshot is never older."""
+        for reader in self._valid:
+            if reader.is_write:
+                continue
+
+            databases = dict.fromkeys(database_of(operation.key) for operation in reader.operations)
+            for earlier, later in itertools.pairwise(databases):
+                label = f"snapshots: it read {earlier} before {later}, in"
+                self._graph.add(self._vertices[reader.id, earlier], self._vertices[reader.id, later], label)
 
     def add_real_time_order(self) -> None:
         """A transaction with read=linearizable follows all that have ended. A COMMIT with an unknown outcome may take effect later.

@@ -1,9 +1,11 @@
-"""A host or a guest that runs the workload in five threads: two writers, and a reader for each value of the parameter `read`.
+"""A host or a guest that runs the workload in six threads: two writers, a reader for each value of the parameter `read`, and a reader
+that opens a connection for each transaction.
 
     application.py EXTENSION URI HISTORY GENERATION SEED START_NS
 
 Its first arguments and its commands are those of pipeline_node (tests/process/support/pipeline/main.cc). It has more commands:
 
+    create                  creates the application's database and the tables of the lists
     lists                   is answered with all lists as JSON
     expect-removal          allows the error NOT_LEADER
     cross DATABASE [stop]   runs a transaction that reads only this database and changes only the other, and is answered with its
@@ -12,6 +14,8 @@ Its first arguments and its commands are those of pipeline_node (tests/process/s
     prepare-commit          begins a write transaction, and is answered when that has the write locks
     probe                   lets the prepared transactions run, and does not wait for them
     finish-probes           waits for them
+    watch-pairs             begins to read the two lists that `write-pairs` changes, until the next `rest`
+    write-pairs COUNT       commits that many transactions that change a list in each database
 
 After an error that the manual does not allow, the process prints it and exits with 1.
 """
@@ -33,9 +37,10 @@ from collections.abc import Callable
 from typing import TypeVar
 
 import child
+from application_database import application_script
 from isolation.client import Client, Settings
 from isolation.transactions import READS, Read
-from isolation.workload import plan_crossing, plan_scripted_read, read_final_lists
+from isolation.workload import SCHEMA, plan_crossing, plan_paired_write, plan_scripted_read, read_final_lists
 from retries import check_retry
 
 # The prepared reads get a head start, because later ones would wait for the COMMIT's entry, whether or not they are confirmed.
@@ -157,7 +162,16 @@ def main() -> None:
     for number, role in enumerate(roles):
         threading.Thread(target=start_client, args=(number, *role), daemon=True).start()
 
-    numbers = itertools.count(len(roles))
+    def start_reconnecting_client() -> None:
+        client = open_client(uri, settings, len(roles), "fresh")
+        clients.append(client)
+        client.read_on_new_connections(running, lambda parameter: connect(uri + parameter, settings, "fresh"))
+
+    threading.Thread(target=start_reconnecting_client, daemon=True).start()
+
+    watch_is_over = threading.Event()
+    watchers: list[threading.Thread] = []
+    numbers = itertools.count(len(roles) + 1)
     probes = Probes(lambda read: open_client(uri, settings, next(numbers), read))
     crossing_client = functools.cache(lambda: open_client(uri, settings, next(numbers), "fresh"))
     print("up", flush=True)
@@ -170,6 +184,9 @@ def main() -> None:
         elif command == "rest":
             running.clear()
             probes.finish()
+            watch_is_over.set()
+            while watchers:
+                watchers.pop().join()
             for client in clients:
                 with client.in_transaction:
                     pass
@@ -187,6 +204,16 @@ def main() -> None:
             probes.run()
         elif command == "finish-probes":
             probes.finish()
+        elif command == "watch-pairs":
+            watch_is_over.clear()
+            watcher = open_client(uri, settings, next(numbers), "fresh" if int(generation) % 2 else "local")
+            watchers.append(threading.Thread(target=watcher.watch_pairs, args=(watch_is_over,), daemon=True))
+            watchers[-1].start()
+        elif command == "write-pairs":
+            for _ in range(int(argument)):
+                crossing_client().transact(plan_paired_write())
+        elif command == "create":
+            connection.executescript(application_script("main") + application_script("second") + f"BEGIN; {SCHEMA} COMMIT")
         elif command == "ask":
             answer = ask(connection, argument)
         elif command == "lists":

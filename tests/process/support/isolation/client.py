@@ -1,5 +1,6 @@
 """Runs transactions on one connection, writes them to a file of the history, and rejects the errors that the manual does not allow."""
 
+import itertools
 import pathlib
 import random
 import sqlite3
@@ -9,15 +10,17 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 import child
+from application_database import READERS
 from history import BUSY, BUSY_SNAPSHOT, LEADERSHIP_LOST, NO_QUORUM, NOMEM, NOT_COMMITTED, NOT_LEADER, READ_UNCONFIRMED, SNAPSHOT_LOST
-from isolation.transactions import NO_RESULT, ROLLED_BACK, Elements, Operation, Read, Transaction
-from isolation.workload import Plan, Step, Workload
+from isolation.transactions import NO_RESULT, ROLLED_BACK, Elements, Operation, Read, Transaction, database_of
+from isolation.workload import DATABASES, Plan, Step, Workload, plan_paired_read
 
 PERIOD_NS = 10 * 10**9  # with longer periods, the lists and the history get long
 WRITE_ERRORS = (BUSY, BUSY_SNAPSHOT, NO_QUORUM, NOT_COMMITTED)
 # Pauses between transactions. They limit the size of the history on a fast machine.
 WRITER_PAUSE_S = 0.02
 READER_PAUSE_S = 0.1
+RECONNECT_PAUSE_S = 0.5
 
 SAVEPOINT_STATEMENTS = {"savepoint": ["SAVEPOINT s"], "release": ["RELEASE s"], "rollback": ["ROLLBACK TO s", "RELEASE s"]}
 
@@ -42,6 +45,7 @@ class Client:
         self._read = read
         self._connection = connection
         self._dice = dice
+        self._locks_at_begin = False  # True if a reader uses BEGIN IMMEDIATE, which takes no write lock on a read-only connection
         self._workload = Workload(dice)
         self._file = open(f"{settings.history}.{number}", "wb", buffering=0)
 
@@ -58,11 +62,47 @@ class Client:
                     self.transact(plan)
             time.sleep(self._dice.uniform(0, WRITER_PAUSE_S if is_writer else READER_PAUSE_S))
 
+    def read_on_new_connections(self, running: threading.Event, connect: Callable[[str], sqlite3.Connection]) -> None:
+        """Opens one of the application's kinds of connection for each transaction. `connect` takes its URI parameter."""
+        while running.wait():
+            parameter, statements = READERS[self._dice.choice(list(READERS))]
+            self._connection.close()
+            self._connection = connect(parameter)
+            self._connection.executescript(";".join(each for each in statements if each.startswith("PRAGMA")))
+
+            plan = self._workload.plan_read(self._now() // PERIOD_NS)
+            self._locks_at_begin = "BEGIN IMMEDIATE" in statements
+            if self._locks_at_begin:  # the history must show the order of the snapshots
+                plan.steps.sort(key=lambda step: DATABASES.index(database_of(step.key)))
+
+            with self.in_transaction:
+                if running.is_set():
+                    self.transact(plan)
+            time.sleep(self._dice.uniform(0, RECONNECT_PAUSE_S))
+
+    def watch_pairs(self, is_over: threading.Event) -> None:
+        """Reads the paired lists without a pause, because a node publishes both within microseconds. Records only the results that are new."""
+        recorded = set()
+        for databases in itertools.cycle([DATABASES, DATABASES[::-1]]):
+            if is_over.is_set():
+                return
+
+            transaction = self._attempt(plan_paired_read(databases), None)
+            result = transaction.code, *((operation.key, operation.elements) for operation in transaction.operations)
+            if result not in recorded:
+                recorded.add(result)
+                self._file.write(transaction.encode())
+
     def _now(self) -> int:
         return time.monotonic_ns() - self._settings.start_ns
 
     def transact(self, plan: Plan, pause: Callable[[], None] | None = None) -> int:
         """Runs the plan, adds it to the history, and returns its result code. Calls `pause` before the first write."""
+        transaction = self._attempt(plan, pause)
+        self._file.write(transaction.encode())
+        return transaction.code
+
+    def _attempt(self, plan: Plan, pause: Callable[[], None] | None) -> Transaction:
         self._count += 1
         name = f"{self._name}.{self._count}"
         process = self._settings.history.name
@@ -77,12 +117,11 @@ class Client:
                 raise AssertionError(f"unexpected error {code} ({error}; last error: {cause}) in {self._current}") from None
             child.roll_back(self._connection)
 
-        self._file.write(self._current._replace(end_ns=self._now(), code=code).encode())
-        return code
+        return self._current._replace(end_ns=self._now(), code=code)
 
     def _run(self, plan: Plan, pause: Callable[[], None] | None) -> int:
         if plan.mode != "autocommit":
-            self._connection.execute(f"BEGIN {plan.mode}")
+            self._connection.execute("BEGIN IMMEDIATE" if self._locks_at_begin else f"BEGIN {plan.mode}")
 
         first_write = next((index for index, step in enumerate(plan.steps) if step.takes_lock), None)
         for index, step in enumerate(plan.steps):
@@ -150,6 +189,8 @@ class Client:
             return self._current.commit_ns != 0 and any(operation.takes_lock for operation in self._current.operations)
         if code == READ_UNCONFIRMED:
             return self._read != "local"
+        if self._locks_at_begin and code in (NO_QUORUM, NOT_COMMITTED):  # SQLite counts that BEGIN as a writing statement
+            return True
         if code == NOT_LEADER:
             return self._settings.may_be_removed.is_set() and self._current.is_write
         return code == SNAPSHOT_LOST or (code in WRITE_ERRORS and self._current.is_write)

@@ -14,11 +14,12 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from campaign import NAMES
 from isolation.partitions import Partition
 from isolation.workload import DATABASES
-from processes import wait_until
+from processes import IS_LONG, wait_until
 from troubles import GuestTroubles
 
 Trouble = Callable[[str, list[str]], None]  # takes the name of the leader and those of the other machines
 
+PAIRED_WRITES = 1000 if IS_LONG else 100  # on the leader, and as many on a follower
 UNCOMMITTED_ENTRIES = "SELECT max(value) - min(value) FROM dqlite_status WHERE name IN ('commit_index', 'last_index')"
 
 
@@ -151,6 +152,22 @@ class Faults(GuestTroubles):
             answer.result()
 
         for process in self.processes():
+            process.tell("go")
+
+    def read_during_publication(self, leader: str, others: list[str]) -> None:
+        """Transactions change both databases, while one process on the writer's machine and one on another machine read both without a
+        pause. The other clients rest, because they would only make the run slower."""
+        for writing, other in (leader, others[0]), (others[0], others[1]):
+            for process in self.processes():
+                process.tell("rest")
+
+            writer = self.nodes[writing]
+            self.dice.choice([process for process in self.processes([writing]) if process is not writer]).tell("watch-pairs")
+            self.dice.choice(self.processes([other])).tell("watch-pairs")
+            writer.tell(f"write-pairs {PAIRED_WRITES}")
+
+        for process in self.processes():
+            process.tell("rest")
             process.tell("go")
 
     def demote(self, *_: object) -> None:

@@ -10,7 +10,6 @@ from collections.abc import Callable, Iterable, Sequence
 
 import campaign
 from campaign import NAMES
-from isolation import workload
 from isolation.anomalies import find_anomalies
 from isolation.conflicts import Conflicts, count_conflicts
 from isolation.faults import Faults, Trouble
@@ -51,13 +50,15 @@ class Application(campaign.Node):
 
 class IsolationCampaign(Faults):
     NODE = Application
-    SCHEMA = workload.SCHEMA
     PROCESSES = 3 if IS_LONG else 2
 
     def setUp(self) -> None:
         super().setUp()
         self.LOAD = self.seed, self.start_ns
         self.history = History(self.directory / "histories")
+
+    def create_tables(self, node: Application) -> None:
+        node.tell("create")
 
     def run_and_check(self, troubles: Iterable[Trouble], wanted: Conflicts, in_minority: MinorityRequests = MinorityRequests()) -> None:
         """Causes the troubles, continues until the history has the wanted conflicts and requests in a minority, and checks it."""

@@ -5,6 +5,7 @@ import operator
 import random
 import sqlite3
 import string
+from collections.abc import Iterable
 from typing import NamedTuple
 
 from isolation.transactions import Elements, Key, Kind, Mode, database_of
@@ -16,6 +17,7 @@ HOT_SLOTS = 3
 PERIODS = 1000  # the list in slot S of period P has the number S * PERIODS + P
 LONGEST_RANGE = 8  # in slots
 SCRIPTED_LIST = f"plain.{PERIODS - 2}"  # no random transaction uses it, so it is never deleted
+PAIRED_LIST = f"plain.{PERIODS - 3}"  # only `plan_paired_write` changes it
 
 # An append to `plain` usually changes one page and allocates none, so it can commit on an older snapshot. An append to
 # `covered` also changes an index, and allocates or frees overflow pages. `item` has a row for each element, and grows.
@@ -85,6 +87,17 @@ def plan_crossing(read_database: str) -> Plan:
 def plan_scripted_read(database: str) -> Plan:
     """Reads the list that a crossing transaction changes."""
     return Plan("autocommit", [Step("read", f"{database}.{SCRIPTED_LIST}")])
+
+
+def plan_paired_write() -> Plan:
+    """Replaces the element of one list in each database."""
+    kinds: list[Kind] = ["delete", "append"]
+    return Plan("immediate", [Step(kind, f"{database}.{PAIRED_LIST}") for database in DATABASES for kind in kinds])
+
+
+def plan_paired_read(databases: Iterable[str]) -> Plan:
+    """Reads both lists of a paired write, in this order."""
+    return Plan("deferred", [Step("read", f"{database}.{PAIRED_LIST}") for database in databases], "paired")
 
 
 def letters(number: int) -> str:
