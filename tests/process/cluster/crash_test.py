@@ -4,6 +4,8 @@ import os
 import random
 import time
 
+import child
+from application_database import READERS, create_application, read_once
 from processes import WritersTest, on_disk
 
 NAMES = ("n1", "n2", "n3")
@@ -13,11 +15,18 @@ NAMES = ("n1", "n2", "n3")
 class CrashTest(WritersTest):
     LONGEST_S = 3600  # with 200 rounds
 
+    def check_first_read(self, name, reader):
+        """Reads on a new connection while the others write."""
+        acknowledged = self.acknowledged()
+        [count] = self.workers[name].run(read_once, f"file:{self.directory}/{name}/app.db?vfs=dqlite&timeout=60s", reader, "SELECT count(*) FROM t")
+        self.assertGreaterEqual(count, acknowledged, reader)
+
     def test_no_acknowledged_row_is_lost_and_none_is_doubled(self):
         seed = int(os.environ.get("DQLITE_SEED", time.time_ns() % 2**32))
         print(f"(DQLITE_SEED={seed}", end="", flush=True)
         dice = random.Random(seed)
         self.found("n1")
+        self.program(lambda: child.enter("file:n1/app.db?vfs=dqlite&timeout=60s") or create_application())
         for name in NAMES:
             self.begin(name)
         self.wait_until_all_vote()
@@ -29,8 +38,8 @@ class CrashTest(WritersTest):
                 self.workers[name].kill()
             if len(victims) == 1 and dice.random() < 0.5:
                 self.wait_for_progress()  # the two others must continue without it
-            for name in victims:
-                self.begin(name)
+            self.begin_together(victims)
+            self.check_first_read(victims[-1], dice.choice(list(READERS)))
             self.wait_for_progress()
         self.check()
         for name in NAMES:

@@ -8,11 +8,12 @@ import threading
 import time
 
 import child
+from application_database import CHANGE, READERS, create_application, open_reader, read_as, read_once
 from networks import Switch, new_network
 from nodes import NODES, TIMEOUT_S
 from processes import ScratchTest, wait_until
 
-NOT_COMMITTED, READ_UNCONFIRMED = 10 | 42 << 8, 10 | 45 << 8
+NO_QUORUM, READ_UNCONFIRMED = 5 | 40 << 8, 10 | 45 << 8
 
 
 def attach_other(uri):
@@ -41,14 +42,22 @@ def in_forked_child(sql):
         return answer.read()
 
 
-def begin_reading(uri):
-    """Reads t in a thread. The symbolic link `acknowledged` holds the newest value whose COMMIT has returned."""
+def begin_reading(uri, reconnects=True):
+    """Reads t in a thread, and may open a connection for each tenth read. The symbolic link `acknowledged` holds the newest value whose
+    COMMIT has returned."""
     def read():
         connection = child.connect(uri, timeout=60)
-        while not child.kept.ends.wait(0.001):
+        readers = itertools.cycle(READERS)
+        for count in itertools.count():
+            if child.kept.ends.wait(0.001):
+                return
+
             oldest = int(os.readlink("acknowledged"))
             try:
-                [(found,)] = connection.execute("SELECT max(x) FROM t").fetchall()
+                if reconnects and count % 10 == 0:
+                    [found] = read_once(uri, next(readers), "SELECT max(x) FROM t")
+                else:
+                    [(found,)] = connection.execute("SELECT max(x) FROM t").fetchall()
                 if found < oldest:
                     child.kept.faults.append(f"{found} after {oldest}")
             except sqlite3.Error as error:
@@ -59,6 +68,14 @@ def begin_reading(uri):
     child.kept.reader.start()
 
 
+def open_readers(uri):
+    child.kept.readers = {reader: open_reader(uri, reader, busy_s=0) for reader in READERS}
+
+
+def read_on_open_connection(reader, query):
+    return read_as(child.kept.readers[reader], reader, query)
+
+
 def end_reading():
     child.kept.ends.set()
     child.kept.reader.join()
@@ -67,7 +84,7 @@ def end_reading():
 
 class HealthyClusterTest(ScratchTest):
     def test_each_kind_of_write_is_seen_at_once_by_hosts_and_guests_of_all_machines(self):
-        self.cluster.form()
+        self.cluster.form_application()
         programs = [program for name in NODES for program in (self.cluster.node(name), self.cluster.guest(name))]
         for program, name in zip(programs, sorted(NODES * 2)):
             program.run(attach_other, self.cluster.uri(name))
@@ -89,6 +106,13 @@ class HealthyClusterTest(ScratchTest):
             writer.insist("DELETE FROM t")
             check("SELECT count(*) FROM t", [0])
 
+        version = "SELECT version FROM app_audit"
+        for writer, reader in zip(programs, READERS):
+            writer.insist(CHANGE)
+            expected = writer.sql(version)
+            for program, name in zip(programs, sorted(NODES * 2)):
+                self.assertEqual(expected, program.run(read_once, self.cluster.uri(name), reader, version), reader)
+
         for program in programs:
             wait_until(lambda: program.run(messages_of_reads, 1000) < 100, "reads without messages")
 
@@ -101,7 +125,7 @@ class HealthyClusterTest(ScratchTest):
             self.assertIn("dropped", program.fails("SELECT x FROM t0")[1])
 
     def test_no_read_fails_or_is_stale_while_readers_pause_and_hosts_change(self):
-        self.cluster.form()
+        self.cluster.form_application()
         leader, (paused, changing) = self.cluster.roles()
         values = itertools.count()
 
@@ -114,7 +138,7 @@ class HealthyClusterTest(ScratchTest):
         write()
         host, guest = self.cluster.node(changing), self.cluster.guest(changing)
         for reader, name in ((self.cluster.node(paused), paused), (host, changing), (guest, changing)):
-            reader.run(begin_reading, self.cluster.uri(name))
+            reader.run(begin_reading, self.cluster.uri(name), reader is not host)  # the limit below would fail its opens
 
         # A host resigns if it cannot create the shared memory for a further guest.
         host.run(resource.setrlimit, resource.RLIMIT_FSIZE, (100000, resource.RLIM_INFINITY))
@@ -157,6 +181,7 @@ class NoMajorityTest(ScratchTest):
         for name in NODES:
             self.cluster.node(name, "tls=off", self.networks[name].enter).insist("CREATE TABLE IF NOT EXISTS t(x)")
         self.cluster.wait_for_voters(len(NODES))
+        self.cluster.node("n1").insist(create_application)
 
     def impatient(self, name, parameters="", prefix=()):
         """Returns a guest whose statements give up soon."""
@@ -173,17 +198,20 @@ class NoMajorityTest(ScratchTest):
     def check_cut_off(self, name, other):
         host = self.cluster.node(name)
         guest, local = (self.impatient(name, f"tls=off&read={mode}", self.networks[name].enter) for mode in ("fresh", "local"))
-        host.enter(self.cluster.uri(name, "tls=off", timeout="500ms"), 0)
+        uri = self.cluster.uri(name, "tls=off", timeout="500ms")
+        host.enter(uri, 0)
         host.insist("INSERT INTO t VALUES('session')")
         for program in (host, guest):
             self.assertIn("session", program.insist("SELECT x FROM t"))
+            program.insist("ATTACH ':memory:' AS plain")
+            program.insist("CREATE TABLE plain.copy(x)")
+            program.insist(open_readers, uri)
 
         self.switch.set_port(NODES.index(name) + 1, "nomaster")
         self.cluster.node(other).insist("DELETE FROM t")
         self.cluster.node(other).insist("CREATE TABLE IF NOT EXISTS later(x)")
         for program in (host, guest):
             self.assertNotEqual(0, program.attempt("BEGIN IMMEDIATE")[0])
-            self.assertEqual(NOT_COMMITTED, program.fails("VACUUM INTO 'copy.db'")[0])
             self.check_unconfirmed(program)
             self.check_unconfirmed(program, "SELECT x FROM later")
             self.check_unconfirmed(program, "SELECT x FROM dqlite_status, t")
@@ -191,16 +219,28 @@ class NoMajorityTest(ScratchTest):
             for table in ("dqlite_status", "dqlite_cluster"):
                 self.assertTrue(program.query(f"SELECT * FROM {table}"))
 
-            program.run(child.script, "ATTACH ':memory:' AS plain; CREATE TABLE plain.copy(x)")
-            self.assertEqual(NOT_COMMITTED, program.fails("INSERT INTO plain.copy SELECT x FROM t")[0])
+            wait_until(lambda: host.status("state") == "leaderless", "the loss of the leader")
+            for reader, (_, statements) in READERS.items():
+                refusal = NO_QUORUM if "BEGIN IMMEDIATE" in statements else READ_UNCONFIRMED
+                self.assertEqual(refusal, program.fails(read_on_open_connection, reader, "SELECT x FROM t")[0], reader)
+                self.assertEqual(refusal, program.fails(read_once, uri, reader, "SELECT x FROM t", 0)[0], reader)
+
+            # These statements write elsewhere, so no COMMIT of the cluster would notice that they have read stale rows.
+            for copy in ("VACUUM INTO 'copy.db'", "INSERT INTO plain.copy SELECT x FROM t"):
+                self.assertEqual(NO_QUORUM, program.fails(copy)[0], copy)
+
             waiting = (self.cluster.uri(name, "tls=off", "1h"), 5, "SELECT * FROM dqlite_status", "SELECT x FROM t")
             self.assertEqual(sqlite3.SQLITE_INTERRUPT, program.run(child.interrupted, *waiting))
         self.assertTrue(guest.query("SELECT * FROM dqlite_health"))
         self.assertIn("session", local.rows())
+        for reader in READERS:
+            self.assertIn("session", local.run(read_once, uri + "&read=local", reader, "SELECT x FROM t"))
 
         self.switch.set_port(NODES.index(name) + 1, "master switch")
         for program in (host, guest):
             self.assertEqual([], program.insist("SELECT x FROM t UNION SELECT x FROM later"))
+            for reader in READERS:
+                self.assertEqual([], program.insist(read_once, uri, reader, "SELECT x FROM t"))
 
     def test_a_leader_that_is_cut_off_shows_its_status_and_no_data(self):
         self.form_in_networks()
@@ -213,7 +253,7 @@ class NoMajorityTest(ScratchTest):
         self.check_cut_off(others[0], leader)
 
     def test_a_removed_member_and_the_guest_of_a_suspended_host_show_no_data(self):
-        self.cluster.form()
+        self.cluster.form_application()
         leader, (name, _) = self.cluster.roles()
         host, guest = self.cluster.node(name), self.impatient(name)
         guest.insist("SELECT x FROM t")
@@ -231,6 +271,7 @@ class NoMajorityTest(ScratchTest):
 
     def test_standbys_read_locally_unless_they_ask_for_fresh_reads(self):
         voter = self.cluster.node("n1", "voters=1")
+        voter.run(create_application)
         voter.sql("CREATE TABLE t AS SELECT 1 AS x")
         standbys = {"n2": "voters=1", "n3": "voters=1&role=standby"}
         fresh = []
@@ -263,6 +304,7 @@ class NoMajorityTest(ScratchTest):
         for name in NODES:
             self.cluster.node(name, prefix=later_by(1)).insist("CREATE TABLE IF NOT EXISTS t(x)")
         self.cluster.wait_for_voters(len(NODES))
+        self.cluster.node("n1").insist(create_application)
         guests = [self.impatient("n2", prefix=later_by(days)) for days in (0, 2)]
         for guest in guests:
             wait_until(lambda: guest.insist(messages_of_reads, 1000) < 100, "reads without messages")

@@ -1,9 +1,10 @@
-"""sqlite3_interrupt() ends the wait of a write for a leader, and never the wait of a COMMIT that was sent."""
+"""sqlite3_interrupt() ends the wait of a statement for a leader, and never the wait of a COMMIT that was sent."""
 
 import sqlite3
 import threading
 
 import child
+from application_database import READERS
 from processes import ScratchTest, wait_until
 
 HOUR_S = 3600  # longer than a test may take, so that only the interrupt can end a wait
@@ -13,7 +14,7 @@ class InterruptTest(ScratchTest):
     LONGEST_S = 120
 
     def test_an_interrupt_ends_the_wait_for_a_leader(self):
-        self.cluster.form()
+        self.cluster.form_application()
         host, guest = self.cluster.node("n1"), self.cluster.guest("n1")
         for name in ("n2", "n3"):
             self.cluster.node(name).kill()
@@ -26,6 +27,10 @@ class InterruptTest(ScratchTest):
                 self.assertEqual(sqlite3.SQLITE_INTERRUPT, program.run(child.interrupted, uri, HOUR_S, *statements), statements)
             deferred = ["BEGIN", "SELECT x FROM t", insert]
             self.assertEqual(sqlite3.SQLITE_INTERRUPT, program.run(child.interrupted, uri + "&read=local", HOUR_S, *deferred))
+
+        for parameter, statements in READERS.values():
+            read = (*statements, "SELECT x FROM t") if "BEGIN IMMEDIATE" not in statements else statements
+            self.assertEqual(sqlite3.SQLITE_INTERRUPT, guest.run(child.interrupted, uri + parameter, HOUR_S, *read), read)
 
         # A restarted node waits for a leader before it reads the schema.
         guest.kill()
@@ -47,7 +52,7 @@ class InterruptTest(ScratchTest):
         def has_appended():
             return observer.status("last_index") > before
 
-        self.cluster.form()
+        self.cluster.form_application()
         name, others = self.cluster.roles()
         leader, observer = self.cluster.node(name), self.cluster.guest(name)
         leader.insist("BEGIN IMMEDIATE")

@@ -3,6 +3,8 @@
 import itertools
 import os
 
+from application_database import application_script
+from campaign import SCHEMA
 from processes import wait_until
 from troubles import GuestTroubles, Troubles
 
@@ -10,6 +12,8 @@ ROUNDS = int(os.environ.get("DQLITE_CRASH_ROUNDS", "20"))
 
 
 class PipelineTest(Troubles):
+    SCHEMA = application_script() + SCHEMA
+
     def test_every_reported_outcome_is_true_whatever_happens_to_the_leader(self):
         self.campaign()
 
@@ -28,6 +32,8 @@ class PipelineTest(Troubles):
 
 class GuestsTest(GuestTroubles):
     """Followers send several proposals under each lease, for their host and their guests."""
+
+    SCHEMA = application_script() + SCHEMA
 
     def test_every_reported_outcome_is_true_whatever_happens_to_hosts_and_guests(self):
         self.form()

@@ -1,9 +1,11 @@
 """A program that reads at its start and at its end survives a staggered start and a full stop of all machines."""
 
+import itertools
 import signal
 import subprocess
 import sys
 
+from application_database import READERS, read_once
 from launching import RUN
 from nodes import NODES
 from processes import C_SOURCES, ScratchTest, compiled_once
@@ -19,21 +21,21 @@ def exit_at_sigterm():
 
 class StartAndStopTest(ScratchTest):
     def stopped_cluster(self):
-        self.cluster.form()
+        self.cluster.form_application()
         self.cluster.node("n1").insist("INSERT OR IGNORE INTO t(rowid, x) VALUES(1, 'kept')")
         for node in self.cluster.nodes.values():
             node.kill()
 
-    def begin_read(self, program, name):
-        """Returns when the read has outlasted its timeout, and has said why it waits."""
-        program.enter(self.cluster.uri(name, timeout="300ms")).send("SELECT x FROM t")
+    def begin_read(self, program, uri):
+        """Returns when the read has said why it waits."""
+        program.enter(uri).send("SELECT x FROM t")
         self.assertRegex(program.process.stdout.readline(), f"{WAITS}.*read=local")
         return program
 
     def test_the_first_read_waits_for_the_other_machines_or_a_signal(self):
         self.stopped_cluster()
-        host = self.begin_read(self.idle(), "n1")
-        guest = self.begin_read(self.idle(before=exit_at_sigterm), "n1")
+        host = self.begin_read(self.idle(), self.cluster.uri("n1", timeout="300ms"))
+        guest = self.begin_read(self.idle(before=exit_at_sigterm), "file:n1/app.db?vfs=dqlite")  # it would keep a timeout of its own
         self.assertTrue(self.idle().enter(self.cluster.uri("n1", timeout="300ms")).query("SELECT * FROM dqlite_status"))
 
         guest.process.terminate()
@@ -42,6 +44,17 @@ class StartAndStopTest(ScratchTest):
         self.cluster.start("n2")
         self.assertEqual(["kept"], self.cluster.node("n2").rows())
         self.assertEqual(["kept"], host.answer())
+
+    def test_the_first_request_after_a_restart_succeeds_on_each_kind_of_connection(self):
+        self.cluster.form_application()
+        for value, (reader, name) in enumerate(zip(READERS, itertools.cycle(NODES))):
+            self.cluster.node(name).kill()
+            other = next(iter(self.cluster.running().values()))
+            other.insist("REPLACE INTO t(rowid, x) VALUES(1, ?)", value)
+            other.insist(f"CREATE TABLE IF NOT EXISTS later{value}(x)")
+
+            self.cluster.start(name)
+            self.assertEqual([value], self.cluster.node(name).run(read_once, self.cluster.uri(name), reader, "SELECT x FROM t"), reader)
 
     def test_programs_under_the_launcher_start_one_by_one_and_read_while_all_stop(self):
         self.stopped_cluster()
@@ -69,7 +82,7 @@ class StartAndStopTest(ScratchTest):
             command = [compiled_once(C_SOURCES / "read_at_exit.c", "-lsqlite3"), self.extension, self.cluster.uri(name, timeout="1h")]
             self.assertEqual(f"0\n{READ_UNCONFIRMED}\n", subprocess.check_output(command, cwd=self.directory, text=True))
 
-        self.cluster.form()
+        self.cluster.form_application()
         read_at_exit("n2")
         self.cluster.node("n2").kill()
         read_at_exit("n2")

@@ -1,8 +1,9 @@
-"""dqlite_transfer() while transactions are open."""
+"""dqlite_transfer() while transactions are open, and while connections are opened."""
 
 import re
 import select
 
+from application_database import READERS, read_once
 from processes import wait_until
 from sharing import NOT_COMMITTED, TIMEOUT_S, SharingTest
 
@@ -10,7 +11,7 @@ from sharing import NOT_COMMITTED, TIMEOUT_S, SharingTest
 class TransferTest(SharingTest):
     def setUp(self):
         super().setUp()
-        self.cluster.form()
+        self.cluster.form_application()
 
     def transfer_beside_a_writer(self, asks_on_leader):
         """True if the transfer was queued behind an open transaction of the leader, which was then committed."""
@@ -34,6 +35,18 @@ class TransferTest(SharingTest):
     def test_a_transfer_waits_for_an_open_transaction(self):
         for asks_on_leader in (True, False):  # an attempt fails if a busy machine causes an election
             self.assertTrue(any(self.transfer_beside_a_writer(asks_on_leader) for _ in range(10)), asks_on_leader)
+
+    def test_new_connections_on_all_machines_read_the_last_commit_during_a_transfer(self):
+        guests = {name: self.cluster.guest(name) for name in self.cluster.nodes}
+        for value, reader in enumerate(READERS):
+            leader = self.cluster.node(self.cluster.leader())
+            leader.insist("REPLACE INTO t(rowid, x) VALUES(1, ?)", value)
+
+            leader.send("SELECT dqlite_transfer()")
+            for name, guest in guests.items():
+                guest.send(read_once, self.cluster.uri(name), reader, "SELECT x FROM t")
+            self.assertEqual([[value]] * len(guests), [guest.answer() for guest in guests.values()], reader)
+            leader.outcome()  # the transfer fails if a busy machine causes an election
 
     def test_a_transfer_does_not_wait_for_ever_for_its_own_connection(self):
         def attempt():

@@ -2,6 +2,7 @@
 
 import subprocess
 
+from application_database import QUERIES, create_application
 from controlling import ControllingTest
 from launching import RUN
 from manual import commands_without_setup
@@ -14,6 +15,7 @@ class OutageTest(ControllingTest):
     def setUp(self):
         super().setUp()
         self.form("tls={}.key&read=local")
+        self.nodes["n1"].insist(create_application)
         self.nodes["n1"].sql("CREATE TABLE note AS SELECT 1 AS id, 'buy milk' AS text")
         self.ctl("checkpoint", *self.here("n1"))
 
@@ -45,7 +47,10 @@ class OutageTest(ControllingTest):
         tables = "SELECT value FROM dqlite_status WHERE name = 'state'", "SELECT count(*) FROM dqlite_cluster", "SELECT sum(is_ready) FROM dqlite_health"
         self.assertEqual("leaderless\n3\n0\n", self.sqlite_shell(*tables))
         self.assertEqual("1|buy milk\n1\n", self.sqlite_shell(NOTE, ".backup shell.db", "SELECT dqlite_backup('function.db') > 0", options=("--read", "local")))
+        results = [str(value) for values in QUERIES.values() for value in values]
+        self.assertEqual(results, self.sqlite_shell(*QUERIES, options=("--read", "local")).splitlines())
         for copy in "outage.db", "shell.db", "function.db":
+            self.assertEqual(results, self.stock(copy, ";".join(QUERIES)))
             self.assertEqual(["1|buy milk"], self.stock(copy, NOTE))
 
         recover = commands_without_setup("replace.md", "Recover")[0]

@@ -4,6 +4,7 @@ import os
 import shutil
 import subprocess
 
+from application_database import READERS, create_application, read_once
 from processes import AS_NOBODY, NOBODY, ScratchTest
 
 
@@ -29,6 +30,7 @@ class FullDiskRestartTest(ScratchTest):
 
     def check_restarts(self, before_fill=lambda: None):
         node, rows = self.start_node(), [0]
+        node.run(create_application)
         node.sql("CREATE TABLE t AS SELECT 0 AS x")
         for stop in ("end", "kill"):
             getattr(node, stop)()
@@ -36,6 +38,8 @@ class FullDiskRestartTest(ScratchTest):
             self.fill()
             node = self.start_node()
             self.assertEqual(rows, node.rows())
+            for reader in READERS:
+                self.assertEqual(rows, node.run(read_once, self.cluster.uri("n1"), reader, "SELECT x FROM t"), reader)
 
             self.path("n1/filler").unlink()
             rows.append(len(rows))

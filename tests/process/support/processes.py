@@ -185,13 +185,21 @@ class WritersTest(ScratchTest):
 
     def begin(self, name, parameters=None):
         """Starts a worker. Without `parameters`, n1 opens its node and all others join n1."""
+        self.begin_together([name], parameters)
+
+    def begin_together(self, names, parameters=None):
+        """Starts workers at the same time, because the ATTACH of each waits for a majority."""
+        for worker in [self._start_worker(name, parameters) for name in names]:
+            worker.answer()
+            worker.go()
+
+    def _start_worker(self, name, parameters):
         if parameters is None:
             parameters = "" if name == "n1" else f"&join={self.address('n1')}"
         worker = Worker(self.directory, name, self.ports[name], parameters, self.extension, self.PAUSE_S, self.host(name), self.network)
         self.workers[name] = worker
         self.all_workers.append(worker)
-        worker.answer()
-        worker.go()
+        return worker
 
     def wait_until_all_vote(self):
         """Members get their votes some time after they have joined. Before, the cluster stops with its founder."""
