@@ -1,7 +1,10 @@
 """A member that gets each commit late still opens and reads what is current, and the status says how its reads work."""
 
+import re
+
 import child
 from controlling import ControllingTest
+from nodes import TIMEOUT_S
 from processes import free_port, wait_until
 from proxy import Proxy
 
@@ -35,22 +38,30 @@ class FarReaderTest(ControllingTest):
         self.far = self.enter(uri_of("n3", "app.db", f"timeout=60s&tls=n3.key&{addresses}"))
         self.expect_voters(self.far, 3)
 
-        # Under a lease, the COMMITs would wait for this member.
-        self.warning = f"{self.addresses['n3']} is too far from the leader for a read lease"
-        self.expect_warning(self.far, self.warning)
+        # Under a lease, the COMMITs wait for this member. The leader measures that only while the member reads and others write.
+        self.warning = f"{self.addresses['n3']}.* delays commits"
+        self.near.sql("CREATE TABLE probe(x)")
+        self.expect_warning_under_load(self.far)
         wait_until(lambda: self.far.status("read_lease") == 0, "the end of an earlier lease")
+
+    def expect_warning_under_load(self, node):
+        def find_warning():
+            self.far.rows()
+            self.near.insist("INSERT INTO probe VALUES(1)")
+            return re.search(f"{self.warning}.*", node.status("warning") or "")
+        return wait_until(find_warning, f"the warning '{self.warning}'", TIMEOUT_S)[0]
 
     def create(self, database, value):
         self.near.run(run_once, uri_of("n1", database), f"CREATE TABLE t AS SELECT {value} AS x")
 
     def test_it_reads_by_barriers_and_is_advised_to_become_a_standby(self):
-        self.assertRegex(wait_until(lambda: self.far.rows() == [] and self.near.status("warning"), "the leader's warning"), self.warning + ".*role=standby")
+        self.assertIn("role=standby", self.expect_warning_under_load(self.near))
 
         for row in range(3):
             self.near.insert(row)
             self.assertEqual(list(range(row + 1)), self.far.rows())
             self.assertEqual(("fresh", 0), (self.far.status("reads"), self.far.status("read_lease")))
-        self.assertIn(self.warning, self.ctl("status", *self.here("n2")))
+        self.assertRegex(self.ctl("status", *self.here("n2")), self.warning)
 
     def test_it_opens_the_database_that_has_a_name_now(self):
         guest = self.enter(uri_of("n3", "app.db"))
