@@ -21,7 +21,7 @@ CHECK_PACKAGES=(clang-22 clang-format flake8 musl-dev mypy shellcheck)
 # Packages for builds with a sanitizer. Without the symbolizer of llvm no suppression by name matches.
 SANITIZER_PACKAGES=(clang-22 libclang-rt-22-dev llvm-22 lld-22)
 # Packages for the networks, file systems and filters that the tests of real processes create, and for the manual's commands.
-PROCESS_PACKAGES=(iproute2 btrfs-progs e2fsprogs xfsprogs systemd libseccomp2 python3-django gunicorn curl tini libedit2 git)
+PROCESS_PACKAGES=(iproute2 nftables btrfs-progs e2fsprogs xfsprogs systemd libseccomp2 python3-django gunicorn curl tini libedit2 git)
 
 fail() {
   echo "$*" >&2

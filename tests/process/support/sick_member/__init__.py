@@ -1,0 +1,1 @@
+"""A cluster in which one machine works badly. See README.md."""
