@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Provides the servers and the delays that cluster.sh and program.sh share.
+# Provides the servers and the delays that cluster.sh, sick_member.sh and program.sh share.
 source "$(dirname "${BASH_SOURCE[0]}")/../lib/setup.sh"
 # PostgreSQL's server needs the last three. The servers are only unpacked, because installing them would start services.
 install_missing "${BUILD_PACKAGES[@]}" util-linux libpq-dev libicu-dev libxml2 tzdata

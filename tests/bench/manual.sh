@@ -1,5 +1,5 @@
 #!/bin/bash
-# Measures all figures of README.md and docs/performance.md, in one run of about 27 minutes. See README.md here.
+# Measures all figures of README.md and docs/performance.md, in one run of about 29 minutes. See README.md here.
 set -u
 cd "$(dirname "${BASH_SOURCE[0]}")" || exit
 
@@ -8,6 +8,7 @@ code=0
 ./cluster.sh tpcc tpcc_deferred tpcb insert update web --rounds 5 --seconds 1.5 || code=1
 ./cluster.sh mix atomic atomic_log --rounds 3 --seconds 15 || code=1  # shorter rounds end before its conflicts have made it slower
 ./cluster.sh mix/single mix/tenants={6,100}/reconnect --rounds 5 || code=1
+./sick_member.sh || code=1
 ./program.sh --only writer --only open --only idle || code=1
 ./run.sh --only latency --only writers --only guest_writes --only read_first --only selects --only encryption --rounds 5 --seconds 0.4 || code=1
 ./failover.sh --rounds 30 || code=1

@@ -1,4 +1,4 @@
-/* Preloaded by cluster.sh to add a delay to each sync and each synchronous write. The file that SYNC_DELAY_FILE
+/* Preloaded to add a delay to each sync and each synchronous write. The file that SYNC_DELAY_FILE
  * names holds the delay in microseconds, as a 32-bit integer that may change while the process runs. */
 #define _GNU_SOURCE
 #include <fcntl.h>
