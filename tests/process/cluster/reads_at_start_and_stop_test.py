@@ -1,6 +1,5 @@
 """A program that reads at its start and at its end survives a staggered start and a full stop of all machines."""
 
-import itertools
 import signal
 import subprocess
 import sys
@@ -8,7 +7,8 @@ import sys
 from application_database import READERS, read_once
 from launching import RUN
 from nodes import NODES
-from processes import C_SOURCES, ScratchTest, compiled_once
+from processes import C_SOURCES, ScratchTest, compiled_once, wait_until
+from sharing import acknowledged_count, begin_writing
 from single import open_plainly
 
 READ_UNCONFIRMED = 10 | 45 << 8
@@ -45,16 +45,21 @@ class StartAndStopTest(ScratchTest):
         self.assertEqual(["kept"], self.cluster.node("n2").rows())
         self.assertEqual(["kept"], host.answer())
 
-    def test_the_first_request_after_a_restart_succeeds_on_each_kind_of_connection(self):
+    def test_the_first_request_after_a_restart_succeeds_on_each_kind_of_connection_while_others_write(self):
         self.cluster.form_application()
-        for value, (reader, name) in enumerate(zip(READERS, itertools.cycle(NODES))):
-            self.cluster.node(name).kill()
-            other = next(iter(self.cluster.running().values()))
-            other.insist("REPLACE INTO t(rowid, x) VALUES(1, ?)", value)
-            other.insist(f"CREATE TABLE IF NOT EXISTS later{value}(x)")
+        writing, (name, _) = self.cluster.roles()
+        writer = self.cluster.node(writing)
+        writer.run(begin_writing, self.cluster.uri(writing), 0.01)
 
-            self.cluster.start(name)
-            self.assertEqual([value], self.cluster.node(name).run(read_once, self.cluster.uri(name), reader, "SELECT x FROM t"), reader)
+        program = self.cluster.node(name)
+        for reader in READERS:
+            program.kill()
+            missed = writer.run(acknowledged_count) + 20
+            wait_until(lambda: writer.run(acknowledged_count) >= missed, "commits without the member")
+
+            program = self.idle()
+            [count] = program.run(read_once, self.cluster.uri(name), reader, "SELECT count(*) FROM t")
+            self.assertGreaterEqual(count, missed, reader)
 
     def test_programs_under_the_launcher_start_one_by_one_and_read_while_all_stop(self):
         self.stopped_cluster()

@@ -40,7 +40,7 @@ import child
 from application_database import application_script
 from isolation.client import Client, Settings
 from isolation.transactions import READS, Read
-from isolation.workload import SCHEMA, plan_crossing, plan_paired_write, plan_scripted_read, read_final_lists
+from isolation.workload import SCHEMA, plan_crossing, plan_scripted_read, read_final_lists
 from retries import check_retry
 
 # The prepared reads get a head start, because later ones would wait for the COMMIT's entry, whether or not they are confirmed.
@@ -211,7 +211,7 @@ def main() -> None:
             watchers[-1].start()
         elif command == "write-pairs":
             for _ in range(int(argument)):
-                crossing_client().transact(plan_paired_write())
+                crossing_client().write_pair()
         elif command == "create":
             connection.executescript(application_script("main") + application_script("second") + f"BEGIN; {SCHEMA} COMMIT")
         elif command == "ask":

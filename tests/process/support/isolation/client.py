@@ -13,7 +13,7 @@ import child
 from application_database import READERS
 from history import BUSY, BUSY_SNAPSHOT, LEADERSHIP_LOST, NO_QUORUM, NOMEM, NOT_COMMITTED, NOT_LEADER, READ_UNCONFIRMED, SNAPSHOT_LOST
 from isolation.transactions import NO_RESULT, ROLLED_BACK, Elements, Operation, Read, Transaction, database_of
-from isolation.workload import DATABASES, Plan, Step, Workload, plan_paired_read
+from isolation.workload import CHANGE_MANY_PAGES, DATABASES, Plan, Step, Workload, plan_paired_read, plan_paired_write
 
 PERIOD_NS = 10 * 10**9  # with longer periods, the lists and the history get long
 WRITE_ERRORS = (BUSY, BUSY_SNAPSHOT, NO_QUORUM, NOT_COMMITTED)
@@ -79,6 +79,12 @@ class Client:
                 if running.is_set():
                     self.transact(plan)
             time.sleep(self._dice.uniform(0, RECONNECT_PAUSE_S))
+
+    def write_pair(self) -> None:
+        def change_many_pages() -> None:
+            self._connection.execute(CHANGE_MANY_PAGES)
+
+        self.transact(plan_paired_write(), change_many_pages)
 
     def watch_pairs(self, is_over: threading.Event) -> None:
         """Reads the paired lists without a pause, because a node publishes both within microseconds. Records only the results that are new."""

@@ -19,7 +19,7 @@ from troubles import GuestTroubles
 
 Trouble = Callable[[str, list[str]], None]  # takes the name of the leader and those of the other machines
 
-PAIRED_WRITES = 1000 if IS_LONG else 100  # on the leader, and as many on a follower
+PAIRED_WRITES = 500 if IS_LONG else 40  # on the leader, and as many on a follower
 UNCOMMITTED_ENTRIES = "SELECT max(value) - min(value) FROM dqlite_status WHERE name IN ('commit_index', 'last_index')"
 
 

@@ -35,6 +35,8 @@ WITH RECURSIVE slot(number) AS (VALUES(1) UNION ALL SELECT number + 1 FROM slot 
   INSERT INTO {database}.plain SELECT number * {PERIODS} - 1, '', zeroblob(2100) FROM slot;
 INSERT INTO {database}.covered SELECT key, '', zeroblob(600) FROM {database}.plain;
 """ for database in DATABASES)
+# Changes a page for each slot, and no list. A node then needs longer from publishing the first database to publishing the second.
+CHANGE_MANY_PAGES = f"UPDATE second.plain SET padding = CAST(hex(randomblob(4)) || zeroblob(2092) AS BLOB) WHERE key % {PERIODS} = {PERIODS - 1}"
 
 
 class Table(NamedTuple):
