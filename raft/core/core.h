@@ -219,8 +219,7 @@ struct PeerStatus {
 // What a leader's core must know of the read leases (raft/reads/README.md).
 struct LeaseHolders {
   std::vector<NodeId> members{};
-  bool has_unknown = false;       // true if any member may still have a lease of an earlier leader
-  bool may_commit_early = false;  // see early_commit.cc
+  bool has_unknown = false;  // true if any member may still have a lease of an earlier leader
 };
 
 class Core {
@@ -252,9 +251,11 @@ class Core {
   // Leader only: true for a member that gets the log, and whose lease is not in the way of a change.
   [[nodiscard]] bool may_hold_lease(NodeId id) const;
   // Begins a ReadIndex round, which confirms that the leader still led when this was called; the outcome is
-  // in `Output::reads`. If `term` is not 0, this node must lead that very term, or the read fails at once. If
-  // it is 0, any leader will do: a node that does not lead asks the leader, again and again, for two election
-  // time-outs.
+  // in `Output::reads`. Its index covers every entry but a no-op that any member had committed by then.
+  //
+  // If `term` is not 0, this node must lead that very term, or the read fails at once. Success then also shows
+  // that the term's no-op is committed, so that no entry of an earlier leader can appear later. If `term` is 0,
+  // any leader will do: a node that does not lead asks the leader, again and again, for two election time-outs.
   void read(uint64_t id, Term term);
   // Leader only: hands leadership over to `target`, or if that is 0 to an up-to-date voter that is able
   // to lead. The outcome is in `Output::transfer`.

@@ -132,8 +132,7 @@ struct LeaseReply {
   Index released = 0;  // no lease of another member allows a read without this entry
 };
 
-// VoteConsent and PromiseReport go only to members whose peer record has arrived, and the last three only to members that
-// have read leases.
+// VoteConsent and PromiseReport go only to members whose peer record has arrived.
 using Body = std::variant<VoteRequest, VoteResponse, AppendRequest, AppendResponse, TimeoutNow, SnapshotChunk,
                           SnapshotAck, ReadRequest, ReadResponse, VoteConsent, PromiseReport, ReturnedEntries,
                           LeaderStored, LeaseReport, LeaseReply>;

@@ -57,11 +57,7 @@ void LockClient::send(uint64_t id) {
   const NodeId leader = core_.leader();
   if (leader == 0 || (call.asked == leader && call.asked_in == core_.term())) return;
 
-  const bool is_old = leader != core_.self() && is_old_(leader);
-  net::LockCall message{id, call.request, !is_old, views_for_new_leader()};
-  // Such a leader remembers no service.
-  if (is_old && call.request.action == codec::LockRequest::Action::kForget)
-    message.request = {.member = core_.self()};
+  const net::LockCall message{id, call.request, views_for_new_leader()};
   if (leader != core_.self() && !network_.send_lock_call(leader, message)) return;
 
   call.asked = leader;

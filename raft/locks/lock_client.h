@@ -24,18 +24,11 @@ class LockClient {
  public:
   // Passes a call to this node's own LockServer, which may answer at once.
   using AskHere = std::function<void(const net::LockCall&)>;
-  // True for a member of version 0.30.0, which would refuse a call with details.
-  using IsOld = std::function<bool(NodeId)>;
 
   // `first_id` must differ from the IDs of this member's earlier processes; a random number will do.
-  LockClient(const Core& core, net::Network& network, const EventLoop& loop, AskHere ask_here, IsOld is_old,
+  LockClient(const Core& core, net::Network& network, const EventLoop& loop, AskHere ask_here,
              uint64_t first_id)
-      : core_(core),
-        network_(network),
-        loop_(loop),
-        ask_here_(std::move(ask_here)),
-        is_old_(std::move(is_old)),
-        next_id_(first_id) {}
+      : core_(core), network_(network), loop_(loop), ask_here_(std::move(ask_here)), next_id_(first_id) {}
 
   void begin(codec::LockRequest request, Deadline deadline, LocksCompletion completion);
   void handle_reply(const net::LockReply& reply);
@@ -76,7 +69,6 @@ class LockClient {
   net::Network& network_;
   const EventLoop& loop_;
   const AskHere ask_here_;
-  const IsOld is_old_;
   uint64_t next_id_;
   std::map<uint64_t, Call> calls_;
 

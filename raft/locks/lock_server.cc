@@ -33,7 +33,7 @@ void LockServer::handle(net::ConnectionId from, const net::LockCall& call) {
   advance();
 
   const uint64_t ticket = next_ticket_++;
-  pending_[ticket] = {from, call.id, call.has_details};
+  pending_[ticket] = {from, call.id};
   confirm_([this, ticket](const Status& confirmed) {
     const auto found = pending_.find(ticket);
     if (found != pending_.end()) found->second.is_confirmed = confirmed.is_ok();
@@ -71,8 +71,7 @@ bool LockServer::answer_confirmed() {
 
   const std::vector<codec::LockView> views = arbiter_->views(core_.configuration(), loop_.now());
   show_here_(views);
-  for (const Pending& pending : confirmed)
-    answer(pending.from, {pending.id, Status::ok(), views, pending.has_details});
+  for (const Pending& pending : confirmed) answer(pending.from, {pending.id, Status::ok(), views});
   return false;
 }
 

@@ -47,7 +47,6 @@ class LockServer {
   struct Pending {
     net::ConnectionId from = 0;
     uint64_t id = 0;
-    bool has_details = false;
     bool is_confirmed = false;
   };
 

@@ -46,11 +46,6 @@ std::optional<bool> HandshakePolicy::has_archive(NodeId id) const {
   return found->second.has_archive;
 }
 
-bool HandshakePolicy::lacks_read_leases(NodeId id) const {
-  const auto found = libraries_.find(id);
-  return found != libraries_.end() && !found->second.has_read_leases;
-}
-
 std::string HandshakePolicy::version_of(const Member& member) const {
   if (member.id == identity_.node_id) return DQLITE_VERSION;
   const auto found = libraries_.find(member.id);
@@ -81,7 +76,6 @@ net::Hello HandshakePolicy::make_hello(NodeId to) const {
     hello.peer_record = peer_records_.speak(to);
     hello.ended_start = ended_start(to);
     hello.has_archive = has_archive_;
-    hello.has_read_leases = true;
     hello.release = DQLITE_VERSION;
   }
   return hello;
@@ -221,7 +215,7 @@ Status HandshakePolicy::judge_boot(const net::Hello& hello) {
                 kJoinAnew};
   }
   placements_[hello.node_id] = {hello.failure_domain, hello.weight, hello.url};
-  libraries_[hello.node_id] = {hello.boot_counter, hello.release, hello.has_archive, hello.has_read_leases};
+  libraries_[hello.node_id] = {hello.boot_counter, hello.release, hello.has_archive};
   remember(hello.instance, {hello.boot_counter, hello.boot_nonce, hello.address});
   return judge_level(hello);
 }

@@ -66,8 +66,6 @@ class HandshakePolicy {
   [[nodiscard]] std::optional<Placement> placement_of(NodeId id) const;
   // True if a member is configured with an archive. Unset if it was not heard since this process started.
   [[nodiscard]] std::optional<bool> has_archive(NodeId id) const;
-  // True if the last hello of a member came from a version without read leases. A member that was not heard counts as upgraded.
-  [[nodiscard]] bool lacks_read_leases(NodeId id) const;
   // Version of the library that a member runs. Empty if its newest known start has sent no hello to this
   // process.
   [[nodiscard]] std::string version_of(const Member& member) const;
@@ -136,7 +134,6 @@ class HandshakePolicy {
     uint64_t boot_counter = 0;
     std::string version;
     bool has_archive = false;
-    bool has_read_leases = false;
   };
 
   [[nodiscard]] Status judge_cluster(const net::Hello& hello) const;

@@ -1,10 +1,7 @@
 #include "raft/membership/membership_handler.h"
 
-#include <string_view>
-
 #include "codec/base/text/lists.h"
 #include "raft/membership/peer_links.h"
-#include "raft/net/peer_version.h"
 
 namespace dqlite::raft {
 
@@ -101,37 +98,20 @@ bool MembershipHandler::may_move_only_vote() const {
   return targets_.voters == 1 || lacks_third_member(replicas_.other_members(), targets_);
 }
 
-// Returns the other one of two voters if they could be a step in a move of the only vote, and otherwise null.
-const Member* MembershipHandler::other_movable_voter() const {
-  if (core_.configuration().voter_count() != 2 || !may_move_only_vote()) return nullptr;
-
-  const Member* other = nullptr;
-  for (const Member& member : core_.configuration().members) {
-    if (member.role != MemberRole::kVoter) continue;
-    if (member.pinned) return nullptr;
-    if (member.id != core_.self()) other = &member;
-  }
-  return other;
-}
-
 // Returns the other one of two voters if the role policy would leave only one, and otherwise 0.
 NodeId MembershipHandler::unwanted_second_voter() const {
-  const Member* other = other_movable_voter();
-  if (other == nullptr) return 0;
+  if (core_.configuration().voter_count() != 2 || !may_move_only_vote()) return 0;
+
+  NodeId other = 0;
+  for (const Member& member : core_.configuration().members) {
+    if (member.role != MemberRole::kVoter) continue;
+    if (member.pinned) return 0;
+    if (member.id != core_.self()) other = member.id;
+  }
 
   const bool is_unwanted =
       targets_.voters == 1 || has_unfinished_vote_move(replicas_.other_members(), targets_);
-  return is_unwanted ? other->id : 0;
-}
-
-// Returns the other one of two voters if its release moves the only vote without marking that, and otherwise 0. A rolling upgrade
-// moves the vote away from such a member before it stops it.
-NodeId MembershipHandler::unmarked_predecessor() const {
-  constexpr std::string_view kUnmarkingRelease = "0.30.0";
-  static_assert(kUnmarkingRelease == net::kOldestPeerRelease, "no peer needs this function any more");
-
-  const Member* other = other_movable_voter();
-  return other != nullptr && handshake_.version_of(*other) == kUnmarkingRelease ? other->id : 0;
+  return is_unwanted ? other : 0;
 }
 
 // Does before the answer to a transfer what the policy would do within a second, because the caller may stop the follower
@@ -141,10 +121,7 @@ void MembershipHandler::demote_second_voter(NodeId id) {
 }
 
 void MembershipHandler::transfer(const Asker& asker, NodeId target) {
-  if (target == core_.self()) {
-    const NodeId unwanted = unwanted_second_voter();
-    return finish_transfer(asker, unwanted != 0 ? unwanted : unmarked_predecessor());
-  }
+  if (target == core_.self()) return finish_transfer(asker, unwanted_second_voter());
 
   if (Status refusal = check_target(target); !refusal.is_ok()) return refuse(asker, refusal);
   if (transfer_runs_ && transfer_target_ != target) {

@@ -16,7 +16,6 @@
 #include "raft/core/core.h"
 #include "raft/core/role_policy.h"
 #include "raft/membership/feature_levels.h"
-#include "raft/membership/handshake_policy.h"
 #include "raft/membership/replicas.h"
 #include "raft/membership/role_manager.h"
 #include "raft/net/network.h"
@@ -29,12 +28,10 @@ class MembershipHandler {
   using Answer = std::function<void(const net::MemberReply&)>;
 
   // `answer_here` takes the answers to this node's own requests.
-  MembershipHandler(Core& core, net::Network& network, const HandshakePolicy& handshake,
-                    const RoleTargets& targets, FeatureLevels& levels, const Replicas& replicas,
-                    RoleManager& roles, Answer answer_here)
+  MembershipHandler(Core& core, net::Network& network, const RoleTargets& targets, FeatureLevels& levels,
+                    const Replicas& replicas, RoleManager& roles, Answer answer_here)
       : core_(core),
         network_(network),
-        handshake_(handshake),
         targets_(targets),
         levels_(levels),
         replicas_(replicas),
@@ -74,9 +71,7 @@ class MembershipHandler {
   [[nodiscard]] Status check_target(NodeId target) const;
   [[nodiscard]] Status check_role_of_target(const Member& target) const;
   [[nodiscard]] bool may_move_only_vote() const;
-  [[nodiscard]] const Member* other_movable_voter() const;
   [[nodiscard]] NodeId unwanted_second_voter() const;
-  [[nodiscard]] NodeId unmarked_predecessor() const;
   void change(const Asker& asker, NodeId id, const MemberChange& wanted);
   void raise_feature_level(const Asker& asker, uint32_t level);
   void yield_vote(const Asker& asker, NodeId id);
@@ -86,7 +81,6 @@ class MembershipHandler {
 
   Core& core_;
   net::Network& network_;
-  const HandshakePolicy& handshake_;
   const RoleTargets& targets_;
   FeatureLevels& levels_;
   const Replicas& replicas_;

@@ -30,9 +30,8 @@
 
 namespace dqlite::raft::net {
 
-// Raising this would exclude 0.30.0, which stamps most frames with version 1.
+// Raising this would exclude the previous release, which stamps most frames with version 1.
 constexpr uint16_t kMinProtocolVersion = 1;
-// 0.30.0 tells only a node that announces 3 about existing data.
 constexpr uint16_t kMaxProtocolVersion = 3;
 constexpr size_t kFrameHeaderSize = 24;
 constexpr uint32_t kMaxFrameBody = 320u << 20;  // from a member: one entry of a bulk load, with some reserve

@@ -10,9 +10,9 @@ constexpr size_t kPeerRecordBytes = 8 * sizeof(uint64_t);
 constexpr uint64_t kFeatureFormerEnd = 128;  // PeerRecord::knows_former_end
 constexpr uint64_t kFeatureArchive = 512;
 constexpr uint64_t kFeatureNoArchive = 1024;
-constexpr uint64_t kFeatureReadLeases = 16384;
-// Parts of the protocol that every accepted member has. They are never read here, but 0.30.0 uses a part only if its bit is set.
-constexpr uint64_t kCommonFeatures = 1 | 2 | 4 | 8 | 16 | 32 | 64 | 256 | 2048 | 4096 | 8192;
+// Parts of the protocol that every accepted member has. They are never read here, but 0.37.0 reads locally beside a member
+// without the last bit, which stands for read leases.
+constexpr uint64_t kCommonFeatures = 1 | 2 | 4 | 8 | 16 | 32 | 64 | 256 | 2048 | 4096 | 8192 | 16384;
 
 void peer_record_fields(auto& m, auto& each) {
   each(m.term, m.last, m.committed.entry, m.committed.in, m.promised.term, m.promised.index);
@@ -26,7 +26,6 @@ Bytes hello_frame(FrameType type, const Hello& hello) {
   if (hello.peer_record) {
     uint64_t features = kCommonFeatures | (hello.has_archive ? kFeatureArchive : kFeatureNoArchive);
     if (hello.peer_record->knows_former_end) features |= kFeatureFormerEnd;
-    if (hello.has_read_leases) features |= kFeatureReadLeases;
 
     peer_record_fields(*hello.peer_record, writer);
     writer(hello.ended_start.value_or(MemberStart()), features, hello.url, hello.release);
@@ -53,7 +52,6 @@ Result<Hello> read_hello(ByteView body, const char* name) {
 
     if (ended.counter != 0) hello.ended_start = ended;
     hello.has_archive = (features & kFeatureArchive) != 0;
-    hello.has_read_leases = (features & kFeatureReadLeases) != 0;
     hello.peer_record->knows_former_end = (features & kFeatureFormerEnd) != 0;
   }
 

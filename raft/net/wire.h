@@ -36,7 +36,7 @@ struct MemberStart {
 // only ask to join. After `fields` a member adds its peer record (raft/core/peer_record.h); `ended_start`, zeros
 // if there is none; u64 feature bits (wire.cc); `url`; and `release`. Every node ends with u32 `feature_level`, and a node with
 // role=standby or remove_after= adds `replica`.
-// Without a peer record, at most 15 bytes may follow `fields`, because 0.30.0 would take more for `ended_start`.
+// Without a peer record, at most 15 bytes may follow `fields`, because released versions rely on that.
 struct Hello {
   uint16_t min_version = kMinProtocolVersion;
   uint16_t max_version = kMaxProtocolVersion;
@@ -54,8 +54,7 @@ struct Hello {
   std::optional<MemberStart> ended_start{};
   bool has_archive = false;  // see NodeOptions for these two
   std::string url{};
-  bool has_read_leases = false;                 // false in 0.30.0
-  std::string release{};                        // version of the sender's library, such as "0.30.0"
+  std::string release{};                        // version of the sender's library, such as "1.2.3"
   uint32_t feature_level = kFirstFeatureLevel;  // the highest that the sender supports
   ReplicaSettings replica{};
   static void fields(auto& m, auto& each) {
@@ -315,14 +314,10 @@ struct LockCall {
   static constexpr const char* kName = "lock request";
   uint64_t id = 0;
   codec::LockRequest request;
-  bool has_details = false;  // false from and for a member of version 0.30.0
   // What an earlier leader has told the sender, until this leader has answered it once.
   std::vector<codec::LockView> last_views{};
   static void fields(auto& m, auto& each) {
-    each(m.id, m.request);
-    if (!each.follows(m.has_details)) return;
-
-    each(m.request.details, m.last_views);
+    each(m.id, m.request, m.request.details, m.last_views);
     for (auto& lock : m.last_views) {
       each(lock.report);
       codec::LockView::evidence(lock, each);
@@ -337,12 +332,10 @@ struct LockReply {
   uint64_t id = 0;
   Status status;
   std::vector<codec::LockView> locks{};
-  bool has_evidence = false;  // true if the call had details
   static void fields(auto& m, auto& each) {
     each(m.id, StatusCode(m.status), m.locks, StatusText(m.status));
     for (auto& lock : m.locks) codec::LockView::details(lock, each);
     for (auto& lock : m.locks) codec::LockView::report_fields(lock, each);
-    if (!each.follows(m.has_evidence)) return;
     for (auto& lock : m.locks) codec::LockView::evidence(lock, each);
   }
 };

@@ -26,7 +26,7 @@ void fields(Is<AppendResponse> auto& m, auto& each) {
 }
 void fields(Is<TimeoutNow> auto& /*m*/, auto& /*each*/) {}
 void fields(Is<SnapshotChunk> auto& m, auto& each) {
-  // 0.30.0 leaves out the data of a piece that the receiver has reported, and this node reports none.
+  // No version sets this flag any more, but the previous release expects its byte.
   bool is_held = false;
   each(m.stream, m.last, m.configuration, m.configuration_index, m.offset, m.total, is_held, m.data,
        m.data_checksum, m.total_checksum, m.done);
@@ -34,8 +34,7 @@ void fields(Is<SnapshotChunk> auto& m, auto& each) {
   each.require(!is_held);
 }
 void fields(Is<SnapshotAck> auto& m, auto& each) {
-  std::vector<uint64_t>
-      held_pieces;  // 0.30.0 expects the list, and may fill it; its pieces are sent all the same
+  std::vector<uint64_t> held_pieces;  // always empty; the previous release expects the list
   each(m.stream, m.next_offset, m.installed, m.failed, held_pieces);
 }
 void fields(Is<ReadRequest> auto& m, auto& each) {

@@ -76,8 +76,7 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
                       return reply && !reply->is_ready_to_lead;
                     }),
       membership_handler_(
-          core_, services.network, services.handshake, services.options.roles, levels_, replicas_,
-          role_manager_,
+          core_, services.network, services.options.roles, levels_, replicas_, role_manager_,
           [this](const net::MemberReply& reply) { member_client_.handle_reply(core_.self(), reply); }),
       member_client_(
           core_, services.network, services.loop,
@@ -97,8 +96,7 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
           [this](NodeId id) { return services_.handshake.placement_of(id).value_or(Placement{}).weight; }),
       lock_client_(
           core_, services.network, services.loop,
-          [this](const net::LockCall& call) { lock_server_.handle(0, call); },
-          [this](NodeId id) { return services_.handshake.lacks_read_leases(id); }, identity.boot_nonce),
+          [this](const net::LockCall& call) { lock_server_.handle(0, call); }, identity.boot_nonce),
       space_(files.log, services.writer, services.options),
       peer_records_(
           {core_, services.network, services.loop, services.reader, services.disk, services.handshake,

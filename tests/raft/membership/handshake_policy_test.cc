@@ -2,6 +2,7 @@
 #include "raft/membership/handshake_policy.h"
 
 #include "raft/loop/completion.h"
+#include "raft/net/peer_version.h"
 #include "raft/recovery/force_new_cluster.h"
 #include "tests/raft/node/test_node.h"
 
@@ -51,7 +52,7 @@ TEST_GROUP(HandshakePolicy) {
     hello.boot_counter = counter;
     hello.boot_nonce = nonce;
     hello.address = "there:2";
-    hello.release = "0.30.0";
+    hello.release = net::kOldestPeerRelease;
     return hello;
   }
   // Waits until what was learned is on the disk.
@@ -73,7 +74,7 @@ TEST(HandshakePolicy, the_version_of_a_member_is_that_of_its_newest_start) {
   STRCMP_EQUAL("", handshake->version_of(member_2()).c_str());
   CHECK_FALSE(handshake->needs_hello(member_2()));
   WORKS(handshake->judge_hello(of_member_2()));
-  STRCMP_EQUAL("0.30.0", handshake->version_of(member_2()).c_str());
+  STRCMP_EQUAL(net::kOldestPeerRelease, handshake->version_of(member_2()).c_str());
 
   WORKS(handshake->learn({{{22, 2, 7, true}}}, true));
   STRCMP_EQUAL("", handshake->version_of(member_2()).c_str());
@@ -292,8 +293,7 @@ TEST(HandshakePolicy, a_member_before_the_previous_release_is_refused_with_the_r
   hello.release = "0.29.0";
 
   FAILS_WITH(Code::kRefused, "member 2 at there:2 runs version 0.29.0", handshake->judge_hello(hello));
-  FAILS_WITH(Code::kRefused, "upgrade it to 0.30.0 first, or stop all machines",
-             handshake->judge_answer(2, hello));
+  FAILS_WITH(Code::kRefused, " first, or stop all machines", handshake->judge_answer(2, hello));
   FAILS_WITH(Code::kRefused, "version too old", handshake->judge_sighting(hello));
   LONGS_EQUAL(0, heard);
   STRCMP_EQUAL("0.29.0", handshake->version_of(member_2()).c_str());
@@ -302,7 +302,7 @@ TEST(HandshakePolicy, a_member_before_the_previous_release_is_refused_with_the_r
 TEST(HandshakePolicy, a_member_that_sends_no_release_is_refused) {
   net::Hello hello = of_member_2();
   hello.release.clear();
-  FAILS_WITH(Code::kRefused, "runs a version before 0.30.0", handshake->judge_hello(hello));
+  FAILS_WITH(Code::kRefused, "runs a version before", handshake->judge_hello(hello));
 }
 
 TEST(HandshakePolicy, a_member_must_support_the_feature_level) {

@@ -3,6 +3,7 @@
 
 #include "codec/base/net/socket_address.h"
 #include "raft/net/exchange.h"
+#include "raft/net/peer_version.h"
 #include "raft/net/transport.h"
 #include "tests/raft/node/null_delegate.h"
 #include "tests/raft/node/test_node.h"
@@ -29,7 +30,7 @@ class JoinDelegate final : public NullDelegate {
     return hello;
   }
 
-  std::string release = "0.30.0";
+  std::string release = net::kOldestPeerRelease;
   JoinHandler* handler = nullptr;
   int asked = 0;
 };

@@ -118,9 +118,6 @@ std::map<std::string, Bytes> present_frames() {
   frames["greeting_with_release"] = encode(of_member);
   of_member.feature_level = 2;
   frames["greeting_with_level"] = encode(of_member);
-  Hello with_leases = of_member;
-  with_leases.has_read_leases = true;
-  frames["greeting_with_read_leases"] = encode(with_leases);
   of_member.peer_record.reset();
   frames["greeting_of_joiner_with_level"] = encode(of_member);
   frames["forward_request_with_end"] = encode(ForwardRequest{0x67, {1, 2, 3}, 0x6a});

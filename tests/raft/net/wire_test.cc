@@ -179,16 +179,6 @@ TEST(Wire, a_hello_of_a_member_keeps_what_follows_the_peer_record) {
   }
 }
 
-TEST(Wire, F10_a_hello_says_whether_its_sender_has_read_leases) {
-  for (const bool has_read_leases : {false, true}) {
-    Hello hello;
-    hello.peer_record = PeerRecord();
-    hello.has_read_leases = has_read_leases;
-
-    CHECK_EQUAL(has_read_leases, decode_hello(body_of(encode(hello)))->has_read_leases);
-  }
-}
-
 TEST(Wire, the_messages_of_the_read_leases_keep_each_field) {
   const auto decoded = [](const Body& body) { return decode_message(body_of(encode(message(body)))); };
   LONGS_EQUAL(11, std::get<LeaderStored>(decoded(LeaderStored{11})->body).index);
@@ -220,16 +210,6 @@ TEST(Wire, a_hello_that_ends_before_the_release_and_the_level_is_read_and_counts
     CHECK(older.is_ok());
     CHECK(!check_peer_version("n", older->release, older->feature_level).is_ok());
   }
-}
-
-TEST(Wire, the_held_pieces_in_an_acknowledgement_of_the_previous_release_are_ignored) {
-  Bytes body = body_of(encode(Message{1, 2, 3, SnapshotAck{77, 8, false, false}}));
-  body.resize(body.size() - sizeof(uint32_t));
-  codec::Writer(body).raw(write_fields(std::vector<uint64_t>{5, 6}));
-
-  const Result<Message> decoded = decode_message(body);
-  CHECK(decoded.is_ok());
-  LONGS_EQUAL(8, std::get<SnapshotAck>(decoded->body).next_offset);
 }
 
 TEST(Wire, A13_a_report_of_promises_keeps_each_field) {
@@ -306,17 +286,13 @@ TEST(Wire, forwarded_command_keeps_its_fence_and_its_ended_stream) {
   }
 }
 
-TEST(Wire, lock_messages_have_their_evidence_only_on_request) {
+TEST(Wire, lock_messages_keep_their_evidence) {
   LockCall call = claim_call();
   call.request.details = {.obstacle = "missing", .unreached = {3}};
-  CHECK(encode(call) == encode(claim_call()));
-  call.has_details = true;
   const Result<LockCall> decoded_call = decode<LockCall>(body_of(encode(call)));
-  CHECK(decoded_call->has_details && decoded_call->request.details.unreached == std::vector<uint64_t>{3});
+  CHECK(decoded_call->request.details.unreached == std::vector<uint64_t>{3});
 
-  LockReply reply{5, {}, {{.name = "app", .waiters = {{1, "n1", true, "missing"}}, .down_ms = 7}}};
-  LONGS_EQUAL(0, decode<LockReply>(body_of(encode(reply)))->locks.at(0).down_ms);
-  reply.has_evidence = true;
+  const LockReply reply{5, {}, {{.name = "app", .waiters = {{1, "n1", true, "missing"}}, .down_ms = 7}}};
   const codec::LockView lock = decode<LockReply>(body_of(encode(reply)))->locks.at(0);
   CHECK(lock.down_ms == 7 && lock.waiters.at(0).obstacle == "missing");
 }

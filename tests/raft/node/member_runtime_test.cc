@@ -2,6 +2,7 @@
 #include "raft/node/member_runtime.h"
 
 #include <map>
+#include <ranges>
 
 #include "codec/base/clock.h"
 #include "tests/raft/node/member_fixture.h"
@@ -23,7 +24,11 @@ void propose(ProposalId id) {
 }
 template <typename T>
 const T* last_sent() const {
-  return network.sent.empty() ? nullptr : std::get_if<T>(&network.sent.back().body);
+  // A follower also reports its read lease whenever it has stored a new term.
+  for (const Message& message : network.sent | std::views::reverse) {
+    if (!std::holds_alternative<LeaseReport>(message.body)) return std::get_if<T>(&message.body);
+  }
+  return nullptr;
 }
 }
 ;

@@ -128,7 +128,7 @@ TEST(NodeJoin, a_node_before_the_previous_release_is_not_added) {
   a.found();
   const net::JoinReply reply = ask_to_join(a.address(), 77, "127.0.0.1:1", kFeatureLevelFiles);
   CHECK(reply.code == net::JoinCode::kRefused);
-  STRCMP_CONTAINS("the joining node at 127.0.0.1:1 runs a version before 0.30.0", reply.message.c_str());
+  STRCMP_CONTAINS("the joining node at 127.0.0.1:1 runs a version before", reply.message.c_str());
   LONGS_EQUAL(1, a.node->status().members.size());
 }
 
