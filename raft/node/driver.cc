@@ -130,6 +130,14 @@ void EventReporter::report_member(const MemberStatus& member, const MemberStatus
   if (member.member.address != before->member.address)
     report("a member has a new address", {"from", before->member.address});
   if (!leads || member.member.role == MemberRole::kSpare) return;
+
+  if (member.is_too_slow_for_lease != before->is_too_slow_for_lease) {
+    const Clock::duration delay = member.commit_delay.value_or(Clock::duration());
+    report(member.is_too_slow_for_lease ? "a member is too slow for a read lease"
+                                        : "a member is no longer refused a read lease",
+           {"delay_ms", static_cast<uint64_t>(delay / std::chrono::milliseconds(1))});
+  }
+
   const bool is_silent = member.silent_ms >= silence_ms_;
   if (is_silent == (before->silent_ms >= silence_ms_)) return;
   report(is_silent ? "a member is not responding" : "a member is reachable again",

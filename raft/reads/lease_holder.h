@@ -13,8 +13,9 @@ namespace dqlite::raft {
 
 class LeaseHolder {
  public:
-  // The holder gives up a tenth of the lease, so that its clock may be that much slower than another member's.
-  static constexpr Clock::duration kUsableTime = codec::kReadLeaseTime * 9 / 10;
+  // The holder gives up a fifth of the lease, because Linux may slow its clock by a tenth, and speed another member's up by a tenth.
+  static constexpr Clock::duration kUsableTime = codec::kReadLeaseTime * 4 / 5;
+  // A lease has no gaps as long as each grant is valid within `kUsableTime` less this interval.
   static constexpr Clock::duration kReportInterval = codec::kReadLeaseTime / 5;
   // A member without a read or a COMMIT for this long sends no more reports.
   static constexpr std::chrono::seconds kIdleTime{3};

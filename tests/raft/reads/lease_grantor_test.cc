@@ -18,10 +18,16 @@ TEST_GROUP(LeaseGrantor) {
     return result;
   }
 
-  const Configuration members = five_members();
+  Configuration members = five_members();
   Deadline now = Deadline(1h);
   LeaseGrantor grantor{1, members, now};
   uint64_t sequence = 0;
+
+  // For `run_for`.
+  Index last = 0;
+  Index applied_by_holder = 0;
+  bool is_asking = true;
+  std::optional<LeaseVerdict> verdict;
 
   std::optional<LeaseVerdict> report(NodeId from, LeaseReport sent, bool may_hold = true) {
     if (sent.boot == 0) sent.boot = 1;
@@ -41,9 +47,27 @@ TEST_GROUP(LeaseGrantor) {
       grantor.tick(members, applied, now);
     }
   }
-  void measure(NodeId id, Clock::duration round_trip) {
-    for (size_t i = 0; i < LeaseGrantor::kFewestRoundTrips; i++) grantor.note_round_trip(id, round_trip, now);
-    grantor.tick(members, 0, now);
+  // Lets time pass with the leader's iterations and ticks, while the holder 2 asks as often as a real one.
+  void run_for(Clock::duration duration) {
+    for (const Deadline end = now + duration; now < end;) {
+      pass(10ms);
+      if (is_asking && now.time_since_epoch() % 100ms == 0ms) verdict = ask(2, applied_by_holder);
+      if (now.time_since_epoch() % 50ms == 0ms) grantor.tick(members, last, now);
+      grantor.measure(last, last, now);
+    }
+  }
+  // Commits two entries in each second, which the holder 2 reports after `delay`.
+  void commit_for(int seconds, Clock::duration delay) {
+    for (int i = 0; i < 2 * seconds; i++) {
+      run_for(100ms);
+      last++;
+      grantor.measure(last, last - 1, now);
+      grantor.measure(last, last, now);
+      run_for(delay);
+      report(2, {.applied = applied_by_holder = last, .holds = true});
+      grantor.measure(last, last, now);
+      run_for(400ms - delay);
+    }
   }
 };
 
@@ -105,17 +129,6 @@ TEST(LeaseGrantor, a_member_that_lags_gets_no_lease_until_it_has_caught_up) {
   CHECK(ask(2, 9) == LeaseVerdict::kGranted);
 }
 
-TEST(LeaseGrantor, a_holder_that_has_lagged_gets_no_lease_for_some_seconds) {
-  ask(2, 8);
-  tick_for(LeaseGrantor::kLongestLag + 50ms, 9);
-  CHECK(ask(2, 9) == LeaseVerdict::kRefused);
-
-  tick_for(LeaseGrantor::kLagPenalty - 50ms, 9);
-  CHECK(ask(2, 9) == LeaseVerdict::kRefused);
-  tick_for(50ms, 9);
-  CHECK(ask(2, 9) == LeaseVerdict::kGranted);
-}
-
 TEST(LeaseGrantor, a_pause_of_the_leader_is_no_lag_of_a_holder) {
   ask(2, 8);
   tick_for(50ms, 9);
@@ -125,35 +138,84 @@ TEST(LeaseGrantor, a_pause_of_the_leader_is_no_lag_of_a_holder) {
   CHECK(ask(2, 9) == LeaseVerdict::kGranted);
 }
 
-TEST(LeaseGrantor, a_member_far_beyond_the_majority_gets_no_lease) {
-  measure(2, 1ms);
-  measure(3, 5ms);
-  measure(4, 6ms);
+TEST(LeaseGrantor, F11_a_slow_member_is_refused_and_named_until_it_has_recovered) {
+  commit_for(5, 50ms);
+  CHECK(verdict == LeaseVerdict::kTooSlow);
+  CHECK(grantor.is_refused_as_too_slow(2, now) && grantor.delay_of(2, now) == 50ms);
+  CHECK(ask(3, last) == LeaseVerdict::kGranted && !grantor.is_refused_as_too_slow(3, now));
 
-  CHECK(ask(3) == LeaseVerdict::kGranted);
-  CHECK_FALSE(grantor.is_refused_as_too_slow(4, now));
-  CHECK(ask(4) == LeaseVerdict::kTooSlow);
-  CHECK(grantor.is_refused_as_too_slow(4, now));
+  commit_for(6, 0ms);
+  CHECK(verdict == LeaseVerdict::kGranted);
+  CHECK(!grantor.is_refused_as_too_slow(2, now) && grantor.delay_of(2, now) == 0ms);
 }
 
-TEST(LeaseGrantor, a_distance_is_the_shortest_recent_round_trip) {
-  measure(2, 1ms);
-  measure(3, 1ms);
-  pass(1s);
-  measure(2, 1ms);
-  measure(3, 40ms);
-  CHECK(ask(3) == LeaseVerdict::kGranted);
+TEST(LeaseGrantor, a_refused_member_is_sent_each_commit_like_a_holder_and_delays_none) {
+  commit_for(5, 50ms);
 
-  tick_for(LeaseGrantor::kDistancePeriod - 1s, 0);
-  CHECK(ask(3) == LeaseVerdict::kTooSlow);
+  CHECK(grantor.holders() == std::vector<NodeId>{2});
+  LONGS_EQUAL(last + 1, grantor.released_for(1, last + 1));
 }
 
-TEST(LeaseGrantor, a_near_standby_does_not_make_the_voters_far) {
-  measure(4, 1ms);
-  measure(2, 40ms);
-  measure(3, 60ms);
+TEST(LeaseGrantor, a_member_is_named_only_while_it_is_read) {
+  commit_for(5, 50ms);
+  is_asking = false;
+  run_for(LeaseGrantor::kReadMemory - 10ms);
+  CHECK(grantor.is_refused_as_too_slow(2, now));
 
-  CHECK(ask(2) == LeaseVerdict::kGranted && ask(3) == LeaseVerdict::kGranted);
+  run_for(10ms);
+  CHECK(!grantor.is_refused_as_too_slow(2, now) && !grantor.delay_of(2, now));
+  CHECK(ask(2, last) == LeaseVerdict::kTooSlow);
+}
+
+TEST(LeaseGrantor, the_leader_is_not_measured) {
+  for (int i = 0; i < 50; i++) {
+    CHECK(ask(1, 0) == LeaseVerdict::kGranted);
+    last++;
+    run_for(100ms);
+  }
+  CHECK_FALSE(grantor.delay_of(1, now).has_value());
+}
+
+TEST(LeaseGrantor, a_pause_of_the_leader_is_no_delay_of_a_holder) {
+  run_for(100ms);
+  last++;
+  grantor.measure(last, last - 1, now);
+  grantor.measure(last, last, now);
+  pass(300ms);
+  ask(2, applied_by_holder = last);
+  run_for(2s);
+
+  CHECK_FALSE(grantor.delay_of(2, now).has_value());
+}
+
+// Version 0.37.0 stops reporting at each refusal, and asks again after the time of a lease.
+TEST(LeaseGrantor, F10_a_slow_member_of_the_previous_release_does_not_seem_to_recover) {
+  commit_for(5, 50ms);
+  is_asking = false;
+
+  for (int i = 0; i < 40; i++) {
+    CHECK(ask(2, last) == LeaseVerdict::kTooSlow);
+    last++;
+    grantor.measure(last, last - 1, now);
+    grantor.measure(last, last, now);
+    report(2, {.applied = last - 1, .needs_reply = true});
+    run_for(codec::kReadLeaseTime);
+    CHECK(grantor.is_refused_as_too_slow(2, now));
+  }
+}
+
+TEST(LeaseGrantor, a_removed_member_is_forgotten_when_it_awaits_no_release) {
+  commit_for(5, 50ms);
+  is_asking = false;
+  std::erase_if(members.members, [](const Member& member) { return member.id == 2; });
+  for (int i = 0; i < 4; i++) {
+    report(2, {.awaits_releases = true});
+    run_for(400ms);
+    CHECK(grantor.has_subscribers());
+  }
+
+  run_for(1200ms);
+  CHECK_FALSE(grantor.delay_of(2, now).has_value());
 }
 
 TEST(LeaseGrantor, F6_older_leases_end_when_all_but_the_spares_have_reported) {

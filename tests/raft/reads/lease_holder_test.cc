@@ -50,7 +50,7 @@ TEST(LeaseHolder, F2_a_lease_counts_from_its_request) {
   now += 300ms;
   answer(report, LeaseVerdict::kGranted);
 
-  CHECK(holder.valid_until(0) == asked_at + 450ms);
+  CHECK(holder.valid_until(0) == asked_at + 400ms);
 }
 
 TEST(LeaseHolder, F3_each_grant_is_valid_once_its_index_is_applied) {
@@ -128,14 +128,25 @@ TEST(LeaseHolder, F5_a_member_that_stops_asks_for_no_other_lease) {
   CHECK_FALSE(holder.next_report(0, now)->holds);
 }
 
-TEST(LeaseHolder, a_refused_member_pauses_before_it_asks_again) {
+TEST(LeaseHolder, a_refused_holder_returns_its_lease_at_once_and_asks_again) {
+  take_lease();
+  now += LeaseHolder::kReportInterval;
   answer(ask(), LeaseVerdict::kTooSlow);
   CHECK(holder.is_too_slow());
   CHECK_FALSE(holder.next_report(0, now)->holds);
+  CHECK_FALSE(has_lease());
 
-  now += codec::kReadLeaseTime;
+  now += LeaseHolder::kReportInterval;
   take_lease();
   CHECK_FALSE(holder.is_too_slow());
+}
+
+TEST(LeaseHolder, a_refused_member_without_a_lease_keeps_reporting_each_entry) {
+  answer(ask(), LeaseVerdict::kTooSlow);
+
+  const std::optional<LeaseReport> report = holder.next_report(3, now);
+  CHECK(report && report->applied == 3 && report->holds && !report->needs_reply);
+  CHECK_FALSE(has_lease(3));
 }
 
 TEST(LeaseHolder, F6_the_silence_counts_from_the_start_or_from_the_last_older_leader) {
