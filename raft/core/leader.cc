@@ -33,7 +33,16 @@ void Core::State::check_quorum() {
     return id == options.self || (peer != peers.end() && peer->second.active);
   });
   for (auto& [id, peer] : peers) peer.active = false;
-  if (!alive || is_stalled()) become_follower(term, 0);
+  if (!alive || (is_stalled() && !is_irreplaceable())) become_follower(term, 0);
+}
+
+// True if every majority has a follower that cannot lead, as with full disks. Such a follower may be unable to store a vote, so no
+// other leader might be elected, whereas this one still confirms reads.
+bool Core::State::is_irreplaceable() const {
+  return !has_quorum([this](NodeId id) {
+    const auto peer = peers.find(id);
+    return peer == peers.end() || !peer->second.cannot_lead;
+  });
 }
 
 // Followers with a hung disk still answer heartbeats, so a quorum is no proof that anything can be committed
@@ -66,7 +75,12 @@ void Core::State::broadcast_heartbeats() {
 
 // A leader whose disk hangs would keep its followers by heartbeats and commit nothing. So it falls silent,
 // and the others elect a member whose disk works.
+//
+// Followers that could do so also commit the no-op without this disk. Until then the leader goes on, because all disks may be full, and
+// its silence would then only stop the reads.
 bool Core::State::disk_hangs() const {
+  if (commit < noop) return false;
+
   const std::optional<uint64_t> since = storage.waits_since();
   return since && now - *since > static_cast<uint64_t>(options.disk_timeout_ticks);
 }

@@ -222,7 +222,12 @@ Status Log::State::write(Work work, const Call& call) {
         plan_batches(batch.records, {offset, segment->header.size_bytes}, spares.next_bytes(), segment_bytes);
   }
   Result<std::vector<std::unique_ptr<Segment>>> fresh = reserve(batch.parts);
-  if (!fresh) return fresh.status().code() == Code::kFull ? fresh.status() : poison(fresh.status());
+  if (fresh.status().code() == Code::kFull) {
+    // A spare may be ready and too small. The member must still report a full disk.
+    spares.taken_into_use(fresh.status());
+    return fresh.status();
+  }
+  if (!fresh) return poison(fresh.status());
   batch.fresh = std::move(*fresh);
   if (work.hard_state) {
     if (Status status = save_hard_state(*work.hard_state); !status) {

@@ -389,6 +389,40 @@ TEST(Election, C13_a_leader_that_commits_nothing_steps_down) {
   CHECK(cluster.core(1).role() != Role::kLeader || cluster.core(1).term() > term);
 }
 
+TEST(Election, F12_a_leader_that_commits_nothing_continues_while_no_majority_could_replace_it) {
+  Cluster cluster(3);
+  cluster.elect(1);
+  const Term term = cluster.core(1).term();
+  for (const NodeId id : {2, 3}) {
+    cluster.member(id).disk_held = true;
+    cluster.core(id).set_may_campaign(false);
+  }
+  cluster.propose(1, "a");
+  cluster.tick_all(1000);
+  CHECK(cluster.core(1).role() == Role::kLeader && cluster.core(1).term() == term);
+
+  cluster.core(2).set_may_campaign(true);
+  cluster.tick_all(50);
+  CHECK(cluster.core(1).role() != Role::kLeader || cluster.core(1).term() > term);
+}
+
+TEST(Election, F12_a_leader_that_cannot_store_its_noop_falls_silent_only_when_the_others_have) {
+  Cluster cluster(3);
+  cluster.time_out(1);
+  while (cluster.core(1).role() != Role::kLeader) {
+    for (const NodeId id : {1, 2, 3}) cluster.pump(id);
+    CHECK_FALSE(cluster.network.empty());
+    for (const Message& message : std::exchange(cluster.network, {})) cluster.deliver(message);
+  }
+  for (const NodeId id : {1, 2, 3}) cluster.member(id).disk_held = true;
+  cluster.tick_all(100);
+  CHECK_EQUAL(1, cluster.leader());
+
+  cluster.member(2).disk_held = cluster.member(3).disk_held = false;
+  cluster.tick_all(100);
+  CHECK(cluster.leader() == 2 || cluster.leader() == 3);
+}
+
 TEST(Election, C13_a_leader_whose_followers_store_a_little_from_time_to_time_continues) {
   Cluster cluster(3);
   cluster.elect(1);

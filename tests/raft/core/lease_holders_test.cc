@@ -7,7 +7,7 @@ namespace dqlite::raft {
 TEST_GROUP(LeaseHolders) {
   std::unique_ptr<Cluster> cluster;
 
-  void form(int voters, const LeaseHolders& holders = {.members = {2}, .may_commit_early = true}) {
+  void form(int voters, const LeaseHolders& holders = {.members = {2}}) {
     cluster = std::make_unique<Cluster>(voters, membership::kBase);
     cluster->elect(1);
     cluster->core(1).set_lease_holders(holders);
@@ -22,6 +22,36 @@ TEST_GROUP(LeaseHolders) {
   }
   bool has_committed(NodeId id, Index index) {
     return cluster->core(id).commit_index() >= index;
+  }
+  // Member 3 confirms the leader's rounds without storing the entry, and the leader does not hear the holder.
+  Index commit_only_on_the_holder() {
+    cluster->member(3).disk_held = true;
+    cluster->cut_one_way(2, 1);
+    const Index index = cluster->propose(1, "a").index;
+    cluster->settle();
+    CHECK(has_committed(2, index) && !has_committed(1, index));
+    return index;
+  }
+  // Begins a read on the leader, and returns the number of its round.
+  uint64_t read() {
+    cluster->core(1).read(7, 0);
+    cluster->collect(cluster->member(1));
+    const uint64_t round = std::get<AppendRequest>(cluster->network.back().body).read_round;
+    cluster->settle();
+    return round;
+  }
+  void check_read_waits_for_member_3(Index index) {
+    cluster->settle();
+    CHECK(cluster->member(1).reads.empty());
+
+    cluster->member(3).disk_held = false;
+    cluster->settle();
+    LONGS_EQUAL(1, cluster->member(1).reads.size());
+    CHECK(cluster->member(1).reads[0].index >= index);
+  }
+  void answer_as_holder(const AppendResponse& response) {
+    cluster->core(1).step({2, 1, cluster->core(1).term(), response});
+    cluster->collect(cluster->member(1));
   }
 };
 
@@ -96,30 +126,96 @@ TEST(LeaseHolders, F9_an_entry_that_the_leader_has_not_sent_is_not_committed) {
 
 TEST(LeaseHolders, F9_a_read_waits_for_an_entry_that_only_the_holder_has_committed) {
   form(3);
-  cluster->member(3).disk_held = true;
-  cluster->cut_one_way(2, 1);
-  const Index index = cluster->propose(1, "a").index;
-  cluster->settle();
-  CHECK(has_committed(2, index));
+  const Index index = commit_only_on_the_holder();
 
-  cluster->core(1).read(7, 0);
-  cluster->collect(cluster->member(1));
-  cluster->settle();
-  CHECK(cluster->member(1).reads.empty());
-
-  cluster->member(3).disk_held = false;
-  cluster->settle();
-  LONGS_EQUAL(index, cluster->member(1).reads.at(0).index);
+  read();
+  check_read_waits_for_member_3(index);
 }
 
-TEST(LeaseHolders, F10_beside_an_old_member_the_holder_is_told_of_each_commit_instead) {
-  form(3, {.members = {2}});
+TEST(LeaseHolders, F12_a_read_does_not_wait_for_an_entry_that_the_holder_cannot_store) {
+  form(3);
+  cluster->member(2).disk_held = cluster->member(3).disk_held = true;
+  const Index index = cluster->propose(1, "a").index;
+  cluster->settle();
+
+  read();
+  LONGS_EQUAL(1, cluster->member(1).reads.size());
+  LONGS_EQUAL(index - 1, cluster->member(1).reads[0].index);
+}
+
+TEST(LeaseHolders, F9_the_round_of_a_vote_check_covers_an_early_commit) {
+  form(3);
+  const Index index = commit_only_on_the_holder();
+
+  cluster->core(1).read(7, 0);
+  (void)cluster->core(1).majority_answers_without(2);
+  cluster->collect(cluster->member(1));
+  check_read_waits_for_member_3(index);
+}
+
+TEST(LeaseHolders, F9_an_answer_to_an_earlier_round_does_not_show_what_the_holder_has_committed) {
+  form(3);
+  const uint64_t round = read();
+  cluster->member(1).reads.clear();
+  const Index index = commit_only_on_the_holder();
+
+  read();
+  answer_as_holder({.match = index - 1, .read_round = round});
+  check_read_waits_for_member_3(index);
+}
+
+TEST(LeaseHolders, F9_a_rejection_does_not_show_what_the_holder_has_committed) {
+  form(3);
+  const Index index = commit_only_on_the_holder();
+
+  answer_as_holder({.rejected = true, .match = index - 1, .read_round = read()});
+  check_read_waits_for_member_3(index);
+}
+
+TEST(LeaseHolders, F9_an_answer_during_a_snapshot_does_not_show_what_the_holder_has_committed) {
+  form(3);
+  const Index index = commit_only_on_the_holder();
+
+  answer_as_holder({.last = index, .read_round = read()});
+  check_read_waits_for_member_3(index);
+}
+
+// The new process does not know that the entry is committed, and only heartbeats reach it.
+TEST(LeaseHolders, F9_an_answer_after_a_restart_does_not_show_what_the_holder_has_committed) {
+  form(3);
+  const Index index = commit_only_on_the_holder();
+  cluster->lose = [](const Message& message) {
+    const auto* append = std::get_if<AppendRequest>(&message.body);
+    return message.to == 2 && (append == nullptr || !append->entries.empty());
+  };
+  cluster->restart(2);
+  cluster->heal();
+  cluster->settle();
+  CHECK_FALSE(has_committed(2, index));
+
+  read();
+  check_read_waits_for_member_3(index);
+}
+
+// The holder's answer no longer lets the leader commit the entry.
+TEST(LeaseHolders, F9_a_read_waits_for_the_early_commit_of_a_holder_that_is_being_demoted) {
+  form(3);
+  const Index index = commit_only_on_the_holder();
+  CHECK(membership::set_role(*cluster, 1, 2, MemberRole::kStandby).is_ok());
+  cluster->heal();
+  cluster->settle();
+
+  read();
+  check_read_waits_for_member_3(index);
+}
+
+TEST(LeaseHolders, a_holder_that_cannot_commit_early_is_told_of_each_commit_at_once) {
+  form(5);
   cluster->member(1).commit_timer_held = true;
   const Index index = cluster->propose(1, "a").index;
   cluster->settle();
-  CHECK(has_committed(2, index) && !has_committed(3, index));
 
-  CHECK_FALSE(has_committed(2, propose_unheard()));
+  CHECK(has_committed(2, index) && !has_committed(3, index));
 }
 
 TEST(LeaseHolders, F7_a_holder_gets_the_log_until_its_lease_has_ended) {

@@ -58,6 +58,7 @@ void Observer::became_leader(const TestMember& member) {
 
 void Observer::committed(const TestMember& member, Index index, const Entry& entry) {
   highest_commit = std::max(highest_commit, index);
+  if (entry.kind != EntryKind::kNoop) highest_change = std::max(highest_change, index);
   const auto [found, is_new] =
       canonical.try_emplace(index, Committed{entry.term, hash_of(entry), member.core->term()});
   // A leader that has just committed its own removal is a follower, too.

@@ -36,6 +36,7 @@ class Observer {
   std::string violation;  // the first violation, or empty
   std::map<Index, Committed> canonical;
   Index highest_commit = 0;
+  Index highest_change = 0;                               // the highest committed entry that is not a no-op
   std::vector<std::pair<NodeId, EntryId>> early_commits;  // entries that a follower was the first to commit
 
  private:

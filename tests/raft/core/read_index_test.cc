@@ -20,6 +20,28 @@ bool is_answer(const Message& message) {
   return std::holds_alternative<ReadResponse>(message.body);
 }
 
+bool has_entries(const Message& message) {
+  const auto* append = std::get_if<AppendRequest>(&message.body);
+  return append != nullptr && !append->entries.empty();
+}
+
+// Lets member 1 lead and commit one command, after which no follower gets another entry. Returns the command's index.
+Index commit_last_entry(Cluster& cluster) {
+  cluster.elect(1);
+  const Index index = cluster.propose(1, "a").index;
+  cluster.settle();
+  cluster.lose = has_entries;
+  return index;
+}
+
+void check_read_is_confirmed_at(Cluster& cluster, NodeId id, Index index) {
+  cluster.member(id).reads.clear();
+  read(cluster, id, 5);
+  cluster.settle();
+  LONGS_EQUAL(1, cluster.member(id).reads.size());
+  LONGS_EQUAL(index, cluster.member(id).reads[0].index);
+}
+
 }  // namespace
 
 TEST_GROUP(ReadIndex){};
@@ -71,6 +93,99 @@ TEST(ReadIndex, Q2_a_cluster_of_one_waits_too) {
   CHECK_EQUAL(3, cluster.member(1).reads[0].index);
   read(cluster, 1, 6);
   CHECK_EQUAL(2, cluster.member(1).reads.size());
+}
+
+TEST(ReadIndex, F12_a_new_leader_answers_at_once_if_only_its_noop_is_uncommitted) {
+  Cluster cluster(3);
+  const Index index = commit_last_entry(cluster);
+  cluster.crash(1);
+  cluster.elect(2);
+
+  check_read_is_confirmed_at(cluster, 2, index);
+  check_read_is_confirmed_at(cluster, 3, index);
+}
+
+TEST(ReadIndex, F12_a_killed_leader_takes_its_last_commit_from_its_followers) {
+  Cluster cluster(3);
+  const Index index = commit_last_entry(cluster);
+  cluster.restart(1);
+  CHECK(cluster.core(1).commit_index() < index);
+  cluster.elect(1);
+
+  check_read_is_confirmed_at(cluster, 1, index);
+}
+
+TEST(ReadIndex, F12_the_noops_of_earlier_terms_need_not_be_in_memory) {
+  Cluster cluster(3);
+  const Index index = commit_last_entry(cluster);
+  for (int i = 0; i < 3; i++) {
+    cluster.restart(1);
+    cluster.elect(1);
+  }
+
+  LONGS_EQUAL(index + 3, cluster.core(1).last().index);
+  check_read_is_confirmed_at(cluster, 1, index);
+}
+
+TEST(ReadIndex, Q2_a_new_leader_waits_for_a_command_that_only_its_predecessor_knew_to_be_committed) {
+  Cluster cluster(3);
+  cluster.member(1).commit_timer_held = true;
+  const Index index = commit_last_entry(cluster);
+  cluster.crash(1);
+  cluster.elect(2);
+  read(cluster, 2, 5);
+  cluster.tick_all(5);
+  CHECK(cluster.member(2).reads.empty());
+
+  cluster.lose = nullptr;
+  cluster.tick_all(5);
+  LONGS_EQUAL(index + 1, cluster.member(2).reads.at(0).index);
+}
+
+// The configuration of a forced recovery is the first entry of its term.
+TEST(ReadIndex, Q2_a_configuration_is_not_taken_for_a_noop) {
+  Cluster cluster(3);
+  commit_last_entry(cluster);
+  cluster.crash(1);
+  cluster.crash(3);
+  CHECK(cluster.core(2).force_new_cluster(7, "alone:1", kFirstFeatureLevel).is_ok());
+  cluster.collect(cluster.member(2));
+  cluster.settle();
+  cluster.tick(2);
+  cluster.write_one(cluster.member(2));  // stores the vote
+  CHECK(cluster.core(2).role() == Role::kLeader);
+
+  read(cluster, 2, 5);
+  CHECK(cluster.member(2).reads.empty());
+  cluster.settle();
+  LONGS_EQUAL(cluster.core(2).last().index, cluster.member(2).reads.at(0).index);
+}
+
+// Member 1 may still be elected with entries that member 2 lacks. Leases and locks rely on reads with a term.
+TEST(ReadIndex, F7_a_term_is_confirmed_only_when_its_noop_is_committed) {
+  Cluster cluster(3);
+  const Index index = commit_last_entry(cluster);
+  cluster.crash(1);
+  cluster.elect(2);
+  read(cluster, 2, 4, cluster.core(2).term());
+  check_read_is_confirmed_at(cluster, 2, index);
+
+  cluster.lose = nullptr;
+  cluster.tick_all(5);
+  LONGS_EQUAL(4, cluster.member(2).reads.back().id);
+  LONGS_EQUAL(index + 1, cluster.member(2).reads.back().index);
+}
+
+TEST(ReadIndex, a_read_that_waits_for_the_noop_fails_when_its_leader_steps_down) {
+  Cluster cluster(3);
+  commit_last_entry(cluster);
+  cluster.crash(1);
+  cluster.elect(2);
+  read(cluster, 2, 5, cluster.core(2).term());
+
+  cluster.core(2).resign();
+  cluster.collect(cluster.member(2));
+  CHECK(cluster.member(2).reads.at(0).status.code() == Code::kNotLeader);
 }
 
 TEST(ReadIndex, Q3_a_deposed_and_paused_leader_gives_no_stale_read) {
@@ -265,6 +380,7 @@ TEST(ReadIndex, Q5_a_read_of_the_next_leader_waits_for_its_own_majority) {
   Cluster cluster(3);
   cluster.elect(1);
   cluster.tick_all(3);
+  const Index committed = cluster.core(1).commit_index();
   cluster.isolate(1);
   for (int i = 0; i < 100 && cluster.core(2).role() == Role::kFollower; i++) cluster.tick(2);
   read(cluster, 2, 5);
@@ -275,7 +391,7 @@ TEST(ReadIndex, Q5_a_read_of_the_next_leader_waits_for_its_own_majority) {
   cluster.settle();
   CHECK_EQUAL(1, cluster.member(2).reads.size());
   CHECK(cluster.member(2).reads[0].status.is_ok());
-  CHECK(cluster.member(2).reads[0].index == cluster.core(2).last().index);
+  CHECK(cluster.member(2).reads[0].index >= committed);
 }
 
 TEST(ReadIndex, Q5_a_read_that_no_leader_confirms_ends) {

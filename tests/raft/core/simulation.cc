@@ -44,7 +44,7 @@ Simulation::Simulation(uint64_t seed)
   shape_.partition = rate(12);
   shape_.membership = rate(25);
   shape_.transfer = rate(10);
-  shape_.read = rate(60);
+  shape_.read = rate(400);
   shape_.compact = rate(30);
   shape_.propose = 20 + rate(200);
   shape_.pause = rate(8);
@@ -53,6 +53,7 @@ Simulation::Simulation(uint64_t seed)
   shape_.network_speed = 1 + static_cast<int>(random_.below(3 * members.size() + 1));
   shape_.tell_commit = rate(1000);
   shape_.leases = rate(500);
+  shape_.full = rate(30);
   shape_.corrupt = chance(500) ? 0 : static_cast<int>(random_.below(600));
   if (chance(300)) {
     // Leaders change faster than messages arrive, and each one leaves some uncommitted entries.
@@ -103,7 +104,7 @@ void Simulation::move_network() {
 }
 
 void Simulation::move_disks(TestMember& m) {
-  if (chance(shape_.disk_speed)) write_one(m);
+  if (chance(shape_.disk_speed) && !full_.contains(m.id)) write_one(m);
   if (chance(shape_.disk_speed)) apply_some(m, 1 + random_.below(20));
   if (chance(shape_.disk_speed) && answer_log_read(m)) counts_.log_reads++;
   if (chance(shape_.disk_speed) && m.install) {
@@ -140,7 +141,6 @@ void Simulation::grant_leases(TestMember& m) {
     if (chance(650)) holders.members.push_back(id);
   }
   holders.has_unknown = chance(50);
-  holders.may_commit_early = chance(900);  // no member is of the previous release
   m.core->set_lease_holders(std::move(holders));
   collect(m);
 }
@@ -197,6 +197,8 @@ void Simulation::fault() {
   if (m.core && chance(shape_.pause)) frozen_.insert(m.id);
   if (const NodeId lead = leader(); lead != 0 && chance(shape_.pause)) frozen_.insert(lead);
   if (!frozen_.empty() && chance(shape_.wake)) frozen_.clear();
+  if (chance(shape_.full)) full_.insert(m.id);
+  if (!full_.empty() && chance(shape_.wake)) full_.clear();
   if (chance(shape_.storm)) storm();
 }
 
@@ -246,19 +248,22 @@ void Simulation::client() {
   TestMember* m = any_live();
   if (m == nullptr) return;
   if (chance(shape_.propose)) propose_stream(*m);
-  if (chance(shape_.read)) {
-    const uint64_t id = next_id_++;
-    reads_[id] = {m->id, generations_[m->id], observer.highest_commit};
-    m->core->read(id, chance(500) ? m->core->term() : 0);
-    counts_.reads++;
-    if (chance(500)) collect(*m);
-  }
+  if (chance(shape_.read)) read(*m);
   if (chance(shape_.transfer)) {
     m->core->transfer(chance(300) ? 0 : any().id);
     counts_.transfers++;
     collect(*m);
   }
   if (chance(shape_.compact)) compact(*m, random_.below(30));
+}
+
+void Simulation::read(TestMember& m) {
+  const uint64_t id = next_id_++;
+  const Term term = chance(500) ? m.core->term() : 0;
+  reads_[id] = {m.id, generations_[m.id], term != 0 ? observer.highest_commit : observer.highest_change};
+  m.core->read(id, term);
+  counts_.reads++;
+  if (chance(500)) collect(m);
 }
 
 // Proposes like the databases: only when the term's no-op is applied here, each time on the entry that was
@@ -443,6 +448,7 @@ bool Simulation::can_spare(NodeId frozen) const {
 void Simulation::calm() {
   heal();
   frozen_.clear();
+  full_.clear();
   shape_.corrupt = 0;
   for (auto& [id, m] : members) {
     if (!m->core) restart_now(*m);

@@ -34,12 +34,12 @@ class Simulation : private Cluster {
   struct Shape {
     int loss = 0, duplicate = 0, disk_speed = 0, crash = 0, partition = 0, membership = 0, transfer = 0,
         read = 0, compact = 0, propose = 0, pause = 0, wake = 0, storm = 0, network_speed = 0, corrupt = 0,
-        tell_commit = 0, leases = 0;
+        tell_commit = 0, leases = 0, full = 0;
   };
   struct Read {
     NodeId member;
     uint64_t generation;
-    Index committed_before;
+    Index committed_before;  // by any member; for a read without a term, no-ops do not count
   };
 
   bool chance(int per_thousand) { return random_.below(1000) < static_cast<uint64_t>(per_thousand); }
@@ -57,6 +57,7 @@ class Simulation : private Cluster {
   void corrupt(TestMember& m);
   [[nodiscard]] bool is_any_damaged() const;
   void client();
+  void read(TestMember& m);
   void propose_stream(TestMember& m);
   void operate();
   void check_outcomes(TestMember& m);
@@ -78,6 +79,7 @@ class Simulation : private Cluster {
   std::map<NodeId, uint64_t> generations_;
   std::map<NodeId, int> clock_speed_;  // ticks in a thousand steps
   std::set<NodeId> frozen_;
+  std::set<NodeId> full_;  // the members whose disks store nothing for now
   std::set<NodeId> retired_;
   // The newest entry of each stream, appended or applied, on which a leader's client builds. It is valid for
   // one term and until a restart.

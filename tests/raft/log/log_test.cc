@@ -401,8 +401,10 @@ TEST(Log, D12_no_space_for_a_segment_is_found_before_anything_is_written) {
   std::vector<std::string> files = node.disk.files();
   FAILS(Code::kFull, "no space", node.log->append({persist}));
   LOG_IS("start 0/0 | vote 1/1 | 1@1#4000 2@1#4000");
+  CHECK(node.log->is_short_of_space());
   node.disk.set_space(1 << 20);
   OK(node.log->append({persist}));  // the same call succeeds later
+  CHECK_FALSE(node.log->is_short_of_space());
   OPENS(node.reopen_after_power_loss());
   LONGS_EQUAL(20, node.log->last_index());
   LONGS_EQUAL(2, node.log->hard_state().vote);
