@@ -51,7 +51,7 @@ lease_mutation("a holder is registered after its index is taken", LEASES,
                "[this, from, reply, term", "[this, from, report, reply, term",
                "    reply.index = index;\n", "    reply.index = index;\n    if (grantor_) grantor_->handle(from, report, true, parts_.loop.boot_time());\n")
 lease_mutation("a lease counts from its grant", HOLDER, "request->ends_at, reply.index", "now + kUsableTime, reply.index")
-lease_mutation("a lease has no margin for the clocks", HOLDER, "{sequence_, now + kUsableTime}", "{sequence_, now + codec::kReadLeaseTime}")
+lease_mutation("the margin of a lease covers only one of two clocks", HOLDER, "{sequence_, now + kUsableTime}", "{sequence_, now + kUsableTime * 9 / 8}")
 lease_mutation("a lease is valid before its index is applied", HOLDER, " && grants_.front().index <= applied;", ";")
 lease_mutation("a COMMIT waits for no holder", GRANTOR, "released = std::min(released, member.reported.applied);", "continue;")
 lease_mutation("a follower's COMMIT waits for no holder", GRANTOR, "released = released_for(id, limit);", "released = limit;")
@@ -72,9 +72,6 @@ lease_mutation("the last member reads before it has applied the others' COMMITs"
                "applied >= core_.committed_configuration_index()", "true")
 lease_mutation("ReadIndex leaves out early commits", "raft/core/read_index.cc", "std::max(commit, stored_told)", "commit")
 lease_mutation("two of five voters commit early", EARLY, "members.quorum() == 2", "members.quorum() >= 2")
-lease_mutation("an early commit beside an old member", LEASES, ".may_commit_early = !has_old_member()", ".may_commit_early = true")
-lease_mutation("an old member is sent releases", LEASES, "  if (is_old(to)) return;\n", "")
-lease_mutation("an old leader is sent reports", LEASES, "leader == 0 || is_old(leader) ||", "leader == 0 ||")
 lease_mutation("the leader announces what it has not stored", EARLY, "std::min(storage.durable_index(), peer.next - 1)", "peer.next - 1")
 mutation("leases: a follower commits what it has not stored", EARLY,
          "std::min(leader_stored.index, storage.durable_index())", "std::min(leader_stored.index, log.last_index())")
@@ -84,6 +81,39 @@ mutation("leases: an early commit of an earlier leader's entry", EARLY, " && log
 mutation("leases: an early commit on an earlier leader's word", EARLY, "leader_stored.term != term || ", "")
 mutation("leases: a COMMIT stops waiting before the leases end", "raft/node/node.cc",
          "Clock::now() + codec::kReadLeaseTime);", "Clock::now() + codec::kReadLeaseTime / 10);")
+
+# --- slow members ---
+METER = "raft/reads/delay_meter.cc"
+
+
+def slow_mutation(name, file, *texts):
+    mutation("slow members: " + name, file, *texts, sim_group="SimSlowMembers")
+
+
+slow_mutation("a slow member keeps its lease", GRANTOR, "  if (member.meter.is_slow()) return LeaseVerdict::kTooSlow;\n", "")
+slow_mutation("a refused member stops reporting", HOLDER, "if (has_lease) refused_until_", "if (has_lease || is_too_slow_) refused_until_")
+slow_mutation("stalls do not add up", METER, "  keeps_marks_until_ = now + kStallMemory;\n", "")
+slow_mutation("a member that returns its lease is not charged", METER, "if (times && times->is_late()) count", "if (times && false) count")
+mutation("slow members: the majority's time does not count", "raft/reads/delay_meter.h", "delay - 2 * of_majority", "delay")
+mutation("slow members: quick entries excuse any pause", METER, "std::min(margin, kLargestMargin)", "std::min(margin, 100 * kLargestMargin)")
+mutation("slow members: an unfinished entry counts as punctual", METER, "if (times && times->is_late()) count", "if (times) count")
+mutation("slow members: the leader's pause counts as a delay", GRANTOR, "if (was_paused) member", "if (was_paused && false) member")
+
+# --- ReadIndex without a disk ---
+READ_INDEX = "raft/core/read_index.cc"
+mutation("ReadIndex: a silent holder is not awaited", READ_INDEX, "    round = std::min(round, peer.matched_round);\n", "")
+mutation("ReadIndex: a restarted holder's answer counts", READ_INDEX, " || peer.stored_told_before_restart > commit", "")
+mutation("ReadIndex: a holder's match is ignored", READ_INDEX, "peer.match > commit || ", "")
+mutation("ReadIndex: a rejection counts", READ_INDEX, "peer.matched_round", "peer.acknowledged_round")
+mutation("ReadIndex: an answer during a snapshot counts", "raft/core/replication.cc", "if (response.match != 0) peer.matched_round", "peer.matched_round")
+mutation("ReadIndex: a vote check has a round of its own", "raft/core/membership.cc", "    begin_round();\n", "    reads.begin_round(commit);\n")
+mutation("ReadIndex: a read waits for every announced entry", READ_INDEX, "commit, bounded_round())", "commit, 0)")
+mutation("ReadIndex: a configuration is taken for a no-op", READ_INDEX, "  if (configurations.newest_index() > commit) return false;\n", "")
+mutation("ReadIndex: a killed leader ignores what its followers have committed", READ_INDEX, "  if (commit < noop) adopt_heard_commit();\n", "")
+mutation("ReadIndex: a lease or a lock is confirmed before the no-op", READ_INDEX, "reads.defer({0, id});", "reads.add({0, id});", sim_group="SimBarriers")
+mutation("ReadIndex: a leader steps down although all other disks are full", "raft/core/leader.cc", " && !is_irreplaceable()", "", sim_group="SimBarriers")
+mutation("ReadIndex: a leader falls silent although all disks are full", "raft/core/leader.cc", "  if (commit < noop) return false;\n", "",
+         sim_group="SimBarriers")
 
 # --- several databases ---
 mutation("the replay ends at the stored commit index", "raft/recovery/member_files.cc",
@@ -171,7 +201,7 @@ mutation("a learner counts in the commit's majority", LEADER, "    if (member.ro
 mutation("isolation: a leader commits without a majority", LEADER, "matches[configuration().quorum() - 1]", "matches[0]",
          process_test="test_isolation_under_kills_pauses_and_partitions")
 mutation("a leader with a hung disk goes on", LEADER, "return since && now", "return since && false && now")
-mutation("a leader without a majority goes on", LEADER, "if (!alive || is_stalled())", "if (is_stalled())")
+mutation("a leader without a majority goes on", LEADER, "if (!alive || (is_stalled()", "if ((void)alive, (is_stalled()")
 mutation("a leader that removed itself goes on", LEADER, "  if (changes_members) sync_peers();\n  leave_if_removed();",
          "  if (changes_members) sync_peers();")
 mutation("one that was removed gets what comes before the next tick", LEADER, "  if (changes_members) sync_peers();\n", "")
@@ -269,7 +299,7 @@ mutation("proposals without a limit", PROPOSALS,
 TRANSFER = "raft/core/transfer.cc"
 mutation("leadership goes to one that lacks entries", TRANSFER,
          "peer != peers.end() && peer->second.match == log.last_index()", "peer != peers.end()")
-mutation("a leader that commits nothing goes on for ever", "raft/core/leader.cc", "if (!alive || is_stalled())", "if (!alive)")
+mutation("a leader that commits nothing goes on for ever", "raft/core/leader.cc", " || (is_stalled() && !is_irreplaceable())", "")
 mutation("the second member votes alone", "raft/core/membership.cc", "(!would_be_second() || promise_another_vote(next, 0))",
          "true")
 mutation("the keeper gives the second member its vote alone", "raft/core/role_policy.cc",
@@ -283,7 +313,7 @@ mutation("leadership goes again to one that did not take it", TRANSFER, "  if (o
          "  if (false)")
 mutation("leadership goes to one that does not vote", TRANSFER, "  if (!configuration().is_voter(target)) {", "  if (false) {")
 mutation("a read is answered before the leader's term has a commit", "raft/core/read_index.cc",
-         "if (!reads.is_waiting() || commit < noop) return;", "if (!reads.is_waiting()) return;")
+         "if (knows_newest_commit()) begin_round();", "begin_round();")
 mutation("a read begins no round of its own", "raft/core/reads.cc", "  round_++;\n", "  round_ = 1;\n")
 mutation("any answer confirms a read", "raft/core/replication.cc",
          "std::max(peer.acknowledged_round, response.read_round);", "reads.round();")
@@ -806,7 +836,7 @@ mutation("a forwarded command loses its fence", "raft/pipeline/proposer.cc", "  
 mutation("a fence is current until the next grant is committed", "raft/core/proposals.cc",
          "!configuration().is_current(proposal.fence)", "!configurations.at(commit).second.is_current(proposal.fence)", sim_group="SimLocks")
 mutation("a renewal is confirmed without a majority", "raft/locks/lock_server.cc",
-         "{from, call.id, call.has_details};", "{from, call.id, call.has_details, true};", sim_group="SimLocks")
+         "= {from, call.id};", "= {from, call.id, true};", sim_group="SimLocks")
 mutation("a new leader gives a holder half a period", ARBITER, "lock.tenure = {.renewed_at = now, .is_tool = is_tool};",
          "lock.tenure = {.renewed_at = now - std::chrono::milliseconds(is_gathering(now) ? held.takeover_ms / 2 : 0), .is_tool = is_tool};",
          sim_group="SimLocks")

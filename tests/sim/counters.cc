@@ -98,7 +98,6 @@ const char* Counters::name(Count count) {
       "fenced writes refused",
       "reads under a lease",
       "reads after a barrier",
-      "local reads beside an old member",
       "COMMITs released",
       "COMMITs returned by timeout",
       "COMMITs without changes",
@@ -106,7 +105,8 @@ const char* Counters::name(Count count) {
       "read leases refused",
       "removals refused for a read lease",
       "write locks granted after a barrier",
-      "changes to or from the previous release",
+      "slow members",
+      "read leases refused to a slow member",
   };
   return kNames.at(static_cast<size_t>(count));
 }

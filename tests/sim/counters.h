@@ -102,7 +102,6 @@ enum class Count : uint8_t {
   kFencedRefused,
   kLeaseReads,
   kBarrierReads,
-  kLocalReads,
   kCommitsReleased,
   kCommitsTimedOut,
   kUnchangedCommits,
@@ -110,7 +109,8 @@ enum class Count : uint8_t {
   kLeasesRefused,
   kRemovalsDelayed,
   kGrantsAfterBarrier,
-  kReleasesChanged,
+  kSlowMembers,
+  kSlowMembersRefused,
   kEnd,
 };
 

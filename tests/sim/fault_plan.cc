@@ -50,7 +50,7 @@ constexpr std::array<const char*, kFaults> kNames{
     "replica",
     "single",
     "fresh-read",
-    "previous-release",
+    "slow-member",
 };
 
 // Range of the mean time between two events of a class, and how many seeds of a thousand have that class.
@@ -94,7 +94,7 @@ constexpr std::array<Usual, 34> kUsual{{
     {Fault::kReplica, 1 * kSecond, 4 * kSecond, 300},
     {Fault::kSingle, 200 * kMillisecond, 1500 * kMillisecond, 350},
     {Fault::kFreshRead, 100 * kMillisecond, 1500 * kMillisecond, 800},
-    {Fault::kPreviousRelease, 500 * kMillisecond, 3 * kSecond, 200},
+    {Fault::kSlowMember, 2 * kSecond, 8 * kSecond, 300},
 }};
 
 // Faults that a seed with restore-many may have besides. With hosts that are away as well, or members that

@@ -60,8 +60,8 @@ enum class Fault : uint8_t {
   kLoseFile,       // one file is deleted, emptied, flipped, reverted or made unreadable
   kReplica,        // hosts have weights and failure domains; a replica joins, or stands still
   kSingle,  // the hosts have launchers; one is paused, killed, stopped, cut off or switched over, or its program exits or hangs
-  kFreshRead,        // a host reads once or for some seconds, and commits a transaction without changes
-  kPreviousRelease,  // a host is restarted with or without read leases
+  kFreshRead,   // a host reads once or for some seconds, and commits a transaction without changes
+  kSlowMember,  // a host that is being read has a slow disk, applier or link, or is often paused
   kEnd,
 };
 
@@ -81,7 +81,7 @@ struct FaultPlan {
   Micros write_interval = 20 * kMillisecond;
   size_t padding = 100;                    // most bytes of padding in a write
   std::array<Micros, kFaults> interval{};  // mean time between two events of a class; 0: never
-  uint64_t drift = 0;                      // most by which clocks differ, per thousand
+  uint64_t drift = 0;                      // most by which the clocks of ticks differ, per thousand
   bool is_early = false;
 
   [[nodiscard]] Micros interval_of(Fault fault) const { return interval.at(static_cast<size_t>(fault)); }

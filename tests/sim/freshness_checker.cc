@@ -39,7 +39,7 @@ void FreshnessChecker::check_read(int host, const char* what, Index seen, Index 
 void FreshnessChecker::lose(Index kept) {
   owed_ = std::min(owed_, kept);
   losses_++;
-  suspend();
+  suspended_until_ = timeline_.now() + kLeaseTime;
 }
 
 bool FreshnessChecker::note_commit(Index commit, bool leads) {

@@ -1,8 +1,7 @@
 // Checks the guarantee of the read leases (raft/reads/README.md): a member with a valid lease has applied every entry whose COMMIT
 // has returned anywhere. That is checked whenever either side changes, so it covers each read that could have begun.
 //
-// A version without read leases neither waits nor reports. So a COMMIT that returns beside such a member counts only after
-// kReadLeaseTime. The same applies after the disks of a majority have reverted. Nothing else is exempt.
+// A COMMIT that returns just after the disks of a majority have reverted counts only after kReadLeaseTime. Nothing else is exempt.
 #pragma once
 
 #include <map>
@@ -25,10 +24,9 @@ class FreshnessChecker {
   [[nodiscard]] Index owed() const { return owed_; }
   void check_read(int host, const char* what, Index seen, Index owed_at_start);
 
-  // Exempts the COMMITs that return within kReadLeaseTime.
-  void suspend() { suspended_until_ = timeline_.now() + kLeaseTime; }
   // Called when the entries behind `kept` are gone from all disks.
   void lose(Index kept);
+  [[nodiscard]] uint64_t losses() const { return losses_; }
 
   // Returns true if no leader has committed as far as this follower.
   bool note_commit(Index commit, bool leads);

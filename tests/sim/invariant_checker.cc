@@ -1,6 +1,7 @@
 #include "tests/sim/invariant_checker.h"
 
 #include <algorithm>
+#include <ranges>
 
 #include "codec/checksum.h"
 
@@ -70,7 +71,7 @@ void InvariantChecker::fail(const std::string& what) {
 
 void InvariantChecker::logged(int host, const Entry& entry, Term previous_term) {
   const uint64_t write = entry.kind == EntryKind::kCommand ? decode_write(entry.payload).id : 0;
-  const Known known{hash_of(entry), previous_term, write};
+  const Known known{hash_of(entry), previous_term, write, entry.kind == EntryKind::kNoop};
   const auto [found, is_new] = entries_.try_emplace(entry.id(), known);
   if (is_new) return;
   // Term 0: the entry before it is no longer in any log.
@@ -125,6 +126,14 @@ void InvariantChecker::became_leader(int host, Term term, const Log& log) {
     return fail("leader completeness: " + host_name(host) + " leads term " + std::to_string(term) +
                 " without the committed entry " + text(EntryId{index, entry.term}));
   }
+}
+
+Index InvariantChecker::highest_change() const {
+  for (const auto& [index, entry] : committed_ | std::views::reverse) {
+    const auto known = entries_.find({index, entry.term});
+    if (known != entries_.end() && !known->second.is_noop) return index;
+  }
+  return 0;
 }
 
 uint64_t InvariantChecker::state_hash(Index index) const {

@@ -17,6 +17,7 @@
 //                              after all that was acknowledged before it began (SimLeaseClient)
 //   readers                    they see what the log has, and no proposal (SimDatabase)
 //   freshness                  a valid read lease covers every COMMIT that has returned (FreshnessChecker)
+//   ReadIndex                  it covers every change that any member had committed when it was asked for (SimReads)
 //   one state                  after the replay of a start, no database is ahead of the others (SimProcess)
 //   a leader's tip             it has only what this leader proposed in this term (SimLeaseServer)
 //   drops                      no entry of a stream follows its end, and no end precedes level 2 (SimStateMachine)
@@ -82,6 +83,8 @@ class InvariantChecker {
   void became_leader(int host, Term term, const Log& log);
   [[nodiscard]] uint64_t state_hash(Index index) const;  // 0: no node has applied it
   [[nodiscard]] Index highest_commit() const { return committed_.empty() ? 0 : committed_.rbegin()->first; }
+  // Returns the highest entry, other than a no-op, that any member has committed and stored.
+  [[nodiscard]] Index highest_change() const;
   [[nodiscard]] size_t commit_count() const { return committed_.size(); }
   [[nodiscard]] Index highest_acked() const { return highest_acked_; }
   // A leader that confirms its leadership must have applied these entries, also without a read lease [G71].
@@ -131,6 +134,7 @@ class InvariantChecker {
     uint64_t hash;
     Term previous_term;
     uint64_t write;
+    bool is_noop;
   };
   struct Committed {
     Term term;

@@ -110,8 +110,8 @@ TEST(SimFreshReads, F2_a_grant_that_arrives_late_ends_on_time) {
 }
 
 TEST(SimFreshReads, F2_the_margin_covers_a_slow_holder_and_a_fast_leader) {
-  for (const uint64_t rate : {1043, 957, 957}) {
-    cluster.plan.clock_per_thousand = rate;
+  for (const uint64_t rate : {kFastestBootClock, kSlowestBootClock, kSlowestBootClock}) {
+    cluster.plan.boot_clock_per_thousand = rate;
     cluster.add_host();
   }
   form(3);
@@ -316,29 +316,6 @@ TEST(SimFreshReads, G46_a_deposed_leader_grants_no_write_lock) {
   client->before_commit = [&has_run] { has_run = true; };
   CHECK(cluster.run_until([&] { return client->outcome().has_value(); }));
   CHECK_FALSE(has_run);
-}
-
-// The leader still has the subscription of the member's previous process.
-TEST(SimFreshReads, F10_a_downgraded_member_gets_no_new_message_and_delays_no_commit) {
-  form(3);
-  take_lease(reader);
-  other->process()->write_anywhere(0, kSecond);
-  cluster.run_for(50 * kMillisecond);
-  other->replace_process(false);
-  other->change_release(false);
-  step_until([this] { return leader->process()->reads().is_local(); });
-  const uint64_t early_commits = counters[Count::kEarlyCommits];
-
-  write_for(kSecond);
-  transfer_to(other);
-  reader->process()->write_anywhere(0, kSecond);
-  write_for(kSecond);
-  transfer_to(reader);
-  write_for(kSecond);
-
-  LONGS_EQUAL(early_commits, counters[Count::kEarlyCommits]);
-  LONGS_EQUAL(0, counters[Count::kCommitsTimedOut]);
-  CHECK(reader->process()->reads().is_local());
 }
 
 TEST(SimFreshReads, a_stale_lease_is_found) {

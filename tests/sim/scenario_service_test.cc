@@ -208,16 +208,3 @@ TEST(SimServices, a_failed_run_counts_against_its_machine_until_a_run_is_stable)
   cluster.run_for(70 * kSecond);
   STRCMP_EQUAL("", view().waiters.at(1).obstacle.c_str());
 }
-
-TEST(SimServices, a_leader_of_the_previous_release_gets_no_details) {
-  for (SimHost* follower : followers) {
-    follower->change_release(false);
-    CHECK(follower->start());
-    cluster.run_for(3 * kSecond);
-  }
-  SimLauncher& holder = holder_on(leader, unit);
-  replace_leader();
-  cluster.run_for(2 * kPeriod);
-  CHECK(cluster.leader() != leader);
-  CHECK(holder.runs_program());
-}

@@ -222,13 +222,6 @@ void SimHost::change_version(uint32_t supported_level) {
   plan.supported_level = supported_level;
 }
 
-void SimHost::change_release(bool has_read_leases) {
-  if (has_read_leases == plan.has_read_leases) return;
-  end(End::kKill, false);
-  world.counters[Count::kReleasesChanged]++;
-  plan.has_read_leases = has_read_leases;
-}
-
 void SimHost::resume() {
   if (!std::exchange(is_paused_, false)) return;
   for (auto& [generation, event] : std::exchange(deferred_, {})) schedule(0, generation, std::move(event));
@@ -266,26 +259,36 @@ Micros SimHost::latency(Micros usual) {
 
 Micros SimHost::disk_latency() {
   const Micros now = world.timeline.now();
-  return latency(plan.disk) + (disk_hangs_until_ > now ? disk_hangs_until_ - now : 0);
-}
-
-uint64_t SimHost::boot_clock_per_thousand() const {
-  return std::clamp<uint64_t>(plan.clock_per_thousand, 957, 1043);
+  return latency(plan.disk) + slowness_.disk + (disk_hangs_until_ > now ? disk_hangs_until_ - now : 0);
 }
 
 Deadline SimHost::boot_time() const {
   return first_boot_time(number_) +
-         std::chrono::microseconds(world.timeline.now() * boot_clock_per_thousand() / 1000);
+         std::chrono::microseconds(world.timeline.now() * plan.boot_clock_per_thousand / 1000);
 }
 
 Micros SimHost::true_time_of(Deadline boot_time) const {
   if (boot_time == Deadline::max()) return UINT64_MAX;
   if (boot_time < first_boot_time(number_)) return 0;
-  return micros_of(boot_time - first_boot_time(number_)) * 1000 / boot_clock_per_thousand();
+  return micros_of(boot_time - first_boot_time(number_)) * 1000 / plan.boot_clock_per_thousand;
 }
 
 void SimHost::hang_disk(Micros duration) {
   disk_hangs_until_ = world.timeline.now() + duration;
+}
+
+void SimHost::slow_down(const Slowness& slowness) {
+  slowness_ = slowness;
+  world.network.delay_host(number_, slowness.link);
+  repeat_pause(++slowdowns_);
+}
+
+void SimHost::repeat_pause(uint64_t slowdown) {
+  if (slowdown != slowdowns_ || slowness_.pause == 0) return;
+
+  pause();
+  world.timeline.after(slowness_.pause, [this] { resume(); });
+  world.timeline.after(slowness_.pause_period, [this, slowdown] { repeat_pause(slowdown); });
 }
 
 // --- faults ---

@@ -49,7 +49,21 @@ struct HostPlan {
   size_t snapshot_bytes = 100;
   bool is_older_version = false;                      // which neither sends nor takes proposals under a lease
   uint32_t supported_level = kSupportedFeatureLevel;  // the feature level of its version
-  bool has_read_leases = true;                        // false for the previous release
+  // The clock of the read leases runs on while the host is paused, and never jumps.
+  uint64_t boot_clock_per_thousand = 1000;
+};
+
+// The rates of two clocks that differ by as much as the margin of a read lease covers.
+constexpr uint64_t kSlowestBootClock = 889;
+constexpr uint64_t kFastestBootClock = 1111;
+
+// What makes one host slower than its plan says. The first three times are added to each action.
+struct Slowness {
+  Micros disk = 0;
+  Micros apply = 0;
+  Micros link = 0;   // in each direction
+  Micros pause = 0;  // at the start of each `pause_period`, as under a CPU quota
+  Micros pause_period = 0;
 };
 
 class SimHost {
@@ -77,8 +91,6 @@ class SimHost {
   // Kills the process, and installs a version that supports this feature level. Does nothing if that version would
   // refuse the directory.
   void change_version(uint32_t supported_level);
-  // Kills the process, and installs this release or the previous one.
-  void change_release(bool has_read_leases);
   void pause() { is_paused_ = true; }
   void resume();
   void move_to(const std::string& place) { next_address_ = place; }
@@ -111,6 +123,8 @@ class SimHost {
   void empty_disk();
   [[nodiscard]] bool has_full_disk() const { return is_full_; }
   void hang_disk(Micros duration);
+  // Replaces the previous slowness, and outlives the process.
+  void slow_down(const Slowness& slowness);
   // Copies everything that outlives a process, while the process runs.
   void take_snapshot();
   [[nodiscard]] bool may_be_restored() const;
@@ -125,9 +139,7 @@ class SimHost {
   void schedule(Micros delay, uint64_t generation, std::function<void()> event);
   [[nodiscard]] Micros latency(Micros usual);
   [[nodiscard]] Micros disk_latency();
-  // The clock of the read leases runs on while the host is paused, and never jumps. Those of two hosts are 9 % apart at most,
-  // because the margin of a lease covers no more.
-  [[nodiscard]] uint64_t boot_clock_per_thousand() const;
+  [[nodiscard]] Micros apply_latency() { return latency(plan.apply) + slowness_.apply; }
   [[nodiscard]] Deadline boot_time() const;
   [[nodiscard]] Micros true_time_of(Deadline boot_time) const;
   // Checks that a copy of the disk, as a power failure would leave it, holds all that `log` says is durable.
@@ -160,6 +172,7 @@ class SimHost {
     uint32_t directory_level;
   };
   void run(uint64_t generation, const std::function<void()>& event);
+  void repeat_pause(uint64_t slowdown);
   Status open_process();
   void judge_lost_file(const MemberFiles& files);
   Status judge_start(const Status& status);
@@ -186,6 +199,8 @@ class SimHost {
   bool disk_failed_ = false;  // since the process started
   uint64_t crash_start_at_ = 0;
   Micros disk_hangs_until_ = 0;
+  Slowness slowness_;
+  uint64_t slowdowns_ = 0;  // the calls of `slow_down`
 };
 
 }  // namespace dqlite::raft::sim

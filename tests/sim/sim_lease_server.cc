@@ -99,11 +99,6 @@ void SimLeaseServer::serve_queue() {
 // Returns false until this leader has confirmed that it is not deposed [G46]. After a failure it tries again.
 bool SimLeaseServer::confirm_read_lease(Session& session) {
   SimReads& reads = process_.reads();
-  if (reads.is_local()) {
-    session.owed = 0;
-    return true;
-  }
-
   const bool begins = session.is_confirmed == nullptr || *session.is_confirmed == false;
   if (begins) {
     session.is_confirmed = std::make_shared<std::optional<bool>>();

@@ -71,6 +71,7 @@ void SimNetwork::clog(int from, int to, Micros duration) {
 
 Micros SimNetwork::earliest_arrival(int from, int to) {
   Micros arrival = timeline_.now() + plan_.delay + random_.below(plan_.jitter + 1);
+  arrival += host_delays_[from] + host_delays_[to];
   if (const auto clog = clogged_until_.find({from, to}); clog != clogged_until_.end())
     arrival = std::max(arrival, clog->second);
   return arrival;

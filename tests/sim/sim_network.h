@@ -79,6 +79,8 @@ class SimNetwork {
   // Holds up what is sent from one host to the other, and delivers it at once after this time.
   void clog(int from, int to, Micros duration);
   void unclog() { clogged_until_.clear(); }
+  // Adds this time to each message from or to the host.
+  void delay_host(int host, Micros delay) { host_delays_[host] = delay; }
 
  private:
   struct Asker {
@@ -118,6 +120,7 @@ class SimNetwork {
   std::map<uint64_t, NetworkHost*> generations_;
   std::map<std::pair<int, int>, Micros> last_arrival_;
   std::map<std::pair<int, int>, Micros> clogged_until_;
+  std::map<int, Micros> host_delays_;
   std::set<std::pair<int, int>> cuts_;
   std::set<std::pair<uint64_t, uint64_t>> hello_received_;  // pairs of processes
   std::map<uint64_t, std::map<uint64_t, Heard>> heard_;     // by receiving process, then by sending process

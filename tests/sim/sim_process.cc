@@ -47,12 +47,6 @@ std::string describe(const Message& message) {
   return text;
 }
 
-bool needs_read_leases(const Message& message) {
-  return std::holds_alternative<LeaderStored>(message.body) ||
-         std::holds_alternative<LeaseReport>(message.body) ||
-         std::holds_alternative<LeaseReply>(message.body);
-}
-
 }  // namespace
 
 SimProcess::SimProcess(SimHost& host)
@@ -76,8 +70,7 @@ SimProcess::SimProcess(SimHost& host)
                [this](const Status& status) {
                  if (!status) host_.world.counters[Count::kFullDisks]++;
                }}),
-      applier_(executor(applier_executor_, [this] { return host_.latency(host_.plan.apply); }),
-               state_machine_, shared_,
+      applier_(executor(applier_executor_, [this] { return host_.apply_latency(); }), state_machine_, shared_,
                {[this] { request_iteration(); },
                 [this](const Status& reason) { post([this, reason] { poison(reason); }); },
                 [this](uint64_t ticket, const Result<Index>& outcome) {
@@ -215,13 +208,6 @@ bool SimProcess::send_member_request(NodeId to, const net::MemberRequest& reques
 }
 
 bool SimProcess::send_lock_call(NodeId to, const net::LockCall& call) {
-  if (!host_.plan.has_read_leases) return send_or_wake(to, net::encode(net::LockCall{call.id, call.request}));
-
-  const auto peer = peers_.find(to);
-  SimNetwork& network = host_.world.network;
-  if (call.has_details && peer != peers_.end() && network.is_connected(*this, peer->second) &&
-      !network.process_at(peer->second)->make_hello(0).has_read_leases)
-    host_.world.checker.fail("a lock request has details that the previous release cannot read");
   return send_or_wake(to, net::encode(call));
 }
 
@@ -261,10 +247,7 @@ void SimProcess::reply(net::ConnectionId to, const net::LockReply& reply) {
 bool SimProcess::send(const Message& message) {
   const auto peer = peers_.find(message.to);
   if (poisoned_ || peer == peers_.end()) return false;
-  if (needs_read_leases(message)) {
-    if (!host_.plan.has_read_leases) return true;
-    check_lease_message(message, peer->second);
-  }
+  if (std::holds_alternative<LeaseReply>(message.body)) check_lease_reply(message);
   host_.world.checker.sent(host(), message, *log_);
   if (std::holds_alternative<ReturnedEntries>(message.body)) host_.world.counters[Count::kEntriesReturned]++;
   if (host_.world.trace.is_printed()) host_.world.trace.line(host(), describe(message));
@@ -272,18 +255,15 @@ bool SimProcess::send(const Message& message) {
   return true;
 }
 
-void SimProcess::check_lease_message(const Message& message, const std::string& address) {
+void SimProcess::check_lease_reply(const Message& message) {
   World& world = host_.world;
-  const std::string who = "h" + std::to_string(host());
-  if (world.network.is_connected(*this, address) &&
-      !world.network.process_at(address)->make_hello(0).has_read_leases)
-    world.checker.fail(who + " sends a message that the previous release cannot read: " + describe(message));
+  const auto& reply = std::get<LeaseReply>(message.body);
+  if (reply.verdict == LeaseVerdict::kRefused) world.counters[Count::kLeasesRefused]++;
+  if (reply.verdict == LeaseVerdict::kTooSlow) world.counters[Count::kSlowMembersRefused]++;
+  if (reply.released <= state_machine_.state().last.index) return;
 
-  const auto* reply = std::get_if<LeaseReply>(&message.body);
-  if (reply == nullptr) return;
-  if (reply->verdict == LeaseVerdict::kRefused) world.counters[Count::kLeasesRefused]++;
-  if (reply->released > state_machine_.state().last.index)
-    world.checker.fail("[G71] " + who + " releases an entry that it has not applied: " + describe(message));
+  world.checker.fail("[G71] h" + std::to_string(host()) +
+                     " releases an entry that it has not applied: " + describe(message));
 }
 
 void SimProcess::wake(NodeId to) {
@@ -330,7 +310,6 @@ void SimProcess::arrive(Micros delay, std::function<void()> job) {
 net::Hello SimProcess::make_hello(NodeId peer) {
   net::Hello hello = handshake_.make_hello(peer);
   hello.feature_level = host_.plan.supported_level;
-  if (!host_.plan.has_read_leases) hello.has_read_leases = false;
   return hello;
 }
 
@@ -400,8 +379,6 @@ Status SimProcess::check_level(const net::Hello& hello, Status judged) {
 // False for a message that an older version cannot read, and of which it stores nothing. A member that was
 // downgraded may get one over a connection from before the level rose.
 bool SimProcess::understands(const Message& message) const {
-  if (needs_read_leases(message)) return host_.plan.has_read_leases;
-
   const uint32_t supported = host_.plan.supported_level;
   if (supported == kSupportedFeatureLevel) return true;
   const auto is_known = [supported](const Entry& entry) { return feature_level_of(entry) <= supported; };

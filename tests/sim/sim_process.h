@@ -163,7 +163,7 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   void poison(const Status& reason);
   Status check_level(const net::Hello& hello, Status judged);
   [[nodiscard]] bool understands(const Message& message) const;
-  void check_lease_message(const Message& message, const std::string& address);
+  void check_lease_reply(const Message& message);
   Status raise_directory_level(uint32_t level);
   void check_directory_level(uint32_t needed);
   void propose_anywhere(const Write& write, size_t padding, Micros timeout, const codec::Fence& fence);

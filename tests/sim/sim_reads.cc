@@ -33,32 +33,26 @@ bool SimReads::has_lease() const {
   return process_.boot_time() < lease().valid_until.load();
 }
 
-bool SimReads::is_local() const {
-  return !host_.plan.has_read_leases || lease().has_old_member.load();
-}
-
 // --- reads ---
 
 void SimReads::read(Confirmed done) {
-  if (!done) done = [](bool) {};
-  if (process_.member() == nullptr) return done(false);
-  if (is_local()) {
-    world_.counters[Count::kLocalReads]++;
-    return done(true);
-  }
+  if (process_.member() != nullptr) lease().was_read.store(true);
+  if (!has_lease()) return begin_barrier(std::move(done));
 
-  lease().was_read.store(true);
-  if (has_lease()) {
-    world_.counters[Count::kLeaseReads]++;
-    world_.freshness.check_read(host_.number(), "lease", applied(), world_.freshness.owed());
-    return done(true);
-  }
-
-  barriers_.push_back(
-      {world_.checker.highest_acked(), now() + kBarrierTimeout, std::move(done), process_.read_index()});
+  world_.counters[Count::kLeaseReads]++;
+  world_.freshness.check_read(host_.number(), "lease", applied(), world_.freshness.owed());
+  if (done) done(true);
 }
 
-// A barrier is linearizable, so it also covers the COMMITs that still wait for readers.
+void SimReads::begin_barrier(Confirmed done) {
+  if (!done) done = [](bool) {};
+  if (process_.member() == nullptr) return done(false);
+
+  barriers_.push_back({world_.checker.highest_change(), world_.freshness.losses(), now() + kBarrierTimeout,
+                       std::move(done), process_.read_index()});
+}
+
+// A barrier is linearizable, so it also covers the entries whose COMMIT has not returned.
 bool SimReads::try_end(Barrier& barrier) {
   if (!barrier.index) barrier.index = barrier.asked->wait(Deadline::min());
 
@@ -67,12 +61,13 @@ bool SimReads::try_end(Barrier& barrier) {
     barrier.done(false);
     return true;
   }
-  if (!barrier.index || applied() < **barrier.index) return false;
+  if (!barrier.index) return false;
 
-  // The highest index falls only when the disks of a majority revert.
-  const Index acked = std::min(barrier.acked_before, world_.checker.highest_acked());
+  if (barrier.losses_before == world_.freshness.losses())
+    world_.freshness.check_read(host_.number(), "barrier", **barrier.index, barrier.committed_before);
+  if (applied() < **barrier.index) return false;
+
   world_.counters[Count::kBarrierReads]++;
-  world_.freshness.check_read(host_.number(), "barrier", **barrier.index, acked);
   barrier.done(true);
   return true;
 }
@@ -80,11 +75,11 @@ bool SimReads::try_end(Barrier& barrier) {
 // --- COMMITs ---
 
 void SimReads::announce_commit() {
-  if (host_.plan.has_read_leases && process_.shared().releases.announce()) process_.request_iteration();
+  if (process_.shared().releases.announce()) process_.request_iteration();
 }
 
 void SimReads::await_readers(Index index, Returned done) {
-  const Micros limit = kLeaseTime * 1000 / host_.boot_clock_per_thousand();
+  const Micros limit = kLeaseTime * 1000 / host_.plan.boot_clock_per_thousand;
   Commit commit{index, now() + limit, std::move(done)};
   if (try_end(commit)) return;
 
@@ -102,9 +97,7 @@ void SimReads::commit_unchanged() {
 
 bool SimReads::try_end(const Commit& commit) {
   const bool is_released = process_.shared().releases.released() >= commit.index && applied() >= commit.index;
-  if (!host_.plan.has_read_leases) {
-    world_.freshness.suspend();
-  } else if (is_released) {
+  if (is_released) {
     world_.counters[Count::kCommitsReleased]++;
   } else if (now() >= commit.ends_at) {
     world_.counters[Count::kCommitsTimedOut]++;
@@ -128,8 +121,6 @@ void SimReads::note_lease() {
 void SimReads::advance() {
   if (process_.member() == nullptr) return;
 
-  // A member that knows of an old one releases COMMITs early, also if that has been upgraded meanwhile.
-  if (lease().has_old_member.load() && !host_.identity.removed) world_.freshness.suspend();
   note_lease();
 
   const Core& core = process_.core();

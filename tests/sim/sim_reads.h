@@ -21,9 +21,9 @@ class SimReads {
 
   // Begins a fresh read, under the lease or with a barrier. `done` may be called at once.
   void read(Confirmed done = {});
+  // Begins a fresh read with a barrier, even under a lease.
+  void begin_barrier(Confirmed done = {});
   [[nodiscard]] bool has_lease() const;
-  // True if this process has no read leases, or knows of such a member.
-  [[nodiscard]] bool is_local() const;
 
   void announce_commit();
   // Lets the COMMIT of a committed entry return when that is released, or after kReadLeaseTime.
@@ -37,7 +37,8 @@ class SimReads {
 
  private:
   struct Barrier {
-    Index acked_before = 0;
+    Index committed_before = 0;
+    uint64_t losses_before = 0;  // see FreshnessChecker::lose
     Micros ends_at = 0;
     Confirmed done;
     IndexCompletion asked;

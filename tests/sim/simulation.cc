@@ -87,6 +87,7 @@ void Simulation::add_host() {
     cluster_.options.weight = placement.below(3);
     cluster_.options.failure_domain = std::string(placement.below(4), 'd');
   }
+  if (plan_.drift > 0) draw_boot_clock();
   cluster_.add_host();
 }
 
@@ -130,7 +131,7 @@ void Simulation::happen(Fault fault, Random& random) {
   if (fault == Fault::kReplica) return add_or_pause_replica(host, random);
   if (fault == Fault::kSingle) return disturb_launcher(host, random);
   if (fault == Fault::kFreshRead) return begin_reads(host, random);
-  if (fault == Fault::kPreviousRelease) return change_release(host, random);
+  if (fault == Fault::kSlowMember) return slow_down(host, random);
   if (fault == Fault::kRestoreMany) return restore_many(random);
   if (fault == Fault::kReplace) return host.replace_process(random.below(3) == 0);
   if (fault == Fault::kChangeVersion) {
@@ -305,6 +306,7 @@ void Simulation::operate(Fault fault, SimHost& host, Random& random) {
     case Fault::kLease:
       return begin_transactions(host, random);
     case Fault::kRead:
+      process->reads().begin_barrier();
       return process->confirm_leadership();
     default:
       change_members(fault, host, random);
@@ -467,6 +469,7 @@ void Simulation::calm() {
   for (const auto& [number, host] : cluster_.hosts()) {
     host->empty_disk();
     host->hang_disk(0);
+    host->slow_down({});
     host->resume();
     // A leader that cannot read an old entry holds up the members that need it. A restart finds the damage.
     if (host->is_up() && !has_restored_many_ && (host->process()->is_poisoned() || host->is_damaged()))
@@ -474,7 +477,6 @@ void Simulation::calm() {
     // A member that was downgraded while the level rose is refused until it is upgraded.
     if (plan_.interval_of(Fault::kDrop) != 0 || !launchers_.empty())
       host->change_version(kSupportedFeatureLevel);
-    host->change_release(true);
     host->crash_next_start(0);
     host->plan.disk = 500;
     host->plan.full_installs = 0;

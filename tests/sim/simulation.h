@@ -58,7 +58,8 @@ class Simulation {
   SimLauncher& any_launcher(Random& random);
   void disturb_launcher(SimHost& host, Random& random);
   void begin_reads(SimHost& host, Random& random);
-  void change_release(SimHost& host, Random& random);
+  void slow_down(SimHost& host, Random& random);
+  void draw_boot_clock();
   [[nodiscard]] bool is_whole();
   [[nodiscard]] bool may_be_damaged();
   [[nodiscard]] bool others_know_all(SimHost& host);

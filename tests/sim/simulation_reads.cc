@@ -1,5 +1,6 @@
-// Part of the simulation in which the hosts read under leases: the classes `fresh-read` and `previous-release`.
+// Part of the simulation in which the hosts read under leases: the classes `fresh-read` and `slow-member`.
 #include <algorithm>
+#include <array>
 
 #include "tests/sim/simulation.h"
 
@@ -14,13 +15,26 @@ void Simulation::begin_reads(SimHost& host, Random& random) {
   keep_reading(host, interval, duration);
 }
 
-// Upgrades are more frequent, so that there are times without an old member.
-void Simulation::change_release(SimHost& host, Random& random) {
-  if (random.below(3) == 0) return host.change_release(false);
+// Most hosts are slow for long enough to be refused a lease.
+void Simulation::slow_down(SimHost& host, Random& random) {
+  const Micros delay = (10 + random.below(random.below(3) == 0 ? 600 : 100)) * kMillisecond;
+  const std::array<Slowness, 4> kinds{{{.disk = delay},
+                                       {.apply = delay},
+                                       {.link = delay / 2},
+                                       {.pause = delay, .pause_period = delay * 5 / 4}}};
+  host.slow_down(kinds.at(random.below(kinds.size())));
+  cluster_.world.counters[Count::kSlowMembers]++;
 
-  for (const auto& [number, each] : cluster_.hosts()) {
-    if (!each->plan.has_read_leases) return each->change_release(true);
-  }
+  const Micros duration = random.below(10 * kSecond);
+  keep_reading(host, 200 * kMillisecond, duration);
+  cluster_.world.timeline.after(duration, [&host] { host.slow_down({}); });
+}
+
+// Only the extremes can show that the margin of a lease is too small.
+void Simulation::draw_boot_clock() {
+  constexpr std::array<uint64_t, 3> kRates{kSlowestBootClock, 1000, kFastestBootClock};
+  Random& random = randoms_.at(static_cast<size_t>(Fault::kClockDrift));
+  cluster_.plan.boot_clock_per_thousand = kRates.at(random.below(kRates.size()));
 }
 
 // Checks that each member that gets the log gets a lease, and that the COMMITs of all are then released in time.
@@ -31,15 +45,6 @@ void Simulation::check_leases_work() {
     SimHost* host = cluster_.find(member.id);
     if (member.role != MemberRole::kSpare && host != nullptr && host->is_running()) hosts.push_back(host);
   }
-
-  // A spare that has never had a configuration talks to no member, so the others cannot learn of its upgrade.
-  const auto knows_no_member = [](const auto& item) {
-    const SimProcess* process = item.second->process();
-    return process != nullptr && process->member() != nullptr &&
-           process->core().configuration().members.empty();
-  };
-  if (std::ranges::any_of(cluster_.hosts(), knows_no_member))
-    std::erase_if(hosts, [](SimHost* host) { return host->process()->reads().is_local(); });
 
   // The leader may make a standby a spare at any time.
   const auto is_served = [this](SimHost* host) {
