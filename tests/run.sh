@@ -59,7 +59,7 @@ check_scripts() {
   { find . -path './build*' -prune -o -name '*.py' -print && files_with '^#!.*python'; } | sort -u |
     xargs flake8 --max-line-length 160 &&
     mypy --cache-dir build/mypy --ignore-missing-imports examples/*.py tests/lib/{references,layers,message_texts,status_conditions}.py &&
-    mypy --cache-dir build/mypy --strict packaging/python/build_wheel.py packaging/python/sqlite_quorum &&
+    mypy --cache-dir build/mypy --strict packaging/python/build_wheel.py packaging/python/sqlite_quorum tests/model/check.py &&
     mypy --cache-dir build/mypy --strict --allow-untyped-calls --implicit-reexport --ignore-missing-imports --follow-imports=silent tests/bench/{program*,sick*,tpc}.py &&
     MYPYPATH=tests/lib mypy --cache-dir build/mypy --strict --allow-untyped-calls --implicit-reexport --follow-imports=silent tests/process/support/isolation &&
     MYPYPATH=tests/lib:tests/process/support mypy --cache-dir build/mypy --strict --allow-untyped-calls --implicit-reexport --follow-imports=silent \
@@ -97,6 +97,11 @@ check_workflow() {
   [ -x build/actionlint/bin/actionlint ] ||
     micromamba create --quiet --yes --override-channels --channel conda-forge actionlint --prefix "$ROOT/build/actionlint"
   build/actionlint/bin/actionlint .github/workflows/*.yml
+}
+
+check_model() {
+  install_missing spin
+  when_idle tests/model/check.py
 }
 
 # with_product COMMAND...: builds the library and the commands first, so that a step can run alone in a fresh clone.
@@ -275,6 +280,7 @@ step unit quick tests "unit tests" unit
 step sim full seeds "whole nodes in virtual time, $sim_seeds seeds" nice -n 5 tests/sim/run --seeds $sim_seeds --every-event
 step mixed-short ci tests "clusters with members of the previous release" mixed_tests
 step packages ci tests "the wheel, the npm package and the .deb, installed" tests/packages/run
+step model release checks "the model of the read leases and its planted faults, with spin" check_model
 step corpus release checks "the fuzzers' corpus and seeded mutations of it" when_idle tests/fuzz/run --replay
 step scripts ci checks "flake8, mypy and shellcheck" check_scripts
 step portable ci checks "no source lacks an include or uses a name that musl lacks" check_portability
