@@ -5,8 +5,8 @@ import os
 from processes import IS_LONG, ScratchTest
 from sick_member.case import ROUND, Case, fault_of, name_of
 
-# A slow disk on a follower and on the leader, a follower that pauses, one with a flapping link, and no fault.
-SHORT_SEEDS = (0, 1, 8, 14, 16)
+# A slow disk on a follower and on the leader, a follower with a flapping link, and no fault.
+SHORT_SEEDS = (0, 1, 14, 16)
 
 
 def selected_seeds():

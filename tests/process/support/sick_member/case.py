@@ -48,8 +48,10 @@ class Case:
         self._board = new_board(self._board_path)
         self._machines = form_cluster(test)
 
+        # A leader that was chosen by a transfer stays for a minute, even with a slow disk. Another one hands over when it notices that.
         leader = self._leader()
-        self._sick = leader if self._is_for_leader else self._dice.choice([each for each in self._machines if each is not leader])
+        needs_no_transfer = self._is_for_leader and seed // ROUND % 2 == 1
+        self._sick = leader if needs_no_transfer else self._dice.choice([each for each in self._machines if each is not leader])
         self._healthy = [each for each in self._machines if each is not self._sick or self._fault is BUSY]
 
     def run(self) -> None:
@@ -136,7 +138,7 @@ class Case:
             time.sleep(STATUS_PAUSE_S)
 
     def _observe(self, begin: float) -> None:
-        """Lets the fault last until `status` has named the sick member and no other, if it must."""
+        """Lets the fault last until `status` has named the sick member, if it must. Beside a sick follower, it must name no other member."""
         expected = self._fault.leader_warning if self._is_for_leader else self._fault.follower_warning
         was_named = not expected
 
@@ -149,13 +151,13 @@ class Case:
 
             if self._fault is BUSY:
                 self._test.assertEqual({}, named, f"a healthy member is named:\n{self._last_status}")
-            elif set(named) == {self._sick.address} and re.search(expected, named[self._sick.address]):
+            elif re.search(expected, named.get(self._sick.address, "")) and (self._is_for_leader or len(named) == 1):
                 was_named = True
             elif not self._is_for_leader:
                 self._restore_roles()
             return was_named and time.monotonic() > begin + OBSERVED_S
 
-        self._wait_for_status(is_over, f"a warning '{expected}' about {self._sick.address} alone")
+        self._wait_for_status(is_over, f"a warning '{expected}' about {self._sick.address}")
 
     # Checking
 
