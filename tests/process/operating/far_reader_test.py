@@ -7,6 +7,7 @@ from controlling import ControllingTest
 from nodes import TIMEOUT_S
 from processes import free_port, wait_until
 from proxy import Proxy
+from web import fetch, samples
 
 ROUND_TRIP_MS = 60
 
@@ -31,7 +32,8 @@ class FarReaderTest(ControllingTest):
         self.addCleanup(proxy.end)
         self.addresses["n3"] = f"127.0.0.1:{proxy.port}"
 
-        self.near = self.open("n1")
+        self.http = f"127.0.0.1:{free_port()}"
+        self.near = self.open("n1", f"tls=n1.key&http={self.http}")
         self.near.sql("CREATE TABLE t(x)")
         self.open("n2", joins=True)
         addresses = f"listen=127.0.0.1:{port}&advertise={self.addresses['n3']}&join={self.addresses['n1']}"
@@ -56,6 +58,10 @@ class FarReaderTest(ControllingTest):
 
     def test_it_reads_by_barriers_and_is_advised_to_become_a_standby(self):
         self.assertIn("role=standby", self.expect_warning_under_load(self.near))
+        metrics = samples(fetch(self.http, "/metrics")[1])
+        of_far = {name.partition("{")[0]: value for name, value in metrics.items() if self.addresses["n3"] in name}
+        self.assertEqual(1, of_far["dqlite_member_slow"])
+        self.assertGreater(of_far["dqlite_member_commit_delay_seconds"], ROUND_TRIP_MS / 1000 / 4)
 
         for row in range(3):
             self.near.insert(row)
