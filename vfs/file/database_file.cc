@@ -77,8 +77,12 @@ Status DatabaseFile::establish(const CheckpointRecord& record) {
   State& state = *state_;
   if (!state.failure.is_ok()) return state.failure;
   Status done = state.adopt(record);
-  // Half an adoption is undone by the next open.
-  if (!done && done.code() != Code::kInvalid && done.code() != Code::kBusy) state.failure = done;
+  if (done.is_ok() || done.code() == Code::kInvalid || done.code() == Code::kBusy) return done;
+
+  // The next attempt may find space. After any other failure, the next open undoes half an adoption.
+  const bool may_repeat =
+      done.code() == Code::kFull && state.failure.is_ok() && state.abandon_adoption().is_ok();
+  if (!may_repeat) state.failure = done;
   return done;
 }
 

@@ -126,11 +126,20 @@ Status DatabaseFile::State::adopt(const CheckpointRecord& first) {
     JournalMark mark{first.database, 0, first.index, first.page_size, first.page_count, 1};
     uint64_t bytes = 0;
     DQLITE_TRY(write_journal(mark, {1}, bytes));
-    DQLITE_TRY(write_page1(*file, path, codec::stamp_of(first.index), first.page_size));
-    DQLITE_TRY(file->sync());
+    Status stamped = write_page1(*file, path, codec::stamp_of(first.index), first.page_size);
+    if (stamped.is_ok()) stamped = file->sync();
+    if (!stamped.is_ok()) return failure = stamped;  // only the journal has a sound page 1
   }
   DQLITE_TRY(remove_journal());
   return write_first(first);
+}
+
+// Called after an adoption that has left page 1 whole.
+Status DatabaseFile::State::abandon_adoption() {
+  if (lock == nullptr) return Status::ok();
+
+  DQLITE_TRY(remove_journal());
+  return lock->back_to_reserved();
 }
 
 Status DatabaseFile::State::write_first(const CheckpointRecord& first) {
