@@ -101,6 +101,7 @@ void NodeHealth::add_warnings(HealthFacts& facts) {
 
   warnings.push_back(node_.settings().security.warning());
   warnings.push_back(set.permissions().warning());
+  warnings.push_back(node_.stored_facts().writer().warning());
   {
     const MutexLock lock(mutex_);
     warnings.push_back(parameter_error_);

@@ -177,8 +177,39 @@ std::string file_delay_mismatch(const vfs::OpenParameters& parameters, int runni
          " ms; stop all programs that use the node, and give the parameter to the first that starts";
 }
 
+// A node with a full disk must still start, because the others may need its vote.
+Status ParameterWriter::save_at_start(const RememberedParameters& remembered) {
+  const MutexLock lock(mutex_);
+  pending_ = remembered;
+  const Status saved = save_pending();
+  return saved.code() == Code::kFull ? Status::ok() : saved;
+}
+
+void ParameterWriter::retry() {
+  if (!has_pending_) return;
+
+  const MutexLock lock(mutex_);
+  (void)save_pending();
+}
+
+Status ParameterWriter::save_pending() {
+  if (!pending_) return Status::ok();
+
+  Status saved = pending_->save();
+  if (saved.is_ok()) pending_.reset();
+  has_pending_ = pending_.has_value();
+  return saved;
+}
+
+std::string ParameterWriter::warning() const {
+  if (!has_pending_) return "";
+  return "cannot save the node's parameters: the disk of " + node_directory_ +
+         " is full; free some space, or give the same parameters again at the next start";
+}
+
 Status ParameterWriter::store(const std::string& name, const std::string& value) {
   const MutexLock lock(mutex_);
+  DQLITE_TRY(save_pending());
   DQLITE_TRY_VALUE(RememberedParameters remembered, RememberedParameters::read(node_directory_));
   remembered.set(name, value);
   return remembered.save();

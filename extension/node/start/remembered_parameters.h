@@ -16,7 +16,9 @@
 // Only the holder of the directory's lock may write. `read`, `repair` and `save` block on the disk.
 #pragma once
 
+#include <atomic>
 #include <map>
+#include <optional>
 #include <string>
 
 #include "codec/base/status.h"
@@ -74,11 +76,21 @@ class ParameterWriter {
  public:
   explicit ParameterWriter(std::string node_directory) : node_directory_(std::move(node_directory)) {}
 
+  // Saves the parameters of a start. If the disk is full, it returns ok, and `retry` saves them later.
+  Status save_at_start(const RememberedParameters& remembered);
+  void retry();
+  // Returns a warning while the parameters of the start are not saved, and otherwise an empty text. Never blocks.
+  [[nodiscard]] std::string warning() const;
+
   Status store(const std::string& name, const std::string& value);
 
  private:
+  Status save_pending() DQLITE_REQUIRES(mutex_);
+
   const std::string node_directory_;
-  Mutex mutex_;  // guards the files
+  Mutex mutex_;  // also guards the files
+  std::optional<RememberedParameters> pending_ DQLITE_GUARDED_BY(mutex_);
+  std::atomic<bool> has_pending_{false};
 };
 
 // Where a node listens, and what others call it: `listen=`, `advertise=`, `url=` and `http=`, from its URI or its directory.

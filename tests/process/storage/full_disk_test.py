@@ -5,8 +5,11 @@ import os
 import subprocess
 import time
 
+import child
+from application_database import READERS, create_application, read_once
 from controlling import CTL
-from disks import DiskNode
+from disks import DiskNode, insert_rows
+from nodes import NODES, TIMEOUT_S, Node
 from processes import IS_LONG, ScratchTest, free_port, wait_until
 
 MB = 1 << 20
@@ -193,6 +196,88 @@ class FullDiskTest(ScratchTest):
         self.empty("n1")
         wait_until(lambda: node.write_rows(201, 201) == "done", "the node to recover")
         self.assertEqual("201 ok", node.ask("SELECT count(*), (SELECT * FROM pragma_integrity_check) FROM t"))
+
+    def form_on_small_disks(self):
+        """Returns three voters by their names, of which n1 leads. They have an application's database, and the table t with 50 rows."""
+        self.make_disks(n1=64, n2=64, n3=64)
+        self.joining = {name: f"&listen=127.0.0.1:{free_port()}" for name in NODES}
+        join = "&join=" + ",".join(each.removeprefix("&listen=") for each in self.joining.values())
+        for name in NODES:
+            self.joining[name] += join
+        nodes = {name: Node(self.start(child.serve, prefix=self.inside)) for name in NODES}
+        for name, node in nodes.items():
+            node.send(child.enter, f"file:{self.directory}/{name}/app.db?vfs=dqlite&timeout=20000{self.joining[name]}")
+        for node in nodes.values():
+            node.answer()
+
+        nodes["n1"].insist(create_application)
+        nodes["n1"].insist("CREATE TABLE IF NOT EXISTS t(id INTEGER PRIMARY KEY, x)")
+        wait_until(lambda: nodes["n1"].sql("SELECT count(*) FROM dqlite_cluster WHERE role = 'voter'") == [3], "voters")
+        wait_until(lambda: nodes["n1"].run(insert_rows, 1, 50) == "done", "the rows")
+        return nodes
+
+    def roles(self, nodes):
+        leader = wait_until(lambda: [name for name, node in nodes.items() if node.status("state") == "leader"], "a leader")[0]
+        return leader, [name for name in nodes if name != leader]
+
+    def read_on_all(self, nodes):
+        for name, node in nodes.items():
+            uri = f"file:{self.directory}/{name}/app.db?vfs=dqlite&timeout=60s"
+            for reader in READERS:
+                self.assertEqual([50], node.run(read_once, uri, reader, "SELECT count(*) FROM t WHERE id <= 50"), (name, reader))
+
+    def test_fresh_reads_continue_while_no_follower_can_store_an_entry(self):
+        nodes = self.form_on_small_disks()
+        leader, followers = self.roles(nodes)
+        writer = DiskNode(self, f"file:{self.directory}/{leader}/app.db?vfs=dqlite&timeout=3s")
+
+        def is_refused():
+            for name in followers:
+                self.fill(name)
+            self.read_on_all(nodes)  # the followers then have leases, and commit early
+            return writer.write_rows(51, 70) != "done" and all("disk full" in (nodes[name].status("warning") or "") for name in followers)
+        wait_until(is_refused, "a refused write", TIMEOUT_S)
+        self.read_on_all(nodes)
+
+        for name in followers:
+            self.empty(name)
+        wait_until(lambda: writer.write_rows(51, 51) == "done", "a write", TIMEOUT_S)
+
+    def test_a_leader_restarts_and_serves_reads_while_all_disks_are_full(self):
+        nodes = self.form_on_small_disks()
+        leader, _ = self.roles(nodes)
+        self.read_on_all(nodes)
+        for name in NODES:
+            self.fill(name)
+        nodes[leader].kill()
+        self.fill(leader)
+
+        nodes[leader] = self.node(leader, f"{self.joining[leader]}&url=http://new.example")
+        self.read_on_all(nodes)
+        self.assertIn("cannot save the node's parameters", nodes[leader].status("warning"))
+
+        self.empty(leader)
+        wait_until(lambda: "cannot save" not in (nodes[leader].status("warning") or ""), "the parameters to be saved")
+        self.assertIn("url=http://new.example", self.path(f"{leader}/dqlite-node/parameters").read_text())
+
+    def test_a_follower_creates_and_drops_databases_when_there_is_space_again(self):
+        nodes = self.form_on_small_disks()
+        leader, (full, _) = self.roles(nodes)
+        writer = DiskNode(self, f"file:{self.directory}/{leader}/old.db?vfs=dqlite&timeout=60s")
+        writer.insist("CREATE TABLE IF NOT EXISTS t(x)")
+
+        def names():
+            return nodes[full].sql("SELECT name FROM dqlite_databases ORDER BY name")
+        wait_until(lambda: names() == ["app.db", "old.db"], "the second database")
+
+        self.fill(full)
+        writer.enter(f"file:{self.directory}/{leader}/new.db?vfs=dqlite&timeout=60s").insist("CREATE TABLE IF NOT EXISTS t(x)")
+        writer.insist("SELECT dqlite_drop('old.db')")
+        wait_until(lambda: "No space left" in (nodes[full].status("warning") or ""), "a warning")
+
+        self.empty(full)
+        wait_until(lambda: names() == ["app.db", "new.db"], "the follower to recover")
+        self.read_on_all(nodes)
 
     def test_a_leader_with_a_full_disk_leaves_it_to_others(self):
         names = ("n1", "n2", "n3")
