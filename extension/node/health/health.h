@@ -78,6 +78,10 @@ struct Health {
   raft::Fitness fitness = raft::Fitness::kFit;
   // Why the node is not ready. If it is ready: what it is to its cluster.
   std::string summary;
+  // Why a load balancer should send the node no reads, and no requests at all; empty if it may. These also cover reads that only
+  // wait. Locks and commands ignore that state, because one large transaction can cause it on all followers.
+  std::string read_obstacle;
+  std::string traffic_obstacle;
   // Everything that an operator should know at present, without repetitions.
   std::vector<Advice> advice;
   CommandContext context;  // for the commands of `advice`, on this node's machine

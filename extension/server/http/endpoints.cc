@@ -83,13 +83,13 @@ Response check_health(const raft::NodeStatus& status, const Health& health) {
 
 Response check_readiness(const raft::NodeStatus& status, const Health& health,
                          const std::optional<std::string>& lag) {
-  return check_with_lag(status, health.is_ready ? "" : health.summary, lag);
+  return check_with_lag(status, health.traffic_obstacle, lag);
 }
 
 Response check_replica(const raft::NodeStatus& status, const Health& health,
                        const std::optional<std::string>& lag) {
-  const bool serves = status.node_state == NodeState::kFollower && health.is_current;
-  return check_with_lag(status, serves ? "" : health.summary, lag);
+  const bool is_follower = status.node_state == NodeState::kFollower;
+  return check_with_lag(status, is_follower ? health.read_obstacle : health.summary, lag);
 }
 
 Response check_active(const raft::NodeStatus& status, const std::string& name) {

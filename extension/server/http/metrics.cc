@@ -117,7 +117,7 @@ void write_node(Exposition& out, LocalNode& node, const raft::NodeStatus& status
     out.sample(each == status.node_state && !is_live_spare ? 1 : 0, {{"state", state_name(each)}});
   out.sample(is_live_spare ? 1 : 0, {{"state", "spare"}});
   out.gauge("ready", "1 if this node can serve up-to-date reads and accept writes, as reported by /ready.",
-            health.is_ready ? 1 : 0);
+            health.traffic_obstacle.empty() ? 1 : 0);
   write_failover(out, health);
   out.gauge("has_leader", "1 if this node knows the current leader.", status.leader != 0 ? 1 : 0);
   out.gauge("term", "The current Raft term.", status.term);
@@ -155,6 +155,20 @@ void write_members(Exposition& out, const raft::NodeStatus& status) {
   for (const raft::MemberStatus& each : status.members) {
     if (status.node_state == raft::NodeState::kLeader && each.member.role != raft::MemberRole::kSpare)
       write(each, seconds_of_us(static_cast<uint64_t>(each.silent_ms) * 1000));
+  }
+  out.family(
+      "member_commit_delay_seconds", Type::kGauge,
+      "Mean time from a commit until a follower has applied it. Reported only by the leader, for followers that are being read.");
+  for (const raft::MemberStatus& each : status.members) {
+    if (each.commit_delay)
+      write(each, seconds_of_us(static_cast<uint64_t>(*each.commit_delay / std::chrono::microseconds(1))));
+  }
+  out.family(
+      "member_slow", Type::kGauge,
+      "1 if a member gets no read lease because it would delay commits. A follower reports only itself.");
+  for (const raft::MemberStatus& each : status.members) {
+    if (status.node_state == raft::NodeState::kLeader || each.is_self)
+      write(each, each.is_too_slow_for_lease ? "1" : "0");
   }
 }
 

@@ -5,10 +5,11 @@ import contextlib
 import http.server
 import itertools
 import re
+import subprocess
 import threading
 import time
 
-from cluster import free_port
+from cluster import EXTENSION, free_port
 from processes import IS_LONG
 from machines import EXAMPLES, MACHINES, STATUS, UNPACKED, WEB, MachinesTest, post
 from web import fetch
@@ -136,6 +137,20 @@ class HaproxyTest(Balanced, MachinesTest):
         (self.directory / "haproxy.cfg").write_text(self.on_loopback(text))
         self.launch("haproxy", [UNPACKED / "sbin/haproxy", "-db", "-f", self.directory / "haproxy.cfg"])
         return address
+
+    def test_a_large_transaction_fails_no_request(self):
+        self.start_units()
+        clients = Clients(self.start_balancer())
+        self.addCleanup(clients.end)
+        self.wait_for(lambda: clients.are_served_since(0), "requests to succeed")
+
+        began = time.monotonic()
+        database = self.directory / str(self.leader()) / "var/lib/app/prices.db"
+        subprocess.run(["sqlite3", ":memory:", f".load {EXTENSION}", f".open file:{database}?vfs=dqlite&may_host=0&timeout=60s", ".timeout 60000",
+                        "CREATE TABLE price AS SELECT randomblob(100000) FROM generate_series(1, 2000)"], check=True)
+        ended = time.monotonic()
+        self.wait_for(lambda: clients.are_served_since(ended), "requests after the transaction")
+        self.assertEqual({200, 201}, {request.status for request in clients.requests if request.begin > began})
 
     def test_writes_go_to_the_leader(self):
         self.start_fake_applications()

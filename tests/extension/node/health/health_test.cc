@@ -157,6 +157,28 @@ TEST(Health, every_row_of_the_table_holds) {
   }
 }
 
+TEST(Health, late_reads_concern_only_load_balancers) {
+  HealthFacts facts = healthy_member(kFollower);
+  facts.status.has_late_reads = true;
+  const Health health = assess_health(facts);
+  CHECK(health.is_ready && health.is_current && health.warnings.empty());
+  LONGS_EQUAL(200, http::check_health(facts.status, health).code);
+  LONGS_EQUAL(503, http::check_readiness(facts.status, health, {}).code);
+  LONGS_EQUAL(503, http::check_replica(facts.status, health, {}).code);
+}
+
+TEST(Health, the_leader_names_a_slow_member_with_its_delay_and_stays_ready) {
+  HealthFacts facts = healthy_member(kLeader);
+  facts.status.members[2].commit_delay = std::chrono::microseconds(82500);
+  CHECK(assess_health(facts).warnings.empty());
+
+  facts.status.members[2].is_too_slow_for_lease = true;
+  const Health health = assess_health(facts);
+  CHECK(health.is_ready);
+  STRCMP_CONTAINS("c:1 delays commits", joined(health.warnings).c_str());
+  STRCMP_CONTAINS("83 ms", joined(health.warnings).c_str());
+}
+
 TEST(Health, a_cause_that_is_reported_twice_is_named_once) {
   HealthFacts facts = healthy_member(kLeader);
   facts.status.warning = "page 7; no space";
