@@ -82,11 +82,24 @@ Status DatabaseOpener::prepare_and_open(const vfs::OpenRequest& request, bool cr
   if (request.path.name == vfs::kNodeOnly) return find_cluster(request.parameters);
 
   DQLITE_TRY(make_restore_final());
-  if (!create && base::inode_at(node_.directory() + "/" + request.path.name) == 0)
-    vfs::refresh_missing_name(node_.access(), request.read_mode, timeout_ms);
+  if (!create) DQLITE_TRY(confirm_missing_name(request, timeout_ms));
   DQLITE_TRY(prepare_file(request.path.name, deadline_for(request.parameters)));
   DQLITE_TRY(adopt(request, timeout_ms));
   return vfs::open_on_node(set_, request, create, timeout_ms, prepare);
+}
+
+// Another member may have created the database, so a missing file proves nothing until this node is known to be current.
+Status DatabaseOpener::confirm_missing_name(const vfs::OpenRequest& request, int timeout_ms) {
+  const std::string& name = request.path.name;
+  const auto is_missing = [&] {
+    const vfs::SharedDatabase known = databases_.find_name(name);
+    return (known == nullptr || known->id() == 0) && base::inode_at(node_.directory() + "/" + name) == 0;
+  };
+  if (!is_missing()) return Status::ok();
+
+  const Status confirmed = vfs::refresh_missing_name(node_.access(), request.read_mode, timeout_ms);
+  if (confirmed.is_ok() || !is_missing()) return Status::ok();
+  return {Code::kNoQuorum, "cannot tell whether " + name + " exists: " + confirmed.message()};
 }
 
 std::string DatabaseOpener::warning_about(const std::string& name) {

@@ -45,6 +45,7 @@ class DatabaseOpener {
 
   [[nodiscard]] Deadline deadline_for(const vfs::OpenParameters& parameters) const;
   Status prepare_and_open(const vfs::OpenRequest& request, bool create);
+  Status confirm_missing_name(const vfs::OpenRequest& request, int timeout_ms);
   Status prepare_new_node(const vfs::OpenRequest& request);
   Status adopt(const vfs::OpenRequest& request, int timeout_ms);
   Status await_other_files(const vfs::OpenRequest& request, Deadline deadline);

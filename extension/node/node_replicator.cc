@@ -117,6 +117,8 @@ Status NodeReplicator::read_barrier(Deadline deadline, const Cancel& is_cancelle
   // The leader has changed just at the deadline. Callers would take kNotLeader for the lasting refusal of a spare.
   const Status status = opened->read_barrier(deadline, is_cancelled);
   if (status.code() == Code::kNotLeader) return {Code::kNoQuorum, status.message()};
+  if (status.code() == Code::kTimeout && node_state() == vfs::NodeState::kLeaderless)
+    return {Code::kTimeout, why_no_leader()};
   return with_refusal(status, *opened);
 }
 

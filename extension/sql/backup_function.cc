@@ -200,9 +200,8 @@ Status confirm_copy(const vfs::Connection& connection, const vfs::DatabaseAccess
   if (vfs::reads_locally(connection.request().read_mode, access.state->read_lease())) return Status::ok();
 
   const std::chrono::milliseconds timeout(connection.options().timeout_ms);
-  const Clock::duration leaderless =
-      access.state->read_lease().leaderless_time().value_or(Clock::duration::zero());
-  return await_newest_data(*access.node, std::max(timeout - leaderless, Clock::duration::zero()),
+  const Deadline limit = access.state->read_lease().time_limit(timeout);
+  return await_newest_data(*access.node, std::max(limit - Clock::now(), Clock::duration::zero()),
                            is_cancelled);
 }
 

@@ -1,7 +1,7 @@
 // Lets a node learn of the databases that were just created or dropped on other members, before a name is looked up.
 //
-// An open must work without a majority, so these functions wait only briefly, and never fail. That cannot cause a stale read,
-// because each snapshot is confirmed again (vfs/sqlite/read_check.h). Any thread but those that apply the Raft log.
+// The open of a known database must work without a majority, so it waits only briefly. That cannot cause a stale read, because each
+// snapshot is confirmed again (vfs/sqlite/read_check.h). Any thread but those that apply the Raft log.
 #pragma once
 
 #include <algorithm>
@@ -33,7 +33,7 @@ class BriefWait {
 // Called for a reader that has a database. Costs nothing under a valid read lease, and does not wait for an election.
 void refresh_names(const DatabaseAccess& access, ReadMode mode, int timeout_ms);
 
-// Called before a name is reported as missing, which is rare enough to wait for an election. Does nothing in a guest.
-void refresh_missing_name(NodeAccess& node, ReadMode mode, int timeout_ms);
+// Called before a name is reported as missing. Waits and fails like a read. Does nothing in a guest.
+Status refresh_missing_name(NodeAccess& node, ReadMode mode, int timeout_ms);
 
 }  // namespace dqlite::vfs

@@ -18,8 +18,9 @@ struct StartWait {
 // Null unless the program runs under `dqlite-run --serve`.
 inline const StartWait* start_wait = nullptr;
 
-// Calls `waits` until it returns false. The extension's version also returns when a signal is meant to end the program.
-inline void (*wait_without_limit)(const std::function<bool()>& waits) =
+// Calls `waits` until it returns false. The extension's version also returns when a signal is meant to end the program, and does not
+// call `waits` after such a signal.
+inline void (*wait_interruptibly)(const std::function<bool()>& waits) =
     [](const std::function<bool()>& waits) {
       while (waits()) {
       }

@@ -79,6 +79,8 @@ class Connection {
 
   // Called when SQLite is about to get any error but that of a busy lock, so that `fail_unconfirmed` does not replace it.
   void keep_error(int code) const noexcept;
+  // Called with the result of a read, or of a read lock.
+  void report_if_read_refused(int code) const;
   // Called when SQLite is about to get an error that ends the write transaction (unchecked_commit.h).
   void write_failed(int code) const noexcept;
   // True if the SQLITE_NOMEM of the last transaction means that its reads are unconfirmed (`fail_unconfirmed`).
@@ -159,9 +161,10 @@ class Connection {
   [[nodiscard]] Deadline deadline() const;
   [[nodiscard]] uint32_t page_size() const;
   int pragma(char** arguments);
-  int lock_read();
+  int lock_read(bool is_first_slot);
   int move_snapshot();
   int check_available();
+  int await_catch_up();
   int wait_until_current();
   int check_page(std::span<uint8_t> page) {
     return reads_.is_unconfirmed() ? reads_.check_page(page) : SQLITE_OK;
@@ -201,7 +204,8 @@ class Connection {
   ReadCheck reads_;
   PendingWrite write_;
   SnapshotUpgrade upgrade_;
-  uint32_t first_page_size_ = 0;  // from SQLite's WAL header, for a database without pages
+  uint32_t first_page_size_ = 0;     // from SQLite's WAL header, for a database without pages
+  int delayed_refusal_ = SQLITE_OK;  // see `lock_read`
   bool lacks_own_write_ = false;
   bool checks_resets_ = false;
   bool has_forced_error_ = false;

@@ -11,7 +11,10 @@
 #include "codec/base/fork.h"
 #include "codec/base/log/event_log.h"
 #include "codec/base/log/log_queue.h"
+#include "codec/base/net/refusal_notice.h"
 #include "codec/base/threads/mutex.h"
+#include "codec/options/ctl_timeout.h"
+#include "vfs/options/environment.h"
 #include "vfs/os/launcher.h"
 #include "vfs/sqlite/sqlite_handle.h"
 
@@ -93,12 +96,26 @@ void report_error(sqlite3* connection, int code, const std::string& message) {
   errno = 0;
 }
 
-int refuse_open(const std::string& message) {
-  report_error(nullptr, SQLITE_CANTOPEN, message);
+int refuse_open(const std::string& message, int code) {
+  report_error(nullptr, code, message);
   report_failed_open_to_launcher(message);
   if (!has_launcher()) tell_shell_user(message);
   errno = 0;  // as in report_error
-  return SQLITE_CANTOPEN;
+  return code;
+}
+
+void report_refused_read(sqlite3* connection) noexcept {
+  static constinit std::atomic<bool> is_reported{false};
+  // dqlite-ctl prints its errors itself.
+  if (codec::kCtlTimeout || is_reported.exchange(true)) return;
+
+  try {
+    base::send_refusal_notice(environment_variables()[base::kRefusalNoticeSetting]);
+    base::print_error("a read failed: " + last_error(connection), Clock::now() + kFlushTimeout);
+  } catch (const std::bad_alloc&) {
+    is_reported = false;
+  }
+  errno = 0;  // as in report_error
 }
 
 void tell_shell_user(const std::string& message) {

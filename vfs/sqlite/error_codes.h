@@ -17,8 +17,11 @@ namespace dqlite::vfs {
 // Failures of a statement that SQLite retries, since the busy handler waits, get one line in the log, and another
 // one when the message changes.
 void report_error(sqlite3* connection, int code, const std::string& message);
-// Reports an open that is refused, and returns SQLITE_CANTOPEN.
-int refuse_open(const std::string& message);
+// Reports an open that is refused, and returns `code`.
+int refuse_open(const std::string& message, int code = SQLITE_CANTOPEN);
+// Prints the newest message of `connection`, and tells `dqlite-ctl run` if that has started this process. Only the first call of a
+// process has an effect. A program that ignores the error of a read would otherwise seem to have found no rows.
+void report_refused_read(sqlite3* connection) noexcept;
 // Prints `message` if the process is the sqlite3 shell and reads from and writes to a terminal. The shell shows only
 // SQLite's text for a failed open, and continues with a database in memory.
 void tell_shell_user(const std::string& message);

@@ -56,7 +56,7 @@ int JoiningSchema::lock_read() {
     // A running statement was prepared after all, so SQLite has accepted the schema that it was shown. ATTACH
     // reads the schema itself.
     if (seen_ == Seen::kChanged || first_word(sql) == "ATTACH") seen_ = Seen::kRead;
-    return reads_databases(sql) ? refuse() : SQLITE_OK;
+    return reads_databases(sql) && !await_state() ? refuse() : SQLITE_OK;
   }
   switch (seen_) {
     case Seen::kUnread:
@@ -69,17 +69,19 @@ int JoiningSchema::lock_read() {
     case Seen::kChanged:
       break;
   }
-  return wait_for_state();
-}
+  if (await_state()) return SQLITE_OK;
 
-// Waits for the data in the busy handler.
-int JoiningSchema::wait_for_state() {
-  while (handle_.wait_in_busy_handler()) {
-    if (check_state()) return SQLITE_OK;
-  }
   // SQLite has forgotten the schemas that changed, and reads them again for the next statement.
   for (JoiningSchema* sibling : schemas_of_(handle_.get())) sibling->seen_ = Seen::kUnread;
   return refuse();
+}
+
+// Waits for the data in the busy handler. Returns false if that gives up, so that a refusal is final.
+bool JoiningSchema::await_state() {
+  while (handle_.wait_in_busy_handler()) {
+    if (check_state()) return true;
+  }
+  return false;
 }
 
 int JoiningSchema::refuse() {

@@ -2,9 +2,8 @@
 // statements would fail with "no such table". The pages that the node has replayed so far are hidden, because they may
 // belong to a database that was dropped long ago.
 //
-// A statement that reads is refused with SQLITE_BUSY, so that SQLite's busy handler waits for the data. But SQLite
-// calls no busy handler while it prepares a statement, and that fails first if the statement names a table. SQLite then
-// checks the schema three times, each with a read lock:
+// A statement that reads waits for the data in the busy handler, and is then refused with SQLITE_BUSY. But its preparation
+// fails first if it names a table. SQLite then checks the schema three times, each with a read lock:
 //
 // - The first check reads the schema (prepare.c, sqlite3InitOne). It must succeed, because tables such as
 //   dqlite_status need it, too. It finds no tables.
@@ -53,7 +52,7 @@ class JoiningSchema {
   };
 
   bool check_state();
-  int wait_for_state();
+  bool await_state();
   int refuse();
   void show_schema(uint32_t cookie);
 

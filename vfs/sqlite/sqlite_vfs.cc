@@ -12,6 +12,7 @@
 #include "codec/base/threads/memory_retry.h"
 #include "codec/cluster_lock.h"
 #include "codec/command.h"
+#include "codec/options/ctl_timeout.h"
 #include "codec/options/parameters.h"
 #include "codec/options/path_values.h"
 #include "codec/options/settings.h"
@@ -90,6 +91,7 @@ int guarded_io(sqlite3_file* file, Function&& function) noexcept {
     failed.write_failed(rc);
   } else {
     failed.keep_error(rc);
+    failed.report_if_read_refused(rc);
   }
   return rc;
 }
@@ -341,7 +343,9 @@ bool is_passed_on(const char* name) {
 
   // Otherwise a plain file would take the place of a database that another member has just created.
   const std::shared_ptr<NodeAccess> node = node_provider->find(node_provider->split_at_node(name).directory);
-  if (node != nullptr) refresh_missing_name(*node, ReadMode::kByRole, parameter::kTimeout.default_amount);
+  // A failure is ignored, because `VACUUM INTO` must be able to save a local copy in an outage.
+  constexpr int kNameTimeoutMs = 2000;
+  if (node != nullptr) (void)refresh_missing_name(*node, ReadMode::kByRole, kNameTimeoutMs);
   return !is_replicated_here(name);
 }
 
@@ -400,6 +404,13 @@ Status claim_and_open_main(const char* name, sqlite3_file* file, int flags) {
   return opened;
 }
 
+// Applications take SQLITE_CANTOPEN for the answer that a database does not exist, which the node may be unable to tell.
+int code_of_refused_open(const Status& refusal, const char* name, int flags) {
+  const bool is_outage = refusal.code() == Code::kNoQuorum || refusal.code() == Code::kTimeout;
+  const bool must_exist = (flags & SQLITE_OPEN_CREATE) == 0;
+  return is_outage && must_exist && base::inode_at(name) == 0 ? codec::kReadUnconfirmed : SQLITE_CANTOPEN;
+}
+
 // A VFS above this one could change pages, or keep the call that commits a transaction to itself.
 int open_wal(const char* name, sqlite3_file* file) {
   const bool is_expected = std::exchange(expected_wal_name, nullptr) == name;
@@ -427,7 +438,7 @@ int open_file(sqlite3_vfs*, const char* name, sqlite3_file* file, int flags, int
     // xFullPathname cannot tell that a file is plain. Its next open finds the cache only under the marked name.
     if (!is_plain || !wants_shared_cache) remove_mark(name);
     const Status status = is_plain ? check_plain_uri(name) : claim_and_open_main(name, file, flags);
-    if (!status) return refuse_open(status.message());
+    if (!status) return refuse_open(status.message(), code_of_refused_open(status, name, flags));
     if (is_plain) return app_vfs->xOpen(app_vfs, name, file, flags, out_flags);
     reinterpret_cast<ConnectionFile*>(file)->wants_shared_cache = wants_shared_cache;
     if (out_flags != nullptr) *out_flags = flags;
@@ -544,6 +555,14 @@ Result<OpenedNode> open_node(const std::string& directory) {
 
 bool prepare_kill() {
   return !environment_variables().contains(codec::kLauncherNodeSetting) && node_provider->prepare_kill();
+}
+
+bool exit_may_stop_node(bool has_own_timeout) {
+  // A node that runs only for a command of dqlite-ctl is not meant to complete a majority.
+  if (codec::kCtlTimeout) return false;
+  if (environment_variables().contains(codec::kLauncherNodeSetting)) return true;
+
+  return node_provider->exit_stops_node() || (!has_own_timeout && node_provider->has_host_in_group());
 }
 
 bool is_replicated_here(const char* path) {

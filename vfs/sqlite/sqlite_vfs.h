@@ -45,6 +45,10 @@ class NodeProvider {
   virtual bool has_ended_node_with(const std::string& /*path*/) { return false; }
   // Returns false if this process runs any node, or is about to. After true, it starts no node any more.
   virtual bool prepare_kill() { return false; }
+  // True if this process runs any node, is about to, or is the only one that could.
+  virtual bool exit_stops_node() { return true; }
+  // True if this process may host, and is in the process group of a host, like the workers of one server.
+  virtual bool has_host_in_group() { return false; }
 };
 
 // Opens a database in the process that runs its node. `opened` joins the cluster that the URI names. A file with
@@ -66,6 +70,9 @@ int accept_full_pathname(const char* name, int size, char* resolved);
 // Returns false if a node may stop when this process exits: its own, or that of the dqlite-run which has started it. After true,
 // the process starts no node any more, and the caller must kill it.
 bool prepare_kill();
+// True if a failure of this process may stop a node, so that its first read must wait for a majority without a time limit. A server
+// may stop all its workers if one of them fails, so these count too, unless they have chosen a `timeout`.
+bool exit_may_stop_node(bool has_own_timeout);
 
 // True if a node of this process has the database file `path`.
 bool is_replicated_here(const char* path);

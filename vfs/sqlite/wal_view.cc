@@ -72,6 +72,11 @@ void WalView::unmap() {
   is_mapped_ = false;
 }
 
+void WalView::direct_to_first_slot() {
+  index_.set_backfill(index_.header().max_frame);
+  invalidate();
+}
+
 void WalView::leak_inherited() {
   std::construct_at(&view_.file);
   header_has_changed_ = only_committed_ = false;

@@ -48,6 +48,8 @@ class WalView {
   [[nodiscard]] bool is_valid() const { return !must_rebuild_; }
   // Makes the next snapshot change the header even for the same state, so that SQLite drops its cache.
   void drop_cache() { drops_cache_ = true; }
+  // Makes SQLite ask for the first read lock next, as for an empty WAL. The next snapshot builds the wal-index anew.
+  void direct_to_first_slot();
   // While `is_hidden`, snapshots show a database without pages (JoiningSchema).
   void hide(bool is_hidden);
   // True if pages were left out for that reason.

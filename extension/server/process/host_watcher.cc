@@ -205,6 +205,11 @@ bool HostWatcher::exit_stops_node() const {
   return serving_ > 0 || is_volunteer_ || !dialer_.has_host();
 }
 
+bool HostWatcher::has_host_in_group() const {
+  const pid_t host = host_pid();
+  return !is_stopped_ && may_host_ && host > 0 && ::getpgid(host) == ::getpgrp();
+}
+
 void HostWatcher::set_serving(bool is_serving) {
   serving_ += is_serving ? 1 : -1;
   announce();

@@ -59,6 +59,8 @@ class HostWatcher {
   [[nodiscard]] bool has_ended() const { return is_stopped_ && has_thread_ended_; }
   // True if the node runs in this process, is about to, or would be killed with it.
   [[nodiscard]] bool exit_stops_node() const;
+  // True if this process may host, and is in the process group of the host.
+  [[nodiscard]] bool has_host_in_group() const;
   // Hosts that have begun since this process came in, itself included.
   [[nodiscard]] uint64_t host_changes();
   // 0: there is no host at the moment.

@@ -470,18 +470,24 @@ bool NodeRegistry::prepare_kill() {
   return false;
 }
 
+// Returns a copy, because a watcher opens files, which must not happen under the mutex.
+NodeRegistry::Entries NodeRegistry::all_entries() {
+  const MutexLock lock(mutex_);
+  return entries_;
+}
+
 bool NodeRegistry::exit_stops_node() {
-  Entries entries;
-  {
-    const MutexLock lock(mutex_);
-    entries = entries_;
-  }
-  // A watcher opens a file, which must not happen under the mutex.
-  return std::ranges::any_of(entries, [](const std::shared_ptr<NodeEntry>& entry) {
+  return std::ranges::any_of(all_entries(), [](const std::shared_ptr<NodeEntry>& entry) {
     if (entry->access() == nullptr) return true;  // its first open may be starting the node
     if (entry->is_guest() && entry->watcher()->exit_stops_node()) return true;
     // A host that resigns is a guest before its node has stopped.
     return entry->server() != nullptr && !entry->server()->has_ended();
+  });
+}
+
+bool NodeRegistry::has_host_in_group() {
+  return std::ranges::any_of(all_entries(), [](const std::shared_ptr<NodeEntry>& entry) {
+    return entry->access() != nullptr && entry->is_guest() && entry->watcher()->has_host_in_group();
   });
 }
 

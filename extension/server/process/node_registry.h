@@ -33,6 +33,8 @@ class NodeRegistry : public vfs::NodeProvider {
   bool runs(const std::string& directory) override;
   bool has_ended_node_with(const std::string& path) override;
   bool prepare_kill() override;
+  bool exit_stops_node() override;
+  bool has_host_in_group() override;
 
   // --- for a caller that keeps `access` alive, as a connection does ---
   NodeEntry& entry_of(const vfs::NodeAccess& access);
@@ -66,7 +68,7 @@ class NodeRegistry : public vfs::NodeProvider {
   // the system refuses a thread.
   void resign(NodeEntry& entry, NodeServer& server, ResignationCause cause);
   void stop(NodeEntry& entry, Deadline deadline);
-  bool exit_stops_node();
+  Entries all_entries();
 
   // --- nodes that dqlite_stop() has stopped ---
   Status allow_restart(const std::string& directory);

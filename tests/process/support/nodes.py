@@ -30,6 +30,7 @@ from retries import check_retry
 NODES = ("n1", "n2", "n3")
 TIMEOUT_S = 100
 MOVED_ASIDE = re.compile(r"\S+ error dqlite: .*\.aside-\d.*\n")
+REFUSED_READ = re.compile(r"\S+ error dqlite: a read failed: .*\n")
 
 
 class ProcessExited(AssertionError):
@@ -42,6 +43,7 @@ class Node:
     def __init__(self, process):
         self.process, self.pid = process, process.pid
         self.moved_aside = []  # what the process has printed about such files
+        self.refused_reads = []  # the line that it has printed at the first one
 
     # Commands
 
@@ -62,8 +64,8 @@ class Node:
         return code, f"{error}: {cause}"
 
     def _receive(self):
-        while MOVED_ASIDE.match(line := self.process.stdout.readline()):
-            self.moved_aside.append(line)
+        while MOVED_ASIDE.match(line := self.process.stdout.readline()) or REFUSED_READ.match(line):
+            (self.moved_aside if MOVED_ASIDE.match(line) else self.refused_reads).append(line)
         if not line:
             raise ProcessExited(f"process {self.pid} exited with status {self.process.wait()}")
 

@@ -23,6 +23,18 @@ struct ReadLeaseFixture : Utest {
     machine.replicator().barriers_time_out = true;
   }
 
+  // Gives the database a schema and statistics that fill many pages.
+  void add_many_tables() {
+    std::string script = "BEGIN;";
+    for (int i = 0; i < 60; i++) {
+      const std::string table = "table_of_an_application_" + std::to_string(i);
+      script += "CREATE TABLE " + table +
+                "(id INTEGER PRIMARY KEY, name TEXT UNIQUE, created_at TEXT, changed_at TEXT);";
+      script += "INSERT INTO " + table + "(name) VALUES('row');";
+    }
+    write(script + "ANALYZE; COMMIT");
+  }
+
   void reconnect_follower() {
     follower.follow();
     follower.replicator().barriers_time_out = false;

@@ -1,4 +1,6 @@
 // Which reads and writes need the node's read lease or a read barrier, in hosts and guests, and which COMMITs wait for the readers.
+#include <list>
+
 #include "tests/vfs/sharing/read_lease_fixture.h"
 
 using namespace dqlite;
@@ -51,9 +53,6 @@ TEST(FreshRead, a_read_fails_on_a_node_that_is_cut_off_unless_it_is_local) {
   follower.read_lease().is_local_by_default = true;
   LONGS_EQUAL(0, barriers_of(follower, by_role, "SELECT * FROM t"));
   LONGS_EQUAL(codec::kReadUnconfirmed, fresh.attempt("SELECT * FROM t"));
-
-  follower.read_lease().has_old_member = true;
-  LONGS_EQUAL(0, barriers_of(follower, fresh, "SELECT * FROM t"));
 }
 
 TEST(FreshRead, a_read_waits_beyond_its_timeout_until_the_node_has_been_ready) {
@@ -68,49 +67,105 @@ TEST(FreshRead, a_read_waits_beyond_its_timeout_until_the_node_has_been_ready) {
   LONGS_EQUAL(SQLITE_OK, code.get());
 }
 
-// The grant may be older than the statement.
-TEST(FreshRead, a_follower_without_a_lease_shows_nothing_to_a_writer_that_has_the_lock) {
-  Session writer(follower, "&timeout=100");
-  writer.run("SELECT * FROM t");
-  follower.read_lease().was_read = false;
-  LONGS_EQUAL(1, barriers_of(follower, writer, "BEGIN IMMEDIATE; SELECT * FROM t; ROLLBACK"));
-  CHECK(follower.read_lease().was_read.load());
-
-  follower.replicator().barriers_time_out = true;
-  LONGS_EQUAL(codec::kNotCommitted, writer.attempt("BEGIN IMMEDIATE; SELECT * FROM t; ROLLBACK"));
-  write("INSERT INTO t VALUES(2)");
+TEST(FreshRead, a_node_without_a_lease_shows_nothing_to_a_writer) {
+  for (Machine* machine : {&follower, &leader}) {
+    Session writer(*machine);
+    writer.busy_timeout(0);
+    writer.run("SELECT * FROM t");
+    cut_off(*machine);
+    LONGS_EQUAL(codec::kNoQuorum, writer.attempt("BEGIN IMMEDIATE; SELECT * FROM t; ROLLBACK"));
+  }
 }
 
-TEST(FreshRead, a_leader_without_a_lease_shows_nothing_to_a_writer) {
-  Session writer(leader);
-  cut_off(leader);
-  LONGS_EQUAL(codec::kNotCommitted, writer.attempt("BEGIN IMMEDIATE; SELECT * FROM t; ROLLBACK"));
+// SQLite takes no write lock there.
+TEST(FreshRead, an_immediate_transaction_on_a_read_only_connection_needs_the_lease) {
+  Session reader(follower, "&mode=ro");
+  reader.busy_timeout(0);
+  LONGS_EQUAL(1, reader.number("SELECT x FROM t"));
+  cut_off(follower);
+  write("UPDATE t SET x = 2");
+  LONGS_EQUAL(codec::kNoQuorum, reader.attempt("BEGIN IMMEDIATE; SELECT * FROM t"));
+
+  reconnect_follower();
+  reader.run("BEGIN IMMEDIATE");
+  LONGS_EQUAL(2, reader.number("SELECT x FROM t"));
+}
+
+TEST(FreshRead, a_writer_waits_for_its_confirmation_as_long_as_its_busy_handler) {
+  Guest guest(follower);
+  for (const Process* process : std::initializer_list<const Process*>{&follower, &guest}) {
+    Session writer(*process, "&timeout=1");
+    eventually([&] { return writer.attempt("SELECT * FROM t") == SQLITE_OK; });
+    follower.replicator().barriers_time_out = true;
+
+    const size_t before = follower.replicator().barriers();
+    std::future<int> code = writer.start("INSERT INTO t VALUES(2)");
+    eventually([&] { return is_done(code) || follower.replicator().barriers() > before + 5; });
+    follower.replicator().barriers_time_out = false;
+    LONGS_EQUAL(SQLITE_OK, code.get());
+  }
+  LONGS_EQUAL(3, Session(leader).number("SELECT count(*) FROM t"));
 }
 
 TEST(FreshRead, a_follower_without_a_lease_copies_nothing_to_another_database) {
-  cut_off(follower);
   for (const std::string& statements :
        {std::string("ATTACH ':memory:' AS plain; CREATE TABLE plain.c(x); INSERT INTO c SELECT x FROM t"),
         std::string("CREATE TEMP TABLE c(x); INSERT INTO c SELECT x FROM t"),
         std::string("VACUUM INTO ':memory:'")}) {
-    Session copier(follower, "&read=fresh");
-    follower.read_lease().has_old_member = true;
+    Session copier(follower);
+    copier.busy_timeout(0);
     const size_t last = statements.rfind(';') + 1;
     copier.run(statements.substr(0, last));
 
-    follower.read_lease().has_old_member = false;
-    LONGS_EQUAL(codec::kNotCommitted, copier.attempt(statements.substr(last)));
+    cut_off(follower);
+    LONGS_EQUAL(codec::kNoQuorum, copier.attempt(statements.substr(last)));
+    reconnect_follower();
   }
 }
 
 TEST(FreshRead, a_statement_that_may_end_without_the_write_lock_needs_the_lease) {
   Session writer(follower);
+  writer.busy_timeout(0);
   writer.run("SELECT * FROM t");
   cut_off(follower);
   write("DROP TABLE t; CREATE TABLE u(x)");
 
-  LONGS_EQUAL(codec::kNotCommitted, writer.attempt("CREATE TABLE IF NOT EXISTS t(x)"));
-  LONGS_EQUAL(codec::kNotCommitted, writer.attempt("DROP TABLE IF EXISTS u"));
+  LONGS_EQUAL(codec::kNoQuorum, writer.attempt("CREATE TABLE IF NOT EXISTS t(x)"));
+  LONGS_EQUAL(codec::kNoQuorum, writer.attempt("DROP TABLE IF EXISTS u"));
+}
+
+TEST(FreshRead, a_later_snapshot_is_never_older_than_that_of_another_database) {
+  write("CREATE TABLE t(x); INSERT INTO t VALUES(1)", "second.db");
+  give_lease(follower);
+  Guest guest(follower);
+  Session writer(leader);
+  writer.attach("second");
+
+  std::atomic<bool> is_writing{true};
+  std::atomic<int> halves{0};
+  const auto read = [&](Session& reader, const char* first, const char* second) {
+    while (is_writing) {
+      reader.attempt("BEGIN");
+      const long earlier = reader.number(std::string("SELECT x FROM ") + first + ".t");
+      if (reader.number(std::string("SELECT x FROM ") + second + ".t") < earlier) halves++;
+      reader.attempt("COMMIT");
+    }
+  };
+  std::list<Session> readers;
+  std::list<std::future<void>> running;
+  for (const Process* process : std::initializer_list<const Process*>{&leader, &follower, &guest}) {
+    Session& reader = readers.emplace_back(*process);
+    reader.attach("second");
+    running.push_back(std::async(std::launch::async, read, std::ref(reader), "main", "second"));
+  }
+
+  int code = SQLITE_OK;
+  for (int i = 0; i < 500 && code == SQLITE_OK; i++)
+    code = writer.attempt("BEGIN; UPDATE main.t SET x = x + 1; UPDATE second.t SET x = x + 1; COMMIT");
+  is_writing = false;
+  running.clear();
+  LONGS_EQUAL(SQLITE_OK, code);
+  LONGS_EQUAL(0, halves.load());
 }
 
 TEST(FreshRead, a_write_on_a_spare_is_sent_to_another_machine) {
@@ -134,7 +189,7 @@ TEST(FreshRead, a_refused_writer_that_is_not_reset_exempts_no_read) {
   sqlite3_finalize(insert);
 
   LONGS_EQUAL(SQLITE_BUSY, refusal & 0xff);
-  CHECK(code == codec::kReadUnconfirmed || code == codec::kNotCommitted);
+  CHECK(code == codec::kReadUnconfirmed || code == codec::kNoQuorum);
 }
 
 TEST(FreshRead, G46_a_leader_without_a_lease_grants_a_follower_no_write_lock) {

@@ -25,7 +25,7 @@ static int back_up(Sql& source) {
 ;
 
 TEST(UnconfirmedSnapshot, own_tables_and_settings_work_on_new_and_old_connections) {
-  write("CREATE INDEX by_x ON t(x); ANALYZE");
+  add_many_tables();
   Guest guest(follower);
   Session old(follower);
   old.run("SELECT * FROM t");
@@ -56,29 +56,32 @@ TEST(UnconfirmedSnapshot, own_tables_work_on_a_connection_that_has_an_older_sche
 }
 
 TEST(UnconfirmedSnapshot, a_stale_schema_causes_no_missing_table_or_column) {
+  add_many_tables();
   write("CREATE TABLE o(x)", "other.db");
   Session old(follower);
+  Session attached(follower);
   old.run("SELECT * FROM t");
+  attached.attach("other");
   cut_off(follower);
   write("CREATE TABLE u(x); ALTER TABLE t ADD y");
   write("CREATE TABLE p(x)", "other.db");
 
   Session fresh(follower);
-  for (Session* sql : {&old, &fresh}) {
+  for (Session* sql : {&old, &fresh, &attached}) {
     add_own_table(*sql);
-    for (int pass = 0; pass < 2; pass++) {
-      check_refused(*sql, "SELECT * FROM u");
-      check_refused(*sql, "SELECT y FROM t");
-      check_refused(*sql, "INSERT INTO u VALUES(1)");
-      if (pass == 0) sql->attach("other");
-      check_refused(*sql, "SELECT * FROM other.p");
-    }
+    check_refused(*sql, "SELECT * FROM u");
+    check_refused(*sql, "SELECT y FROM t");
+    check_refused(*sql, "INSERT INTO u VALUES(1)");
+    check_refused(*sql, "SELECT * FROM other.p");
     LONGS_EQUAL(codec::kReadUnconfirmed, sql->attempt("BEGIN; SELECT * FROM u"));
     sql->attempt("ROLLBACK");
   }
 
+  LONGS_EQUAL(codec::kReadUnconfirmed, old.attempt("ATTACH '" + follower.uri("other.db") + "' AS other"));
+
   reconnect_follower();
-  for (Session* sql : {&old, &fresh}) sql->run("SELECT * FROM u, other.p; SELECT y FROM t");
+  for (Session* sql : {&old, &fresh}) sql->attach("other");
+  for (Session* sql : {&old, &fresh, &attached}) sql->run("SELECT * FROM u, other.p; SELECT y FROM t");
   LONGS_EQUAL(SQLITE_ERROR, old.attempt("SELECT * FROM missing"));
 }
 
@@ -107,6 +110,9 @@ TEST(UnconfirmedSnapshot, data_beside_an_own_table_are_not_stale) {
 
   check_refused(reader, std::string("SELECT x, (") + kStatus + ") FROM t");
   check_refused(reader, std::string("SELECT user_version, (") + kStatus + ") FROM pragma_user_version");
+  for (const char* others : {"t", "sqlite_schema", "main.\"sqlite_master\"", "pragma_user_version"})
+    check_refused(reader,
+                  std::string("SELECT count(*) FROM (SELECT 1), ") + others + " WHERE (" + kStatus + ") = 0");
   for (const char* next : {"; SELECT x FROM t", "; PRAGMA user_version", "; SELECT * FROM missing"}) {
     LONGS_EQUAL(codec::kReadUnconfirmed, reader.attempt(std::string("BEGIN; ") + kStatus + next));
     reader.attempt("ROLLBACK");
