@@ -45,6 +45,7 @@
 #include "extension/programs/run/single/single_supervisor.h"
 #include "extension/programs/run/supervisor/supervisor.h"
 #include "extension/programs/run/tool/tool_follower.h"
+#include "extension/programs/run/tool/tool_reads.h"
 #include "extension/programs/run/unit/run_follower.h"
 #include "extension/programs/run/unit/unit_program.h"
 
@@ -377,10 +378,9 @@ int run_tool_with_lock(const Options& options, const std::string& extension, con
     const bool is_plain = launcher::export_program_database(options, paging);
     return become_with_preload(options, library, !is_plain && reach.accepts_preload != 0);
   };
-  const launcher::FollowedTool tool{{node_directory_of(options), options.single->name, extension},
-                                    files_task_of(options, extension, paging),
-                                    launcher::may_run_shell(options.program),
-                                    execute};
+  const launcher::ToolLock lock{node_directory_of(options), options.single->name, extension};
+  const launcher::FollowedTool tool{lock, files_task_of(options, extension, paging),
+                                    launcher::may_run_shell(options.program), execute};
   if (tool.files && launcher::is_part_of_run(*tool.files)) launcher::follow_with_tool(tool, std::nullopt);
   // A process has one fence, so the tool of a replaced instance could commit with that of this lock.
   if (tool.files && !variable("DQLITE_RUN_FENCE").empty())
@@ -388,8 +388,8 @@ int run_tool_with_lock(const Options& options, const std::string& extension, con
         kUsage,
         "the tool was not started: it needs the service's lock, but runs under another lock of --single; start it outside that lock");
 
-  if (!options.tool->needs_program && !launcher::await_place_for_tool(tool.lock)) return 1;
-  if (const auto run = launcher::ActiveRun::find(tool.lock.directory, tool.lock.name))
+  if (!options.tool->needs_program && !launcher::await_place_for_tool(lock)) return 1;
+  if (const auto run = launcher::ActiveRun::find(lock.directory, lock.name))
     launcher::follow_with_tool(tool, run);
   if (options.tool->needs_program) return 0;
 
@@ -397,6 +397,27 @@ int run_tool_with_lock(const Options& options, const std::string& extension, con
   launcher::ServiceCommand command(options, /*is_paged=*/false);
   return supervise_with_lock(options, extension, paging, command,
                              [&](const launcher::RunDetails&) { return execute(); });
+}
+
+// Returns only if the program cannot be run.
+int become_without_lock(const Options& options, const std::string& extension, const std::string& library,
+                        const Reachability& reach) {
+  if (const Status started = start_node_processes(options, extension, reach.reach); !started)
+    return fail(1, started.message());
+  return become_with_preload(options, library, reach.accepts_preload != 0);
+}
+
+// The part of `dqlite-ctl run` that follows its choice of the service. Returns only if the tool cannot be run.
+int run_tool(const Options& options, const std::string& extension, const std::string& library,
+             const Reachability& reach) {
+  if (const Status admitted = admit_tool(reach, launcher::paging_of_tool(options)); !admitted)
+    return fail(1, admitted.message());
+  if (const Status watched = launcher::watch_tool_reads(); !watched) return fail(1, watched.message());
+  if (options.single) return run_tool_with_lock(options, extension, library, reach);
+
+  const auto execute = [&] { return become_without_lock(options, extension, library, reach); };
+  launcher::follow_with_tool({std::nullopt, std::nullopt, launcher::may_run_shell(options.program), execute},
+                             std::nullopt);
 }
 
 // Variables with untidy names get their exact ones, since shells do not pass the others on.
@@ -506,10 +527,7 @@ int run(const std::vector<std::string>& words) {
   const std::optional<Reachability> reach = launcher::examine_command(options->program, false);
   if (options->tool) {
     launcher::omit_progress();
-    if (!reach) return refuse_program(*options);
-    if (const Status admitted = admit_tool(*reach, launcher::paging_of_tool(*options)); !admitted)
-      return fail(1, admitted.message());
-    if (options->single) return run_tool_with_lock(*options, extension, *preloaded, *reach);
+    return reach ? run_tool(*options, extension, *preloaded, *reach) : refuse_program(*options);
   }
   if (options->single) {
     const int code = run_single(*options, extension, *preloaded, reach);
@@ -518,14 +536,10 @@ int run(const std::vector<std::string>& words) {
     return code;
   }
 
-  // Otherwise the exec will fail, and a node would remember the options of a command line that may be cut off.
-  if (reach) {
-    if (const Status admitted = options->tool ? Status::ok() : admit(*reach); !admitted)
-      return fail(1, admitted.message());
-    if (const Status started = start_node_processes(*options, extension, reach->reach); !started)
-      return fail(1, started.message());
-  }
-  return become_with_preload(*options, *preloaded, !reach || reach->accepts_preload != 0);
+  // The exec will fail, and a node would remember the options of a command line that may be cut off.
+  if (!reach) return become_with_preload(*options, *preloaded, true);
+  if (const Status admitted = admit(*reach); !admitted) return fail(1, admitted.message());
+  return become_without_lock(*options, extension, *preloaded, *reach);
 }
 
 }  // namespace

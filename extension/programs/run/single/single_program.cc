@@ -18,6 +18,7 @@
 #include "extension/programs/run/supervisor/process_setup.h"
 #include "extension/programs/run/supervisor/service_program.h"
 #include "extension/programs/run/tool/tool_place.h"
+#include "extension/programs/run/tool/tool_reads.h"
 
 namespace dqlite::launcher {
 namespace {
@@ -463,6 +464,10 @@ void SingleProgram::end_run() {
     const Status stored = files::check_tool_changes(files_->task(), tool_began_ns_);
     if (!stored.is_ok()) print_problem(LOG_ERR, stored.message());
     has_failed_ |= !stored.is_ok();
+  }
+  if (const Status read = options_.is_tool ? check_tool_reads() : Status::ok(); !read.is_ok()) {
+    print_problem(LOG_ERR, read.message());
+    has_failed_ = true;
   }
 
   // After a complete flush, the process of the files still syncs them and records a clean stop. It then exits by itself.
