@@ -77,12 +77,10 @@ Status DatabaseFile::establish(const CheckpointRecord& record) {
   State& state = *state_;
   if (!state.failure.is_ok()) return state.failure;
   Status done = state.adopt(record);
-  if (done.is_ok() || done.code() == Code::kInvalid || done.code() == Code::kBusy) return done;
-
-  // The next attempt may find space. After any other failure, the next open undoes half an adoption.
+  // The next attempt may find space. After any other failure, half an adoption is undone by the next open.
   const bool may_repeat =
-      done.code() == Code::kFull && state.failure.is_ok() && state.abandon_adoption().is_ok();
-  if (!may_repeat) state.failure = done;
+      done.code() == Code::kInvalid || done.code() == Code::kBusy || done.code() == Code::kFull;
+  if (!done && !may_repeat) state.failure = done;
   return done;
 }
 

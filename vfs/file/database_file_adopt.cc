@@ -121,6 +121,17 @@ Status DatabaseFile::State::adopt(const CheckpointRecord& first) {
     Status released = lock->back_to_reserved();
     return released ? status : released;
   }
+
+  Status written = write_adoption(first);
+  if (written.code() != Code::kFull || !failure.is_ok()) return written;
+
+  // Page 1 is whole, so the file needs no journal until the next attempt.
+  DQLITE_TRY(remove_journal());
+  DQLITE_TRY(lock->back_to_reserved());
+  return written;
+}
+
+Status DatabaseFile::State::write_adoption(const CheckpointRecord& first) {
   DQLITE_TRY(remove_empty_wal());
   if (first.page_count != 0) {
     JournalMark mark{first.database, 0, first.index, first.page_size, first.page_count, 1};
@@ -132,14 +143,6 @@ Status DatabaseFile::State::adopt(const CheckpointRecord& first) {
   }
   DQLITE_TRY(remove_journal());
   return write_first(first);
-}
-
-// Called after an adoption that has left page 1 whole.
-Status DatabaseFile::State::abandon_adoption() {
-  if (lock == nullptr) return Status::ok();
-
-  DQLITE_TRY(remove_journal());
-  return lock->back_to_reserved();
 }
 
 Status DatabaseFile::State::write_first(const CheckpointRecord& first) {

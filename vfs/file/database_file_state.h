@@ -110,7 +110,7 @@ struct DatabaseFile::State {
 
   // The first record (database_file_adopt.cc).
   Status adopt(const CheckpointRecord& first);
-  Status abandon_adoption();
+  Status write_adoption(const CheckpointRecord& first);
   Status write_first(const CheckpointRecord& first);
   Status normalize_size();
   Status reopen_if_deleted();
