@@ -1066,11 +1066,14 @@ mutation("node directory: a tool creates a second node beside a running launcher
 
 # --- fresh reads in the VFS ---
 READ_CHECK = "vfs/sqlite/read_check.cc"
-mutation("fresh reads: the first read after a start times out", READ_CHECK, "  if (!is_starting()) return Status::ok();",
-         "  if (!is_starting() || timeout_.count() >= 0) return Status::ok();")
-mutation("fresh reads: a writer on the leader needs no lease", READ_CHECK, "lease.shared->leads.load()", "false")
-mutation("fresh reads: a follower's writer trusts its grant", READ_CHECK, "  return allows_read() ? SQLITE_OK : confirm();", "  return SQLITE_OK;")
-mutation("fresh reads: a writer with a second database needs no lease", READ_CHECK, "!has_second_database(handle)", "!has_second_database(handle) || true")
+mutation("fresh reads: the first read after a start times out", READ_CHECK, "if (!exit_may_stop_node(has_own_timeout_)) return",
+         "if (exit_may_stop_node(has_own_timeout_)) return")
+mutation("fresh reads: a writer needs no lease", READ_CHECK, "  if (allows_read()) {\n", "  if (allows_read() || is_writer()) {\n")
+mutation("fresh reads: a blob counts as statistics", READ_CHECK, " && sqlite3_column_count(statement) > 0", "")
+mutation("fresh reads: the statistics need a majority", READ_CHECK, "  if (is_for_statistics_) return SQLITE_OK;\n", "")
+mutation("fresh reads: the schema beside an own table is not confirmed", READ_CHECK, 'word == "sqlite_schema" || ', "")
+mutation("fresh reads: a barrier confirms later reads of a guest", "vfs/sharing/shared_barrier.cc", "earlier_barriers = last_begun_;",
+         "earlier_barriers = last_passed_;")
 mutation("fresh reads: the status needs a majority", READ_CHECK, "else if (may_read_no_table())", "else if (may_read_no_table() && false)")
 mutation("fresh reads: a leader without a lease grants the write lock", "vfs/sharing/lease_session.cc", "  DQLITE_TRY(confirm_read_lease());\n", "")
 mutation("fresh reads: a COMMIT does not wait for the readers", "vfs/access/host_access.cc",

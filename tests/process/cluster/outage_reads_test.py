@@ -229,9 +229,10 @@ class StartingNodeTest(OutageTest):
     def test_a_program_waits_beyond_its_timeout_if_its_launcher_runs_the_node(self):
         programs = []
         for name in NODES[:2]:
-            programs.append(self.idle([RUN, "--serve", "--database", f"{name}/app.db", "--timeout", "1s", "--"]))
+            programs.append(self.idle(["sh", "-c", f'exec "$@" 2>{name}.err', "sh", RUN, "--serve", "--database", f"{name}/app.db", "--timeout", "1s", "--"]))
             programs[-1].run(open_plainly, f"{name}/app.db")
             if name == "n1":
                 self.assertEqual("guest", programs[0].status("process"))
-                self.expect_wait(programs[0])
+                programs[0].send("SELECT x FROM t")
+                wait_until(lambda: WAITS in (self.directory / "n1.err").read_text(), "a wait beyond the timeout")
         self.assertEqual(["kept"], programs[0].answer())

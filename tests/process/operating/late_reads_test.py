@@ -15,11 +15,12 @@ class LateReadsTest(SlowCopyTest):
         for machine in machines:
             self.launch(machine, LIST)
         leader.wait_for(f"{CTL} sql 'CREATE TABLE IF NOT EXISTS t(x)'")
-        leader.wait_for(f"{CTL} wait --voters 3 && {CTL} transfer {leader.address}")
+        leader.wait_for(f"{CTL} status | grep -c voter", "3")
+        leader.wait_for(f"{CTL} transfer {leader.address}")
         far.wait_for(READ)
 
         self.shape(far, "add", "tbf", "rate", "1mbit", "burst", "32kb", "limit", "100kb")
-        leader.run(f"build/dqlite-ctl --database /srv/prices.db sql --timeout 60s --create '{IMPORT}'")
+        leader.run(f"build/dqlite-run --database /srv/prices.db --timeout 60s -- sqlite3 /srv/prices.db '{IMPORT}'")
         far.start(f"{READ} && echo the read has succeeded")
         far.wait_for(self.ready(far), "fresh reads on this node have been waiting")
         for machine in leader, near:

@@ -253,8 +253,8 @@ class FullDiskTest(ScratchTest):
         self.fill(leader)
 
         nodes[leader] = self.node(leader, f"{self.joining[leader]}&url=http://new.example")
-        self.read_on_all(nodes)
         self.assertIn("cannot save the node's parameters", nodes[leader].status("warning"))
+        self.read_on_all(nodes)
 
         self.empty(leader)
         wait_until(lambda: "cannot save" not in (nodes[leader].status("warning") or ""), "the parameters to be saved")

@@ -35,9 +35,13 @@ TEST(UnconfirmedSnapshot, own_tables_and_settings_work_on_new_and_old_connection
   Session in_guest(guest);
   Session empty(follower, "", "empty.db");
   for (Session* sql : {&old, &fresh, &in_guest, &empty}) {
+    // SQLite would ignore a refusal of the statistics.
+    const uint64_t refusals = error_counts()[codec::kReadUnconfirmed];
     add_own_table(*sql);
     sql->run(kStatus);
     sql->run("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA cache_size = 100");
+    LONGS_EQUAL(refusals, error_counts()[codec::kReadUnconfirmed]);
+    if (sql != &empty) check_refused(*sql, "SELECT tbl,idx,stat FROM 'main'.sqlite_stat1");
     check_refused(*sql, "SELECT * FROM t");
     check_refused(*sql, "PRAGMA user_version");
     check_refused(*sql, "SELECT * FROM sqlite_schema");
@@ -130,6 +134,16 @@ TEST(UnconfirmedSnapshot, data_beside_an_own_table_are_not_stale) {
   LONGS_EQUAL(codec::kReadUnconfirmed, while_cut_off);
   LONGS_EQUAL(codec::kSnapshotLost, afterwards);
   LONGS_EQUAL(2, reader.number("SELECT x FROM t"));
+}
+
+TEST(UnconfirmedSnapshot, a_blob_is_not_stale) {
+  write("UPDATE t SET x = 'old'");
+  Session reader(follower);
+  reader.run("SELECT * FROM t");
+  cut_off(follower);
+
+  sqlite3_blob* blob = nullptr;
+  LONGS_EQUAL(SQLITE_IOERR, sqlite3_blob_open(reader.handle(), "main", "t", "x", 1, 0, &blob) & 0xff);
 }
 
 TEST(UnconfirmedSnapshot, a_backup_copies_nothing_stale) {
