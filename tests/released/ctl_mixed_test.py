@@ -32,15 +32,15 @@ class ReleasedLeaderTest(LaunchingTest):
             missing = self.execute(CTL, "sql", "SELECT 1", option, f"{node}/missing.db")
             self.assertRegex(missing.stderr, "plain.db.*: dqlite-ctl import")
 
-    def test_the_status_says_that_reads_are_local(self):
+    def test_the_status_says_that_reads_are_fresh(self):
         cluster = self.start_released_node()
         cluster.open("n2", f"timeout=60s&listen={cluster.address('n2')}&join={cluster.address('n1')}")
         self.output(CTL, "wait", "--database", "n2")
+        cluster.wait_answer("n2", f"SELECT dqlite_role('{cluster.address('n2')}', 'voter');", ["voter"])
 
-        for name, machine in ("n1", "this machine"), ("n2", cluster.address("n1")):
-            reads = self.output(CTL, "sql", "SELECT value FROM dqlite_status WHERE name = 'reads'", "--database", name)
-            self.assertIn(f"local: a version without read leases runs on {machine}", reads)
-            self.assertIn("note: reads may be stale on every member", self.execute(CTL, "status", "--database", name).stdout)
+        for name in ("n1", "n2"):
+            self.assertIn("fresh", self.output(CTL, "sql", "SELECT value FROM dqlite_status WHERE name = 'reads'", "--database", name))
+            self.assertNotIn("stale", self.execute(CTL, "status", "--database", name).stdout)
 
     def test_the_shell_keeps_its_transaction_after_a_cancelled_statement(self):
         cluster = self.start_released_node()

@@ -5,7 +5,7 @@ import subprocess
 
 from cluster import Cluster
 from controlling import CTL
-from processes import EXTENSION, ScratchTest
+from processes import EXTENSION, ScratchTest, wait_until
 from releases import PREVIOUS, released
 
 
@@ -43,7 +43,7 @@ class FeatureLevelTest(ScratchTest):
             cluster.wait_answer(name, f".open file:{name}/acme/main.db?vfs=dqlite\nSELECT x FROM u;", ["8"])
             self.assertEqual("3", self.cluster.status(name, "feature_level"))
 
-    def test_status_shows_the_level_although_the_previous_release_reports_none(self):
+    def test_the_status_of_both_versions_shows_the_level(self):
         def status(name, *options, command=CTL):
             return subprocess.run([command, "status", "--node", self.cluster.address(name), *options], capture_output=True, text=True).stdout
 
@@ -51,7 +51,10 @@ class FeatureLevelTest(ScratchTest):
         self.form(old, EXTENSION, old)
         self.assertEqual([], self.cluster.run("n2", "ATTACH 'file:n2/other.db?vfs=dqlite' AS other; CREATE TABLE other.u(x); DETACH other;"))
         self.cluster.run("n2", "SELECT dqlite_drop('other.db');")
-        self.assertEqual([None, 2, None], [member["feature_level"] for member in json.loads(status("n2", "--json"))["members"]])
-        self.assertIn("\nfeature level 2: needed for dropping a database", status("n2"))
-        for output in (status("n1"), status("n2", command=old.with_name("dqlite-ctl"))):
+
+        def levels():
+            return [member["feature_level"] for member in json.loads(status("n2", "--json"))["members"]]
+        wait_until(lambda: levels() == [2, 2, 2], "all members to report the level")
+        for output in (status("n1"), status("n2"), status("n2", command=old.with_name("dqlite-ctl"))):
             self.assertEqual(3, output.count(" voter "), output)
+            self.assertIn("\nfeature level 2: needed for dropping a database", output)

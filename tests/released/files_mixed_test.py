@@ -13,12 +13,15 @@ from states import launcher_of
 from supervising import until
 
 
-class PreviousMixedFilesTest(FilesTest):
+class TwoVersionsFilesTest(FilesTest):
     """`self.uploads` has the content that each file below `uploads` must have. `self.holder` is the machine that runs `self.program`."""
+
+    RELEASE = PREVIOUS
+    ATTRIBUTES = {"kept": {ACCESS_ACL: acl(61001), "user.origin": b"camera"}, "private": {DEFAULT_ACL: acl(61001)}}
 
     def setUp(self):
         super().setUp()
-        self.old = released(PREVIOUS)
+        self.old = released(self.RELEASE)
         self.libraries = {}  # by machine
         self.uploads = {"kept": "existing", "changed": "existing", "deleted-0": "to delete", "renamed-0": "to rename", "album-0/photo": "to move"}
         self.run_count = self.round = 0
@@ -104,46 +107,36 @@ class PreviousMixedFilesTest(FilesTest):
         self.start_machine(name, library)
         self.expect_all_current()
 
+    def create_files_with_attributes(self):
+        self.uploads["private/note"] = "existing"
+        for path, content in self.uploads.items():
+            write(self.directory / "n1/uploads" / path, content)
+        for path, values in self.ATTRIBUTES.items():
+            self.set_attributes(f"n1/uploads/{path}", values)
+
+    def expect_attributes(self, name):
+        root = self.directory / name / "uploads"
+        until(lambda: {path: attributes_of(root / path) for path in self.ATTRIBUTES} == self.ATTRIBUTES, f"{name}'s attributes")
+
+
+class PreviousMixedFilesTest(TwoVersionsFilesTest):
     def check_switchovers_and_kill(self, first, others):
         self.TAKEOVER = "3s"
+        self.create_files_with_attributes()
         self.form(first, others)
         for name in ("n2", "n1"):
             self.switch_to(name)
             self.expect_all_current()
 
         self.restart("n1", first, self.kill_machine)
+        for name in NODES:
+            self.expect_attributes(name)
 
-    def test_the_files_of_an_older_machine_survive_the_first_start_switchovers_and_a_kill(self):
+    def test_the_files_and_acls_of_an_older_machine_survive_the_first_start_switchovers_and_a_kill(self):
         self.check_switchovers_and_kill(self.old, EXTENSION)
 
-    def test_the_files_of_a_newer_machine_survive_the_first_start_switchovers_and_a_kill(self):
+    def test_the_files_and_acls_of_a_newer_machine_survive_the_first_start_switchovers_and_a_kill(self):
         self.check_switchovers_and_kill(EXTENSION, self.old)
-
-    def test_acls_survive_an_upgrade_and_older_launchers_give_nobody_more_access(self):
-        attributes = {"kept": {ACCESS_ACL: acl(61001), "user.origin": b"camera"}, "private": {DEFAULT_ACL: acl(61001)}}
-        self.uploads["private/note"] = "existing"
-        for path, content in self.uploads.items():
-            write(self.directory / "n1/uploads" / path, content)
-        for path, values in attributes.items():
-            self.set_attributes(f"n1/uploads/{path}", values)
-
-        def expect_attributes(name):
-            until(lambda: {path: attributes_of(self.directory / name / "uploads" / path) for path in attributes} == attributes, f"{name}'s attributes")
-
-        # The release stores none, so only its machine has them until it runs the program with the present version.
-        self.form(self.old, self.old)
-        self.restart("n2", EXTENSION, self.stop_machines)
-        self.switch_to("n2")
-        self.restart("n1", EXTENSION, self.stop_machines)
-        self.switch_to("n1")
-        expect_attributes("n2")
-        until(lambda: (self.directory / "n3/uploads/kept").stat().st_mode & 0o777 == 0o600, "the older waiter to keep the group out")
-
-        self.switch_to("n3")
-        self.expect_all_current()
-        self.restart("n3", EXTENSION, self.stop_machines)
-        for name in NODES:
-            expect_attributes(name)
 
     def test_a_rolling_upgrade_and_a_downgrade_keep_the_files_and_each_copy_of_the_cluster_key(self):
         make_key(self.directory / "cluster.key")

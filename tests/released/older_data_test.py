@@ -2,19 +2,23 @@
 
 import hashlib
 import json
+import os
 import shutil
 from unittest import mock
 
 import databases_mixed_test
+import files_mixed_test
 import founding_mixed_test
+import static_mixed_test
+import upgrade_test
 from archiving import ArchiveTest
 from cluster import Cluster
 from encrypted import make_key
 from existing_data import application
 from nodes import NODES
 from processes import EXTENSION, ScratchTest, wait_until
-from releases import FIFTH, FIRST, FOURTH, OLDER, SECOND, SIXTH, THIRD, released
-from replicated_files import FilesTest
+from releases import FIFTH, FIRST, FOURTH, OLDER, SECOND, SEVENTH, SIXTH, THIRD, released
+from replicated_files import TOO_LARGE_BYTES, FilesTest
 from states import launcher_of
 from supervising import until
 
@@ -160,6 +164,26 @@ class SixthDatabasesTest(OlderDatabasesTest):
     RELEASE = SIXTH
 
 
+class SeventhDatabasesTest(OlderDatabasesTest):
+    RELEASE = SEVENTH
+
+
+class OlderTwoMembersTest(upgrade_test.TwoMembersTest):
+    def test_the_roles_stay_and_status_fails_until_both_vote(self):
+        """Version 0.30.0 gives two members one vote."""
+        self.form(released(SEVENTH))
+        self.assertEqual(0, self.workers["n2"].quit())
+        self.upgrade("n1")
+        self.begin("n2", self.join)
+        self.wait_for_progress(50)
+        self.assert_only_voter("n1")
+        self.check()
+
+        wait_until(lambda: (status := self.ctl("n2", "status")).returncode == 1 and "one disk" in status.stdout, "the failure of status")
+        self.assertEqual(0, self.ctl("n1", "role", self.address("n2"), "voter").returncode)
+        wait_until(lambda: self.ctl("n1", "status").returncode == 0, "a healthy cluster")
+
+
 class OlderReservationsTest(founding_mixed_test.FoundingTest):
     def test_an_upgrade_reserves_the_unopened_files(self):
         self.release = FOURTH
@@ -215,6 +239,70 @@ class OlderFilesTest(FilesTest):
         self.run_number(2)
         until(lambda: stored_paths() == [], "the key to leave the store")
         self.assertEqual(self.content("original"), self.content("keys/key"))
+
+
+class OlderAttributesTest(files_mixed_test.TwoVersionsFilesTest):
+    RELEASE = SEVENTH
+
+    def test_acls_that_the_release_has_not_stored_reach_all_machines_after_the_upgrade(self):
+        self.create_files_with_attributes()
+        with mock.patch("single.EXTENSION", self.old):  # the test's own queries run in guests
+            self.form(self.old, self.old)
+            self.change_files()
+            self.expect_all_current()
+        self.stop_machines("n2", "n3")
+        self.stop_machines("n1")
+
+        for name in NODES:
+            self.start_machine(name, EXTENSION)
+        self.expect_next_run()
+        self.assertEqual("n1", self.holder)
+        self.expect_all_current()
+        for name in NODES:
+            self.expect_attributes(name)
+
+
+class OlderPagesTest(static_mixed_test.TwoVersionsPagesTest):
+    RELEASE = SEVENTH
+
+    def stop_all(self):
+        """The active machine is the last, so that the program does not move."""
+        self.stop_machines("n2", "n3")
+        self.stop_machines("n1")
+
+    def test_an_upgrade_marks_what_the_older_holder_could_not_store(self):
+        self.outgrow(self.start_servers(launcher=self.old_launcher))
+        self.expect_status("n1", "n1/video is not protected")
+        self.stop_all()
+
+        # The nodes run on their own at first, as under `setup`.
+        for name in ("n2", "n3"):
+            self.sidecar(name, database="dqlite-files")
+        self.launch_server("n1")
+        self.assertEqual(["old,answered"], self.connect("n1").ask(static_mixed_test.VALUES))
+        self.assertEqual((3, []), (self.store_format("n1"), self.names_aside("n1")))
+
+        self.launch_server("n2")
+        self.expect_error_output("n2", f"only {self.addresses['n1']} has the latest changes of {self.directory}/n1/video")
+        self.assertEqual(TOO_LARGE_BYTES + len("answered"), os.path.getsize(self.directory / "n1/video"))
+
+    def test_the_side_files_of_an_excluded_database_that_an_older_waiter_got_are_moved_aside(self):
+        exclusion = ["--files-exclude", "cache.db"]
+        self.stock("n2/cache.db", "PRAGMA journal_mode = WAL; CREATE TABLE own(x); INSERT INTO own VALUES('of n2')")
+        for name in NODES:
+            self.launch_server(name, *exclusion, launcher=self.old_launcher)
+        self.connect("n1").ask("ATTACH 'n1/cache.db' AS cache; PRAGMA cache.journal_mode = WAL; CREATE TABLE cache.other(y)")
+        self.wait_until_ready("n1")
+        until(lambda: self.bytes_of("n2/cache.db-wal") == self.bytes_of("n1/cache.db-wal"), "the waiter to get the WAL")
+        self.connect("n1").ask(".leave-open")
+        self.stop_all()
+
+        for name in NODES:
+            self.launch_server(name, *exclusion)
+        self.connect("n1")
+        self.wait_until_ready("n1")
+        self.assertEqual(["of n2"], self.switch_over("n2").ask("ATTACH 'n2/cache.db' AS cache; SELECT x FROM cache.own"))
+        self.assertIn("cache.db-wal", self.names_aside("n2"))
 
 
 for each in OLDER:

@@ -12,6 +12,7 @@ THIRD = "d088f451"  # has no subdirectories, and writes archives of format 1
 FOURTH = "c117ef97"  # has no --single, and knows nothing of the data on other new machines
 FIFTH = "261f0b8d"  # has no --files, and passes no reservations on
 SIXTH = "d2e9bfed"  # stores no database page by page, and stores a cluster key that is among the files
+SEVENTH = "aa9492e6"  # has no read leases and no marks, stores no ACLs, and needs no key on a network
 
 
 def released(commit):

@@ -2,6 +2,7 @@
 
 import os
 
+from launching import RUN
 from nodes import NODES
 from releases import PREVIOUS, released
 from replicated_files import TOO_LARGE_BYTES
@@ -13,12 +14,21 @@ from supervising import until
 VALUES = "SELECT group_concat(x) FROM t"
 
 
-class PreviousMixedPagesTest(StaticMachinesTest):
+class TwoVersionsPagesTest(StaticMachinesTest):
+    RELEASE = PREVIOUS
+
     def setUp(self):
         super().setUp()
-        self.old_launcher = launcher_of(released(PREVIOUS))
+        self.old_launcher = launcher_of(released(self.RELEASE))
         self.stock("n1/app.db", "CREATE TABLE t(x); INSERT INTO t VALUES('old')")
 
+    def outgrow(self, client):
+        client.ask("SELECT append_file('n1/video', 'stored')")
+        os.truncate(self.directory / "n1/video", TOO_LARGE_BYTES)
+        client.ask("INSERT INTO t VALUES('answered'); SELECT append_file('n1/video', 'answered')")
+
+
+class PreviousMixedPagesTest(TwoVersionsPagesTest):
     def feature_level(self):
         return int(self.rows("n1", "SELECT value FROM dqlite_status WHERE name = 'feature_level'")[0]["value"])
 
@@ -45,62 +55,32 @@ class PreviousMixedPagesTest(StaticMachinesTest):
             self.launch_server(name, server=dynamic_server(), launcher=self.old_launcher)
         self.assertEqual(["old"], self.connect("n2").ask("SELECT x FROM t LIMIT 1"))
 
-    def outgrow(self, client):
-        client.ask("SELECT append_file('n1/video', 'stored')")
-        os.truncate(self.directory / "n1/video", TOO_LARGE_BYTES)
-        client.ask("INSERT INTO t VALUES('answered'); SELECT append_file('n1/video', 'answered')")
-
-    def test_an_older_launcher_starts_only_when_the_store_has_no_mark(self):
-        self.launch_server("n1")
+    def check_mark_keeps_the_others_out(self, of_holder, of_waiters):
+        self.launch_server("n1", launcher=of_holder)
         for name in ("n2", "n3"):
-            self.launch_server(name, launcher=self.old_launcher)
+            self.launch_server(name, launcher=of_waiters)
         client = self.connect("n1")
         self.wait_until_ready("n1")
         self.outgrow(client)
 
-        self.expect_status("n1", "the stored files have format 3; upgrade dqlite on this machine")
+        self.expect_error_output("n2", f"only {self.addresses['n1']} has the latest changes of {self.directory}/n1/video")
         until(lambda: self.lock("n1").get("waiting") == 0, "no waiter to be ready")
         self.stop_machines("n1")
         until(lambda: self.lock("n2").get("address", "") is None, "the lock to be free")
         self.assertNotIn("starting the program", self.errors("n2") + self.errors("n3"))
+
+    def test_older_launchers_start_only_when_the_loss_of_a_marked_path_is_accepted(self):
+        self.check_mark_keeps_the_others_out(RUN, self.old_launcher)
 
         done = self.ctl("n2", "files", "accept-loss", self.directory / "n1/video", "--yes")
         self.assertEqual(0, done.returncode, done.stderr)
         self.assertEqual(["old,answered"], self.connect("n2").ask(VALUES))
         self.assertEqual("stored", self.content(f"{self.holder('n2')}/video"))
 
-    def test_an_upgrade_in_place_marks_what_the_older_holder_could_not_store(self):
-        self.outgrow(self.start_servers(launcher=self.old_launcher))
-        self.expect_status("n1", "n1/video is not protected")
+    def test_the_machine_that_an_older_launcher_has_marked_keeps_the_program_after_its_upgrade(self):
+        self.check_mark_keeps_the_others_out(self.old_launcher, RUN)
 
-        # The nodes run on their own meanwhile, as under `setup`.
-        self.stop_machines("n2")
-        self.sidecar("n2", database="dqlite-files")
-        self.stop_machines("n3")
-        self.sidecar("n3", database="dqlite-files")
-        self.stop_machines("n1")
         self.launch_server("n1")
         self.assertEqual(["old,answered"], self.connect("n1").ask(VALUES))
-        self.assertEqual((3, []), (self.store_format("n1"), self.names_aside("n1")))
-
-        self.launch_server("n2")
-        self.expect_error_output("n2", f"only {self.addresses['n1']} has the latest changes of {self.directory}/n1/video")
+        self.assertEqual(("n1", 3, []), (self.holder("n2"), self.store_format("n1"), self.contents_aside("n1")))
         self.assertEqual(TOO_LARGE_BYTES + len("answered"), os.path.getsize(self.directory / "n1/video"))
-
-    def test_the_side_files_of_an_excluded_database_that_an_older_waiter_got_are_moved_aside(self):
-        exclusion = ["--files-exclude", "cache.db"]
-        self.stock("n2/cache.db", "PRAGMA journal_mode = WAL; CREATE TABLE own(x); INSERT INTO own VALUES('of n2')")
-        for name in NODES:
-            self.launch_server(name, *exclusion, launcher=self.old_launcher)
-        self.connect("n1").ask("ATTACH 'n1/cache.db' AS cache; PRAGMA cache.journal_mode = WAL; CREATE TABLE cache.other(y)")
-        self.wait_until_ready("n1")
-        until(lambda: self.bytes_of("n2/cache.db-wal") == self.bytes_of("n1/cache.db-wal"), "the waiter to get the WAL")
-
-        self.stop_machines("n2")
-        self.launch_server("n2", *exclusion)
-        self.wait_until_ready("n1")
-        self.connect("n1").ask(".leave-open")
-        done = self.ctl("n2", "switchover", self.addresses["n2"])
-        self.assertEqual(0, done.returncode, done.stderr)
-        self.assertEqual(["of n2"], self.connect("n2").ask("ATTACH 'n2/cache.db' AS cache; SELECT x FROM cache.own"))
-        self.assertIn("cache.db-wal", self.names_aside("n2"))

@@ -1,6 +1,5 @@
 """`dqlite-ctl status` of both versions raises no false alarm about a service, whichever version leads, follows or runs the program."""
 
-import time
 from unittest import mock
 
 from nodes import NODES
@@ -9,9 +8,6 @@ from releases import PREVIOUS, released
 from site_machines import SiteTest
 from states import launcher_of
 from supervising import until
-
-# Longer than the time after which a service that has not served is failing.
-ALARM_S = 50
 
 
 class PreviousMixedStatusTest(SiteTest):
@@ -58,10 +54,7 @@ class PreviousMixedStatusTest(SiteTest):
                 self.assertEqual(holder, self.get("n3"))
 
         # The leader is now new, and must learn from an old launcher on an old node that the program serves.
-        end = time.monotonic() + ALARM_S
-        while time.monotonic() < end:
-            time.sleep(5)
-            self.statuses()
+        self.wait_for_service("n3", "serving")
 
     def test_a_service_that_is_stopped_raises_no_alarm_under_either_leader(self):
         self.expect_failover()

@@ -87,24 +87,6 @@ class MixedTest(ScratchTest):
             host = guest
         self.assertEqual(["new guest", "new host", "old guest", "old host"], run(host, "SELECT x FROM t;"))
 
-    def test_reads_need_no_majority_beside_an_older_member(self):
-        cluster = self.cluster
-        self.open("n1", self.old)
-        cluster.run("n1", "CREATE TABLE t AS SELECT 'kept' AS x;")
-        for name in ("n2", "n3"):
-            self.open(name, EXTENSION, "n1")
-        cluster.wait_answer("n3", "SELECT count(*) FROM dqlite_cluster WHERE role = 'voter';", ["3"])
-        for name in ("n1", "n2"):
-            cluster.kill(name)
-        cluster.wait_answer("n3", "SELECT dqlite_leader() IS NULL;", ["1"])
-
-        for guest, library in (("new", EXTENSION), ("old", self.old)):
-            cluster.extensions[guest] = library
-            cluster.start_shell(guest)
-            self.assertEqual([], cluster.run(guest, ".open 'file:n3/app.db?vfs=dqlite&timeout=30s'"))
-        for reader in ("n3", "new", "old"):
-            self.assertEqual(["kept"], cluster.run(reader, "SELECT x FROM t;"), reader)
-
     def test_an_older_leader_takes_a_file_that_a_follower_adopts(self):
         self.open("n1", self.old)
         self.cluster.run("n1", "CREATE TABLE t(x);")
@@ -197,12 +179,11 @@ class UpgradeTest(WritersTest):
 
 
 class TwoMembersTest(WritersTest):
-    """The previous release gives two members one vote. An upgrade under writes changes no role, and loses no row."""
+    """An upgrade of two members under writes changes no role, and loses no row."""
 
-    def setUp(self):
-        super().setUp()
-        self.extension = released(PREVIOUS)
-        self.join = f"&join={self.address('n1')},{self.address('n2')}"
+    def form(self, library, parameters=""):
+        self.extension = library
+        self.join = f"&join={self.address('n1')},{self.address('n2')}{parameters}"
         self.found("n1")
         for name in ("n1", "n2"):
             self.begin(name, self.join)
@@ -225,17 +206,19 @@ class TwoMembersTest(WritersTest):
     def assert_only_voter(self, name):
         self.assertEqual([self.address(name)], self.workers[name].sql("SELECT address FROM dqlite_cluster WHERE role = 'voter'"))
 
-    def test_the_roles_stay_and_status_fails_until_both_vote(self):
+
+class MixedTwoMembersTest(TwoMembersTest):
+    def test_both_keep_their_votes(self):
+        self.form(released(PREVIOUS), "&voters=2")
+        self.wait_until_all_vote()
         for name in ("n1", "n2"):
             self.upgrade(name)
-            self.assert_only_voter("n1")
+            self.wait_until_all_vote()
         self.check()
-
-        wait_until(lambda: (status := self.ctl("n2", "status")).returncode == 1 and "one disk" in status.stdout, "the failure of status")
-        self.assertEqual(0, self.ctl("n1", "role", self.address("n2"), "voter").returncode)
         wait_until(lambda: self.ctl("n1", "status").returncode == 0, "a healthy cluster")
 
     def test_the_only_vote_moves_between_the_versions_so_that_writes_continue(self):
+        self.form(released(PREVIOUS), "&voters=1")
         self.upgrade("n2")
         for name in ("n2", "n1", "n2"):
             self.move_vote(name)

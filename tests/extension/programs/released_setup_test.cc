@@ -20,7 +20,12 @@ constexpr ReleasedCase kReleasedCases[] = {
     {"setup-aa9492e6/single", "app.service", "", " --single"},
     {"setup-aa9492e6/files", "app.service", " --files=/var/lib/app", " --single"},
     {"setup-aa9492e6/static", "app.service", " --files=/var/lib/app --forward=8080:8000 --health-check=8000",
-     " --paged --single"}};
+     " --paged --single"},
+    {"setup-cbb191dc/plain", "app.service worker.service", " --http=:8008", ""},
+    {"setup-cbb191dc/single", "app.service", " --files=off", " --single"},
+    {"setup-cbb191dc/files", "app.service", " --files=/var/lib/app --forward=off", " --single"},
+    {"setup-cbb191dc/static", "app.service", " --files=/var/lib/app --forward=8080:8000 --health-check=8000",
+     " --node-directory=/var/lib/dqlite/app --paged --single"}};
 
 std::string released_file(const ReleasedCase& of, const std::string& name) {
   const std::string path = std::string(DQLITE_RELEASED "/") + of.folder + "/" + name;
