@@ -82,8 +82,7 @@ class SnapshotWriter {
   static Result<std::unique_ptr<SnapshotWriter>> open(NodeStorage& storage);
   ~SnapshotWriter();  // cancels the fetch; the files stay until the next snapshot or `discard_kept_stream`
 
-  // `write` and `begin_fetch` fail for a plain stream. A leader of 0.30.0 sends one if it has no hello of this node yet,
-  // and tries again after a failure.
+  // `write` and `begin_fetch` fail for a plain stream.
   Status write(uint64_t offset, ByteView bytes);
   // Called when the stream is complete. Begins to fetch its pages from `member`.
   Status begin_fetch(uint64_t member);

@@ -24,6 +24,12 @@ Status too_many_open_files(const std::string& what) {
           "cannot open " + what + ": too many open files; close some files or raise the limit (ulimit -n)"};
 }
 
+Status host_is_too_old(const std::string& directory) {
+  return {Code::kRefused,
+          "dqlite version too old: the process that runs the node of " + directory +
+              " has no read leases, so reads could be stale; upgrade its dqlite library, and restart it"};
+}
+
 uint64_t next_first_epoch() {
   static std::atomic<uint64_t> count{0};
   return ++count << 32;
@@ -95,6 +101,11 @@ Result<std::shared_ptr<Mapping>> Mapping::open(Dialer& host, const std::shared_p
   std::vector<HeldDescriptor> descriptors;
   DQLITE_TRY_VALUE(const sharing::Done done,
                    link->call(sharing::Map{name, id_to_send(id)}, deadline, descriptors));
+  if (done.boot_time_ns == 0) {
+    link->release(done.number);
+    return host_is_too_old(directory);
+  }
+
   Result<std::shared_ptr<Mapping>> mapping = map(host, link, files, directory, name, descriptors, outdated);
   if (!mapping) {
     link->release(done.number);
@@ -102,7 +113,7 @@ Result<std::shared_ptr<Mapping>> Mapping::open(Dialer& host, const std::shared_p
   }
   (*mapping)->number_ = done.number;
   descriptors.clear();
-  if (done.boot_time_ns != 0) DQLITE_TRY(link->map_read_lease(deadline));
+  DQLITE_TRY(link->map_read_lease(deadline));
 
   (*mapping)->is_caught_up = !done.bytes.empty();
   (*mapping)->may_be_behind = done.bytes.empty();

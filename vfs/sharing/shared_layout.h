@@ -60,7 +60,7 @@ struct Published {
   struct Writable {
     std::atomic<uint32_t> is_awaited;  // for SharedMemory::wait: commits and discards
     alignas(64) WritePredictor write_predictor;
-    WriterLimit writer_limit;  // guests of version 0.30.0 do not use it
+    WriterLimit writer_limit;
   };
   Writable writable;
   std::array<uint8_t, kWritableBytes - sizeof(Writable)> unused;
@@ -72,10 +72,9 @@ struct Published {
   std::atomic<uint64_t> high_water;
   std::atomic<uint64_t> is_retired;  // nothing more is published here
   std::atomic<uint64_t> own_until;   // the last frame that a thread of the host has proposed
-  // Always true, because a guest of version 0.30.0 would otherwise keep its mappings.
-  std::atomic<bool> takes_release;
-  std::atomic<bool> is_dropped;  // set before the state that is not served
-  std::atomic<bool> is_cheap;    // the host can afford that guests keep their mappings without a connection
+  std::atomic<bool> takes_release;   // always true, and unused; keeps the positions of the next fields
+  std::atomic<bool> is_dropped;      // set before the state that is not served
+  std::atomic<bool> is_cheap;  // the host can afford that guests keep their mappings without a connection
   std::atomic<bool> has_long_queue;  // of writers, at the time of the newest state
   // Rings, by the number of a state, of a discard, and by sequence.
   alignas(64) std::array<PublishedState, kStates> states;

@@ -77,6 +77,28 @@ TEST(LinkHandler, another_version_is_refused_with_advice) {
   STRCMP_CONTAINS("stop the programs that use the older version first", sql.message().c_str());
 }
 
+TEST(LinkHandler, a_guest_refuses_a_host_without_a_read_lease) {
+  host.offers_read_lease = false;
+  host.restart();
+  Sql sql(guest.uri());
+  LONGS_EQUAL(SQLITE_CANTOPEN, sql.open_result());
+  STRCMP_CONTAINS("dqlite version too old", sql.message().c_str());
+}
+
+TEST(LinkHandler, a_guest_reads_no_old_memory_after_a_change_to_a_host_without_a_read_lease) {
+  Session reader(guest);
+  reader.run(kCounter);
+  host.offers_read_lease = false;
+  host.restart();
+  Session(host).run(kRaise);
+  LONGS_EQUAL(codec::kSnapshotLost, reader.attempt(kCounter));
+  STRCMP_CONTAINS("dqlite version too old", reader.message().c_str());
+
+  host.offers_read_lease = true;
+  host.restart();
+  LONGS_EQUAL(2, reader.number(kCounter));
+}
+
 TEST(LinkHandler, an_unknown_request_is_refused_and_the_link_stays_open) {
   dial(guest.route);
   CHECK_TRUE(refusal(sharing::Outcome{}) == Code::kUnsupported);

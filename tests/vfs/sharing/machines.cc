@@ -115,10 +115,12 @@ void Machine::checkpoint() {
 void Machine::make_node(std::vector<LogEntry> log, uint64_t dropped) {
   node_ = std::make_unique<TestNode>(directory(), std::move(log), cluster_.limits, posix_files(), dropped,
                                      cluster_.timings);
+  read_lease_ = std::move(*SharedReadLease::create(directory()));
+  read_lease().was_ready = true;
   if (cluster_.has_read_leases) {
-    read_lease_ = std::move(*SharedReadLease::create(directory()));
-    read_lease().was_ready = true;
     replicator().lease = &read_lease();
+  } else {
+    read_lease().valid_until = Deadline::max();  // so that guests need no barrier either
   }
   node_->access().lease_from(route, cluster_.idle);
   replicator().at_commit([this](uint64_t index, const LogEntry& entry) { cluster_.commit(index, entry); });
@@ -128,8 +130,8 @@ void Machine::make_node(std::vector<LogEntry> log, uint64_t dropped) {
 void Machine::open_guest_listener() {
   std::lock_guard lock(listener_mutex_);
   if (generation_++ != 0) node_->access().expect_guests();
-  lease_server_ =
-      std::make_unique<LeaseServer>(node_->access(), static_cast<LeaseService&>(*this), read_lease_.get());
+  const SharedReadLease* offered = offers_read_lease ? read_lease_.get() : nullptr;
+  lease_server_ = std::make_unique<LeaseServer>(node_->access(), static_cast<LeaseService&>(*this), offered);
 }
 
 void Machine::start(uint64_t dropped) {

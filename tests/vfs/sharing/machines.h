@@ -138,6 +138,8 @@ class Machine final : public Process, private LeaseService {
   // Leads a new term. The last leader does not learn of that.
   void lead();
 
+  bool offers_read_lease = true;  // if false, the next host answers its guests as version 0.30.0 does
+
  private:
   friend class Guest;
   friend class Route;
@@ -151,7 +153,7 @@ class Machine final : public Process, private LeaseService {
   }
 
   Cluster& cluster_;
-  std::unique_ptr<SharedReadLease> read_lease_;  // null unless the cluster has read leases
+  std::unique_ptr<SharedReadLease> read_lease_;
   std::unique_ptr<TestNode> node_;
   std::atomic<uint64_t> generation_{0};
   std::mutex listener_mutex_;  // guards changes of lease_server_
