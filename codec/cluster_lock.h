@@ -54,8 +54,7 @@ struct RunReport {
     kStopped,  // only in a view; see raft/locks/service_memory.h
   };
 
-  // Always true, because version 0.30.0 would otherwise take the launcher for an old one.
-  bool is_known = true;
+  bool is_known = true;  // unused; keeps the positions of the next fields
   Service service = Service::kUnknown;
   bool has_health_check = false;
   uint32_t failed_runs = 0;  // how many runs in a row, on any machine, have ended because they did not serve
@@ -76,7 +75,7 @@ struct LastRun {
   static void fields(auto& m, auto& each) { each(m.member, m.epoch, m.comes_last, m.is_witnessed); }
 };
 
-// The part of a request that version 0.30.0 does not know. It is encoded apart from the rest, and is not sent to such a leader.
+// The part of a request that is encoded apart from the rest.
 struct LauncherDetails {
   enum class Ending : uint8_t {
     kOrdinary,
@@ -122,7 +121,7 @@ struct LockRequest {
   bool has_finished = false;      // true in a release after the program has exited by itself, with status 0
   std::string forward_problem{};  // why the launcher cannot pass connections on; may be empty
   bool comes_last = false;        // in a release; see LastRun
-  bool obeys_force = true;        // always true, because a leader of version 0.30.0 would otherwise not force
+  bool obeys_force = true;        // unused; keeps the positions of the next fields
   bool is_forced = false;         // true in a switchover that kills the program
   LastRun last_run{};             // set by the node
 
@@ -179,10 +178,9 @@ struct LockView {
   // The connections that exiting launchers have lately reset without passing them on (extension/programs/run/single/relay_connection.h).
   // The list is sorted.
   std::vector<uint64_t> returned{};
-  // Always true, because launchers of version 0.30.0 would otherwise send urgent data.
-  bool knows_returned = true;
+  bool knows_returned = true;  // unused; keeps the positions of the next fields
 
-  // The evidence, which neither launchers nor members of version 0.30.0 get.
+  // The evidence, which launchers do not get.
   uint64_t down_ms = 0;  // for these three, see raft/locks/service_memory.h
   bool has_crashed = false;
   std::vector<uint64_t> failed_members{};

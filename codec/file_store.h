@@ -74,7 +74,7 @@ struct FilesFacts {
 struct FilesDetails {
   uint64_t lineage = 0;            // changes with a forced recovery, and when this node joins a cluster anew
   bool has_brought_data = false;   // true if this machine had a database of its own when it became a member
-  bool has_older_members = false;  // always false; a launcher of version 0.30.0 reads it
+  bool has_older_members = false;  // unused; keeps the position of the next field
   std::vector<std::string>
       key_paths{};  // absolute: the files with this node's private key and its certificate
 
@@ -106,8 +106,7 @@ struct FilesStatus {
   bool operator==(const FilesStatus&) const = default;
 };
 
-// The content of the file LOCK.watches, which counts like LOCK.status. That file cannot get further fields, because a launcher of version
-// 0.30.0 leaves the rest of a longer status in it.
+// The content of the file LOCK.watches, which counts like LOCK.status.
 struct FilesWatches {
   uint64_t needed = 0;  // one for each directory
   uint64_t limit = 0;   // of inotify, for the launcher's user; 0 if it is unknown
@@ -130,7 +129,7 @@ struct FilesAside {
 
 // A path for which the promise of --files does not hold.
 struct UnprotectedPath {
-  // The numbers are stored in LOCK.risks.
+  // The numbers are stored in LOCK.risks and in the marks of a store. Older versions have used 9, 11 and 13.
   enum class Cause : uint8_t {
     kUnreadable,
     kTooLarge,
@@ -141,12 +140,9 @@ struct UnprotectedPath {
     kLargeOpenDatabase,
     kHardLink,
     kLocalDatabase,      // a SQLite file that has come to a waiting machine, and is not stored
-    kUnwritable,         // only from a waiting launcher of version 0.30.0: a directory that it cannot write
-    kCopyOfKey,          // a copy of the cluster key, which is not stored
-    kStoredKey,          // only from a launcher of version 0.30.0: the node's key, which it has stored
-    kSideFile,           // a database, one of whose side files cannot be stored
-    kReservedDatabase,   // no longer used
-    kUnstable,           // a large open file that gives no consistent read
+    kCopyOfKey = 10,     // a copy of the cluster key, which is not stored
+    kSideFile = 12,      // a database, one of whose side files cannot be stored
+    kUnstable = 14,      // a large open file that gives no consistent read
     kUnreachedDatabase,  // the file of --database, which a program has written without the library
     kMissingDatabase,    // that file, if it is to be stored page by page, and the program has not created it
     kSharedStorage,      // a directory that a waiting machine shares with another one

@@ -64,8 +64,8 @@ struct Hello {
   // A follower's cluster and its id there.
   std::string cluster{};
   uint64_t member = 0;
-  uint32_t sends_fence = 0;  // 1: the sender passes the fence of its process on
-  // The version of a guest's library, by which a later host can refuse it; empty before 0.31.0.
+  uint32_t sends_fence = 0;  // always 1 from a guest, because a host of version 0.37.0 refuses it otherwise
+  // The version of a guest's library, by which a host refuses one that is too old; empty before 0.31.0.
   std::string release{};
   static void fields(auto& m, auto& each) {
     each(m.oldest_version, m.newest_version, m.who, m.cluster, m.member, m.sends_fence, m.release);
@@ -84,7 +84,7 @@ struct Done {
   static constexpr Kind kKind = Kind::kDone;
   uint64_t number = 0;
   Bytes bytes{};
-  // The host's `boot_time` at the start of a Map, a MapReadLease or a read barrier; 0 from a host without read leases.
+  // The host's `boot_time` at the start of a Map, a MapReadLease or a read barrier; 0 from a host without read leases, which a guest refuses.
   uint64_t boot_time_ns = 0;
   static void fields(auto& m, auto& each) { each(m.number, m.bytes, m.boot_time_ns); }
 };

@@ -54,8 +54,6 @@ Explanation explain(const UnprotectedPath& path) {
       return {
           "it is a database that the other machines lack",
           "delete it if it is unused; to store it, copy it to the active machine or run 'touch' on it there"};
-    case Cause::kUnwritable:
-      return {"the user of dqlite-run cannot write to this directory", "change its owner or permissions"};
     case Cause::kCopyOfKey:
       return {"it is a copy of the cluster key, which is never stored", "move it elsewhere"};
     case Cause::kSideFile:
@@ -64,8 +62,6 @@ Explanation explain(const UnprotectedPath& path) {
       return {"a program that the library cannot reach has written it as a plain file",
               "add --paged to dqlite-run"};
     case Cause::kMissingDatabase:
-    case Cause::kStoredKey:
-    case Cause::kReservedDatabase:
       break;
   }
   return {"the log of dqlite-run has the cause", "follow the advice there"};

@@ -27,10 +27,10 @@ Result<SqlRows> run_in_directory(sqlite3_value* value, const AdminCommand& comma
   return run_command_on(*node, command, call);
 }
 
-Result<SqlRows> run_claim(int count, sqlite3_value** values) {
+Result<SqlRows> run_claim(sqlite3_value** values) {
   const std::string request = bytes_of_value(values[3]);
-  const int64_t readiness = count > 4 ? sqlite3_value_int64(values[4]) : 0;
-  const std::string details = count > 5 ? bytes_of_value(values[5]) : "";
+  const int64_t readiness = sqlite3_value_int64(values[4]);
+  const std::string details = bytes_of_value(values[5]);
   return run_in_directory(
       values[0], kClaimCommand,
       {.arguments = {nullptr, bytes_of_value(values[1]), nullptr, readiness, request, details},
@@ -55,12 +55,12 @@ void files_function(sqlite3_context* context, int, sqlite3_value** values) {
   }
 }
 
-void claim_function(sqlite3_context* context, int count, sqlite3_value** values) {
+void claim_function(sqlite3_context* context, int, sqlite3_value** values) {
   if (is_client_connection(sqlite3_context_db_handle(context)))
     return sqlite3_result_error(context, "not authorized", -1);
 
   try {
-    const Result<SqlRows> rows = run_claim(count, values);
+    const Result<SqlRows> rows = run_claim(values);
     const Bytes failure = write_fields(codec::LockAnswer{rows.status()});
     const std::string answer =
         rows.is_ok() ? text_at(rows->at(0), 0) : std::string(failure.begin(), failure.end());
@@ -80,12 +80,9 @@ int register_claim_function(sqlite3* handle) {
     return sqlite3_create_function_v2(handle, name, count, SQLITE_UTF8 | SQLITE_DIRECTONLY, nullptr, function,
                                       nullptr, nullptr, nullptr);
   };
-  int code = SQLITE_OK;
-  for (int count = 4; count <= 6 && code == SQLITE_OK; count++)
-    code = define("dqlite_run_claim", count, claim_function);
+  int code = define("dqlite_run_claim", 6, claim_function);
   if (code == SQLITE_OK) code = define("dqlite_run_files", 2, files_function<kFilesFactsCommand>);
   if (code == SQLITE_OK) code = define("dqlite_run_files_details", 2, files_function<kFilesDetailsCommand>);
-  if (code == SQLITE_OK) code = define("dqlite_run_files_waiters", 2, files_function<kFilesWaitersCommand>);
   if (code == SQLITE_OK) code = define("dqlite_run_files_pages", 2, files_function<kFilesPagesCommand>);
   if (code == SQLITE_OK) code = define("dqlite_run_files_plain", 2, files_function<kFilesPlainCommand>);
   return code;

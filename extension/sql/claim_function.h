@@ -1,11 +1,11 @@
 // The SQL functions that exist only in the child processes of `dqlite-run --single`. They are no public interface, because the command
 // and the library are released together. Each asks a node that this process has opened.
 //
-//   dqlite_run_claim(directory, database, ms, request[, readiness])    takes an encoded codec::LockRequest and a codec::FilesReadiness,
-//                                                                      and returns an encoded codec::LockAnswer
+//   dqlite_run_claim(directory, database, ms, request, readiness, details)
+//                                                                      takes an encoded codec::LockRequest, a codec::FilesReadiness and
+//                                                                      encoded codec::LauncherDetails, and returns an encoded codec::LockAnswer
 //   dqlite_run_files(directory, lock)                                  returns encoded codec::FilesFacts
 //   dqlite_run_files_details(directory, lock)                          returns encoded codec::FilesDetails
-//   dqlite_run_files_waiters(directory, lock)                          returns the launchers that wait on other members, for version 0.30.0
 //   dqlite_run_files_pages(directory, lock)                            returns a codec::PagesAnswer, after raising the feature level
 //   dqlite_run_files_plain(directory, lock)                            returns the members without a launcher and a database of their own
 #pragma once

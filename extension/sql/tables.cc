@@ -137,11 +137,6 @@ Result<SqlRows> rows_of_status(sqlite3*, const ConnectionNode& node) {
   Result<SqlRows> rows =
       watcher == nullptr ? node.run(kStatusCommand) : node.run(kStatusCommand, {.is_cancelled = has_fault});
   if (!rows) rows = describe_without_host(node, fault.empty() ? rows.status().message() : fault);
-  const auto is_reads = [](const SqlRow& row) { return text_at(row, 0) == "reads"; };
-  if (std::ranges::none_of(*rows, is_reads)) {
-    status_value(*rows, "reads") = reads_with_old_version("this machine");
-    status_value(*rows, "read_lease") = int64_t{0};
-  }
 
   SqlValue& process = status_value(*rows, "process");
   if (!node.is_stopped()) process = node.local() != nullptr ? "host" : "guest";

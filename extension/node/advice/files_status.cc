@@ -31,7 +31,7 @@ enum class LeftBehind : uint8_t { kNever, kIfKilled, kAlways };
 
 LeftBehind when_left_behind(UnprotectedPath::Cause cause) {
   using enum UnprotectedPath::Cause;
-  if (cause == kStoredKey || cause == kUnwritable || cause == kSharedStorage) return LeftBehind::kNever;
+  if (cause == kSharedStorage) return LeftBehind::kNever;
   if (cause == kMapped || cause == kLargeOpenFile || cause == kLargeOpenDatabase)
     return LeftBehind::kIfKilled;
   return LeftBehind::kAlways;
@@ -64,7 +64,6 @@ void warn_of_unprotected_paths(const codec::FilesRisks& risks, const std::string
         warnings.emplace_back(unprotected_warning(codec::unprotected_path_text(path), lock, when));
     // The program has not changed such a file, which may be the copy that setup has kept.
     if (path.cause == UnprotectedPath::Cause::kLocalDatabase) warning.lost_with_lock.clear();
-    if (path.cause == UnprotectedPath::Cause::kUnwritable) warning.lost_with_lock = lock;
     named_count++;
   }
   if (risks.unprotected_count <= named_count) return;

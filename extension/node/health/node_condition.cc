@@ -227,10 +227,6 @@ std::string joined(const std::vector<std::string>& messages) {
   return base::join(messages, "; ");
 }
 
-std::string reads_with_old_version(const std::string& machines) {
-  return std::string(kReadsAreLocal) + "a version without read leases runs on " + machines + "; upgrade it";
-}
-
 std::string reads_text(const raft::NodeStatus& status) {
   if (!status.reads_locally_by_default) return kReadsAreFresh;
 

@@ -54,7 +54,5 @@ std::string joined(const std::vector<std::string>& messages);
 
 // Returns the row `reads` of dqlite_status, which says whether a connection without `read` gets fresh reads on this node.
 std::string reads_text(const raft::NodeStatus& status);
-// Returns that row while `machines` run the previous release.
-std::string reads_with_old_version(const std::string& machines);
 
 }  // namespace dqlite::extension

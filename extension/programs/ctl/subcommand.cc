@@ -93,7 +93,7 @@ constexpr Subcommand kSubcommands[] = {
          "if a service has not served on any machine for 45 s and was not stopped. The line\n"
          "'failover:' says whether the cluster would survive the loss of the active machine, and does not affect it.\n"
          "The line 'feature level' appears once the cluster uses a feature that prevents a downgrade to some versions.\n"
-         "A note names the members whose reads may be stale, because of their role or of a member's older version.\n"
+         "A note names the members whose reads may be stale, because of their role.\n"
          "After 'dqlite-ctl setup', the service on this machine is checked too, and the exit status is 1 if it is down.",
      .example = "--node 10.0.0.1:9001 --tls /etc/dqlite/notes.key",
      .run = show_status},

@@ -98,15 +98,6 @@ Result<SqlRows> detail_for_files(LocalNode& node, const CommandCall&) {
   return encoded_value(details);
 }
 
-Result<SqlRows> list_other_waiters(LocalNode& node, const CommandCall& call) {
-  DQLITE_TRY_VALUE(const auto locks, node.consensus().ask_locks({}, Clock::now() + kPagesTimeout));
-  const uint64_t self = node.consensus().recent_status().identity.node_id;
-
-  codec::LockView lock = codec::lock_named(locks, text_at(call.arguments, 0));
-  std::erase_if(lock.waiters, [self](const auto& each) { return each.member == self; });
-  return encoded_value(lock.waiters);
-}
-
 Result<SqlRows> list_plain_members(LocalNode& node, const CommandCall& call) {
   DQLITE_TRY_VALUE(const std::set<uint64_t> plain, find_plain_members(node, call.is_cancelled));
   DQLITE_TRY_VALUE(const raft::NodeStatus status, status_for_files(node));
@@ -152,7 +143,6 @@ raft::NodeId origin_of_data(LocalNode& node) {
 
 const AdminCommand kFilesFactsCommand = {"files_facts", describe_for_files};
 const AdminCommand kFilesDetailsCommand = {"files_details", detail_for_files};
-const AdminCommand kFilesWaitersCommand = {"files_waiters", list_other_waiters};
 const AdminCommand kFilesPlainCommand = {"files_plain", list_plain_members};
 const AdminCommand kFilesPagesCommand = {"files_pages", allow_pages};
 

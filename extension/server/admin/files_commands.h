@@ -10,10 +10,7 @@ namespace dqlite::extension {
 // member. kBusy: ask again.
 extern const AdminCommand kFilesFactsCommand;
 extern const AdminCommand kFilesDetailsCommand;
-// These two take the name of a lock too, and wait briefly for the leader. The first returns the launchers that wait on other members,
-// as encoded codec::LockView::Waiters; only a launcher of version 0.30.0 asks for them. The second raises the feature level for pages,
-// and returns an encoded codec::PagesAnswer.
-extern const AdminCommand kFilesWaitersCommand;
+// Waits briefly for the leader to raise the feature level for pages, and returns an encoded codec::PagesAnswer.
 extern const AdminCommand kFilesPagesCommand;
 // Asks all members, and returns the encoded IDs of those in FilesFacts::member_count that have no launcher, and have brought no database.
 extern const AdminCommand kFilesPlainCommand;

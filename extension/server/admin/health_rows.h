@@ -23,7 +23,7 @@ enum class HealthScope : uint8_t {
 // Returns the rows with kAllMembers.
 extern const AdminCommand kHealthCommand;
 
-// Returns the members that say that they have brought no database, and have never had a launcher. A member of version 0.30.0 does not say.
+// Returns the members that say that they have brought no database, and have never had a launcher.
 Result<std::set<uint64_t>> find_plain_members(LocalNode& node, const Cancel& is_cancelled);
 
 // Returns the whole message that answers the request HEALTH.

@@ -129,12 +129,12 @@ Status ask_for_launcher(LocalNode& node, LockRequest request, const std::string&
 
 Result<SqlRows> answer_launcher(LocalNode& node, const CommandCall& call) {
   const std::string encoded = text_at(call.arguments, 4);
-  LockRequest request;
-  if (!read_fields(Bytes(encoded.begin(), encoded.end()), request))
-    return Status(Code::kInvalid, "malformed lock request: dqlite-run and the node have different versions");
-
   const std::string details = text_at(call.arguments, 5);
-  if (!read_fields(Bytes(details.begin(), details.end()), request.details)) request.details = {};
+  LockRequest request;
+  const bool is_valid = read_fields(Bytes(encoded.begin(), encoded.end()), request) &&
+                        read_fields(Bytes(details.begin(), details.end()), request.details);
+  if (!is_valid)
+    return Status(Code::kInvalid, "malformed lock request: dqlite-run and the node have different versions");
 
   codec::LockAnswer answer;
   const auto* readiness = value_at<int64_t>(call.arguments, 3);
@@ -340,12 +340,8 @@ Result<SqlRows> forget_service(LocalNode& node, const CommandCall& call) {
   }
 
   DQLITE_TRY_VALUE(const std::string name, choose_service(std::move(locks), call.arguments));
-  DQLITE_TRY_VALUE(locks, consensus.ask_locks({LockRequest::Action::kForget, name}, call.deadline()));
-  if (!std::ranges::contains(locks, name, &LockView::name)) return one_value(name);
-
-  // A leader of version 0.30.0 refuses nothing.
-  return Status(Code::kRefused,
-                "cannot forget the service of the lock '" + name + "': it has launchers; stop them first");
+  DQLITE_TRY(consensus.ask_locks({LockRequest::Action::kForget, name}, call.deadline()));
+  return one_value(name);
 }
 
 }  // namespace

@@ -7,8 +7,7 @@
 namespace dqlite::extension {
 
 // Takes six arguments: NULL, the name of the launcher's database or an empty text, NULL, a codec::FilesReadiness, an encoded
-// codec::LockRequest, and its encoded details. Guests and hosts of version 0.30.0 use the first five positions.
-// Returns an encoded codec::LockAnswer.
+// codec::LockRequest, and its encoded details. Returns an encoded codec::LockAnswer.
 extern const AdminCommand kClaimCommand;
 // Fails with kNotCommitted if this node knows that the fence of the call is out of date.
 extern const AdminCommand kFenceCommand;

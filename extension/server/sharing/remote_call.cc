@@ -49,9 +49,8 @@ const AdminCommand* find_command(const std::string& name) {
                                       &kClaimCommand,         &kFenceCommand,
                                       &kLocksCommand,         &kSwitchoverCommand,
                                       &kArchiveProbeCommand,  &kFilesFactsCommand,
-                                      &kFilesDetailsCommand,  &kFilesWaitersCommand,
-                                      &kFilesPagesCommand,    &kForgetCommand,
-                                      &kFilesPlainCommand}) {
+                                      &kFilesDetailsCommand,  &kFilesPagesCommand,
+                                      &kForgetCommand,        &kFilesPlainCommand}) {
     if (name == command->name) return command;
   }
   return nullptr;

@@ -220,7 +220,7 @@ TEST(SetupService, only_an_unfinished_change_excuses_a_program_that_has_not_star
                   outcome([](int) { return ReportedService{.name = "other"}; }).c_str());
 }
 
-TEST(SetupService, a_launcher_of_the_previous_release_is_not_checked) {
+TEST(SetupService, a_launcher_that_reports_no_service_is_not_checked) {
   STRCMP_CONTAINS("10 not checked", outcome([](int) { return run(""); }).c_str());
 }
 

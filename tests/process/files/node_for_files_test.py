@@ -32,7 +32,8 @@ class NodeForFilesTest(ScratchTest):
         encoded = struct.pack("<BI7sQQQIQQI?QQ", action, 7, b"default", 0, claim, 0, 600_000, 0, 0, 0, False, 0, 0)
         encoded += bytes(46)  # the remaining fields are zero or empty
         node = self.cluster.nodes["n1"]
-        answer, = node.sql("SELECT dqlite_run_claim(?, 'app.db', 60000, ?, ?)", str(self.directory / "n1"), encoded, readiness)
+        details = bytes(14)  # all zero or empty
+        answer, = node.sql("SELECT dqlite_run_claim(?, 'app.db', 60000, ?, ?, ?)", str(self.directory / "n1"), encoded, readiness, details)
         self.assertNotIn(b"malformed", answer)
         return node.sql("SELECT epoch FROM dqlite_single WHERE epoch IS NOT NULL")
 

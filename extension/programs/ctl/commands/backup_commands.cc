@@ -14,9 +14,8 @@
 namespace dqlite::ctl {
 namespace {
 
-// A remote node may run version 0.30.0, which sends its copy without asking the leader.
 void warn_if_stale(Target& target, Staleness staleness) {
-  if (staleness == Staleness::kRefused && target.location().is_local()) return;
+  if (staleness == Staleness::kRefused) return;
 
   const Result<std::string> why_stale = target.why_stale();
   if (why_stale.is_ok() && !why_stale->empty())
@@ -119,7 +118,7 @@ Staleness staleness_of(const Invocation& invocation) {
   return invocation.line.flags.contains("allow_stale") ? Staleness::kAllowed : Staleness::kRefused;
 }
 
-// A fresh read would not suffice: it is local for the store of --files, and while a member runs the previous release.
+// A fresh read would not suffice: it is local for the store of --files.
 void choose_reads(Target& target, Staleness staleness) {
   target.set_read_mode(staleness == Staleness::kAllowed ? "local" : "linearizable");
 }

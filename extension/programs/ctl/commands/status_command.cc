@@ -206,14 +206,6 @@ void print_failover_note(const HealthReport& health) {
 
 // Prints one note for each cause.
 void print_stale_reads(const HealthReport& health) {
-  // A node of the previous release reports nothing about reads, and drops what the other members report.
-  const auto is_old = [](const MemberHealth& member) { return member.has_reported && member.reads.empty(); };
-  if (std::ranges::any_of(health.members, is_old)) {
-    std::cout
-        << "note: reads may be stale on every member until all are upgraded to a version with read leases\n";
-    return;
-  }
-
   std::map<std::string, std::string> members_by_cause;
   for (const MemberHealth& member : health.members) {
     if (member.reads.starts_with(extension::kReadsAreLocal))

@@ -20,7 +20,7 @@ struct ReportedService {
   bool is_from_leader = false;
 
   [[nodiscard]] bool serves() const { return is_from_leader && state == "serving"; }
-  // True for a job, and for a program whose launcher or leader is too old to report on it.
+  // True for a job, and for a program whose launcher has none of --forward, --health-check and --unit.
   [[nodiscard]] bool is_unchecked() const { return is_from_leader && state.empty(); }
   // Returns a sentence with the name, the state and any problem.
   [[nodiscard]] std::string description() const;

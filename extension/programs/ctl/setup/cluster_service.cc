@@ -18,7 +18,7 @@ void ServiceObserver::note(const Result<std::vector<ReportedService>>& answer, D
     description_ = each.description();
   }
 
-  // A launcher or a leader of version 0.30.0 reports no more than that the program runs.
+  // A launcher that was started by hand on another machine may report no more than that the program runs.
   const bool works = service_.serves() || (service_.is_unchecked() && service_.is_running);
   if (!works || service_.epoch != earlier_epoch) works_since_.reset();
   if (works && !works_since_) works_since_ = now;

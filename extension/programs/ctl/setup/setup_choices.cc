@@ -104,8 +104,8 @@ Status refuse_without(const Choice& choice, const SetupRequest& request) {
   // The machines must replicate the same files and forward the same ports, so one machine alone can only choose `off`.
   if (request.reads_token) {
     replicate =
-        "The token is from an earlier version, and lacks this choice. Upgrade the other machines, and use a "
-        "token that their setup prints.";
+        "The token is from an earlier version, and lacks this choice. Print a new one on another machine, "
+        "with 'setup --print-token'.";
   }
   return {Code::kInvalid, choice.requirement + kNextLine + replicate + kNextLine + off};
 }

@@ -100,7 +100,7 @@ bool SharingProbe::withdraw(const std::string& key) {
   return !place.is_ok() || ::unlinkat(place->parent.get(), place->name.c_str(), 0) == 0 || errno != ENOENT;
 }
 
-// A holder of version 0.30.0 does not list its run, and would not answer.
+// A holder answers only after it has listed its run.
 Result<std::set<std::string>> SharingProbe::candidates(const RunId& run) {
   DQLITE_TRY_VALUE(const bool has_table, store_.has_table("probe"));
   if (!has_table) return std::set<std::string>();

@@ -34,6 +34,7 @@ constexpr const char* kLastRunTable =
 constexpr const char* kOfferDetailTable =
     "CREATE TABLE IF NOT EXISTS offer_detail(member INTEGER PRIMARY KEY, filled_roots, has_brought_data, ran_epoch, round)";
 
+// Nothing reads the rows of `launcher`. The table shows that a store has the two columns.
 constexpr const char* kRunAdditions = R"(
     ALTER TABLE head ADD tenure;
     ALTER TABLE head ADD epoch;
@@ -370,23 +371,6 @@ Result<LastRuns> Store::last_runs() {
   DQLITE_TRY(database_.run("SELECT * FROM last_run", {},
                            [&runs](const SqlRow& row) { runs[row.bits(0)] = row.bits(1); }));
   return runs;
-}
-
-Status Store::register_launcher(uint64_t member) {
-  DQLITE_TRY_VALUE(const int64_t is_known,
-                   database_.number("SELECT 1 FROM launcher WHERE member = ?", {member}));
-  return is_known != 0 ? Status::ok() : database_.run("REPLACE INTO launcher VALUES(?)", {member});
-}
-
-// Only a holder of version 0.30.0 creates the table. A waiter must not, because the marker of a clean stop records the schema's version.
-Status Store::register_page_reader(uint64_t member) {
-  DQLITE_TRY_VALUE(const bool has_readers, has_table("page_reader"));
-  DQLITE_TRY_VALUE(const bool has_pages, has_table("page"));
-  if (!has_readers || has_pages) return Status::ok();
-
-  DQLITE_TRY_VALUE(const int64_t is_known,
-                   database_.number("SELECT 1 FROM page_reader WHERE member = ?", {member}));
-  return is_known != 0 ? Status::ok() : database_.run("REPLACE INTO page_reader VALUES(?)", {member});
 }
 
 }  // namespace dqlite::launcher::files

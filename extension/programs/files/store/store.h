@@ -106,11 +106,6 @@ class Store {
   Status report_last_run(uint64_t member, uint64_t epoch);
   Result<LastRuns> last_runs();
 
-  // A holder of version 0.30.0 takes a launcher that has not registered for one that cannot leave the node's key alone, or cannot
-  // read pages. The first function needs `extend_for_runs`.
-  Status register_launcher(uint64_t member);
-  Status register_page_reader(uint64_t member);
-
  private:
   Status select(const char* sql, std::initializer_list<SqlValue> values, const TakeEntry& take);
   Status read_attributes(const std::string& key, Entry& entry);

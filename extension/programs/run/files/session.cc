@@ -156,7 +156,6 @@ Result<codec::FilesFacts> Session::facts() {
 
   // A database that is stored page by page does not decide which machine founds the cluster.
   if (has_program_database_ && facts.home_epoch == 0) facts.home_member = 0;
-  member_ = facts.member;
   return facts;
 }
 
@@ -174,7 +173,7 @@ Status Session::refresh_details() {
   return Status::ok();
 }
 
-// A node of version 0.30.0 lacks the function.
+// Returns no member after a failure, so that all are still awaited.
 std::vector<uint64_t> Session::plain_members() {
   std::vector<uint64_t> members;
   const Result<Bytes> answer = ask_node("SELECT dqlite_run_files_plain(?, ?)");

@@ -139,8 +139,6 @@ class Session {
   Status check_adopted();
   // Fails if the operator has begun to convert the program's database, and has not chosen the files yet.
   [[nodiscard]] Status check_conversion() const;
-  // Called by a waiter after each start of a holder. A holder of version 0.30.0 uses pages only if all waiters have registered.
-  Status register_page_reader();
   // Raises the feature level if all nodes support pages. Cheap after a success, and for some seconds after a failure. Must be called
   // outside a transaction.
   Status enable_pages();
@@ -172,7 +170,6 @@ class Session {
       named_database_;  // relative to FilesTask::database_directory(); empty if --database is a directory
   std::set<std::string> stored_reserved_names_;
 
-  uint64_t member_ = 0;  // as of the last `facts`
   bool has_program_database_ = false;
   std::set<std::string> paged_names_;  // as the node knows them
   Deadline enable_at_{};

@@ -170,11 +170,6 @@ Result<NamedDatabase> Session::named_database() {
 
 // --- the feature level ---
 
-Status Session::register_page_reader() {
-  if (member_ == 0) DQLITE_TRY(facts());
-  return store_.register_page_reader(member_);
-}
-
 Status Session::enable_pages() {
   if (Clock::now() < enable_at_) return enabled_;
 

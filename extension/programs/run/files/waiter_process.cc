@@ -95,7 +95,6 @@ class Waiter {
 
     DQLITE_TRY(session_->tree().check_in_place());
     DQLITE_TRY_VALUE(const std::optional<Head> head, session_->store().head());
-    maybe_register(head);
     if (head && session_->check_selection(*head).is_ok() && !session_->is_forced(*head)) return follow(*head);
 
     followed_.reset();
@@ -115,15 +114,6 @@ class Waiter {
     DQLITE_TRY_VALUE(const bool is_marked, session_->has_marked_paths(head));
     status_.set_marked_machine(is_marked);
     return Status::ok();
-  }
-
-  // A holder of version 0.30.0 removes all registrations at its start. With a paged database of the program, it needs them before it
-  // publishes its run. The next poll retries after a failure.
-  void maybe_register(const std::optional<Head>& head) {
-    if (task_.paging == Paging::kOff && head && registered_run_ == head->run) return;
-
-    const Status registered = session_->register_page_reader();
-    registered_run_ = head && registered.is_ok() ? std::optional(head->run) : std::nullopt;
   }
 
   Status follow(const Head& head) {
@@ -173,7 +163,6 @@ class Waiter {
     has_replaced_input_ |= !had_old_inputs && task_.inputs.needs_restart();
     if (compares_all || plan.is_complete) DQLITE_TRY(end_comparison(plan, began));
 
-    const bool is_new_run = plan.head.run.tenure != 0 && (compares_all || followed_->run != plan.head.run);
     base::trim_heap();  // because the heap keeps the size of the largest comparison
     followed_ = plan.head;
     status_.set_head(plan.head);
@@ -184,7 +173,6 @@ class Waiter {
     } else {
       report({!obstacle_.prevents_start, obstacle_.text}, Severity::kWarning);
     }
-    if (is_new_run) (void)register_for_stored_key();  // the next comparison retries
     return Status::ok();
   }
 
@@ -218,14 +206,6 @@ class Waiter {
       return false;
     }
     return true;
-  }
-
-  // A holder of version 0.30.0 removes the node's key from the store only when all launchers have registered.
-  Status register_for_stored_key() {
-    if (session_->tree().secrets().empty()) return Status::ok();
-
-    DQLITE_TRY_VALUE(const codec::FilesFacts facts, session_->facts());
-    return session_->store().register_launcher(facts.member);
   }
 
   Status check_takeover(const Head& head) {
@@ -322,7 +302,6 @@ class Waiter {
   RunId probed_run_;
   StoredMarks marks_;             // as of the last update
   std::optional<Head> followed_;  // set once all files have been compared
-  std::optional<RunId> registered_run_;
   Deadline compare_at_{};
   Deadline ask_at_{};
 };
