@@ -7,10 +7,14 @@ namespace {
 
 bool is_too_old(const std::string& release, uint32_t feature_level) {
   if (release.empty()) return feature_level < kOldestPeerFeatureLevel;
-  return ::strverscmp(release.c_str(), kOldestPeerRelease) < 0;
+  return is_before_previous_release(release);
 }
 
 }  // namespace
+
+bool is_before_previous_release(const std::string& release) {
+  return ::strverscmp(release.c_str(), kOldestPeerRelease) < 0;
+}
 
 Status check_peer_version(const std::string& name, const std::string& release, uint32_t feature_level) {
   if (!is_too_old(release, feature_level)) return Status::ok();

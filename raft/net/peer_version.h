@@ -11,10 +11,13 @@
 namespace dqlite::raft::net {
 
 // The previous release. Raising it prevents a rolling upgrade from the versions below the new value.
-constexpr const char* kOldestPeerRelease = "0.30.0";
+constexpr const char* kOldestPeerRelease = "0.37.0";
 // The highest feature level that kOldestPeerRelease supports. Raising it beyond that level keeps new nodes of that release out.
-// New nodes of 0.27 to 0.29 send the same bytes as those of 0.30.0. So they can join, and are refused only as members.
+// New nodes of 0.27 to 0.36 send the same bytes as those of 0.37.0. So they can join, and are refused only as members.
 constexpr uint32_t kOldestPeerFeatureLevel = 6;
+
+// True if `release` is older than kOldestPeerRelease, or is empty.
+bool is_before_previous_release(const std::string& release);
 
 // Returns kRefused, with the remedy, if the node `name` is too old. The arguments are those of its hello. A node without a
 // cluster sends no release, so its feature level decides. The message may be read on either of the two nodes.

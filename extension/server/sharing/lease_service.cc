@@ -9,6 +9,7 @@
 #include "extension/node/node_archive.h"
 #include "extension/server/gateway/gateway.h"
 #include "extension/server/sharing/remote_call.h"
+#include "raft/net/peer_version.h"
 
 namespace dqlite::extension {
 namespace {
@@ -63,14 +64,14 @@ Status NodeLeaseService::admit_guest(const codec::sharing::Hello& hello) {
   return check_guest_version(hello, node_.directory());
 }
 
-// The previous release does not send its version, so `sends_fence` is the newest field that can be required of a guest.
 Status check_guest_version(const codec::sharing::Hello& hello, const std::string& directory) {
-  if (hello.sends_fence != 0) return Status::ok();
-  return {Code::kRefused,
-          "cannot use the node of " + directory +
-              ": it runs version " DQLITE_VERSION
-              ", and this program has loaded a dqlite library before 0.15.0; upgrade that library, "
-              "and restart the program"};
+  if (!raft::net::is_before_previous_release(hello.release)) return Status::ok();
+
+  const std::string oldest = raft::net::kOldestPeerRelease;
+  return {Code::kRefused, "dqlite version too old: this program has loaded a dqlite library before " +
+                              oldest + ", and the node of " + directory +
+                              " runs version " DQLITE_VERSION
+                              "; upgrade that library, and restart the program"};
 }
 
 Result<Bytes> NodeLeaseService::call(ByteView request, const Cancel& is_cancelled) {

@@ -9,15 +9,15 @@ using namespace dqlite::raft;
 TEST_GROUP(PeerVersion){};
 
 TEST(PeerVersion, releases_are_compared_by_their_numbers) {
-  for (const char* release : {"0.30.0", "0.30.1", "0.31.0", "0.100.0", "1.0.0"})
+  for (const char* release : {"0.37.0", "0.37.1", "0.38.0", "0.100.0", "1.0.0"})
     WORKS(net::check_peer_version("n", release, kSupportedFeatureLevel));
-  for (const char* release : {"0.2.0", "0.4.0", "0.9.0", "0.29.0", "0.29.10"})
+  for (const char* release : {"0.2.0", "0.4.0", "0.9.0", "0.30.0", "0.36.10"})
     FAILS_WITH(Code::kRefused, release, net::check_peer_version("n", release, kSupportedFeatureLevel));
 }
 
 TEST(PeerVersion, without_a_release_the_feature_level_decides) {
   WORKS(net::check_peer_version("n", "", kFeatureLevelPages));
   WORKS(net::check_peer_version("n", "", kSupportedFeatureLevel + 1));
-  FAILS_WITH(Code::kRefused, "n runs a version before 0.30.0",
+  FAILS_WITH(Code::kRefused, "n runs a version before 0.37.0",
              net::check_peer_version("n", "", kFeatureLevelFiles));
 }

@@ -3,19 +3,25 @@
 
 #include <CppUTest/TestHarness.h>
 
+#include "raft/net/peer_version.h"
+
 namespace dqlite::extension {
 
 TEST_GROUP(GuestVersion){};
 
-TEST(GuestVersion, a_guest_of_the_previous_release_is_admitted_although_it_sends_no_release) {
-  CHECK(check_guest_version({.sends_fence = 1}, "/data").is_ok());
+TEST(GuestVersion, the_previous_release_and_later_versions_are_admitted) {
+  for (const char* release : {raft::net::kOldestPeerRelease, "0.38.0", "0.100.0", "1.0.0"})
+    CHECK_TEXT(check_guest_version({.sends_fence = 1, .release = release}, "/data").is_ok(), release);
 }
 
-TEST(GuestVersion, a_guest_that_sends_no_fence_is_refused_with_the_remedy) {
-  const Status refusal = check_guest_version({}, "/data");
-  CHECK(refusal.code() == Code::kRefused);
-  STRCMP_CONTAINS("cannot use the node of /data", refusal.message().c_str());
-  STRCMP_CONTAINS("upgrade that library", refusal.message().c_str());
+// Version 0.30.0 sends no release.
+TEST(GuestVersion, an_older_guest_is_refused_with_the_remedy) {
+  for (const char* release : {"", "0.4.0", "0.31.0", "0.36.9"}) {
+    const Status refusal = check_guest_version({.sends_fence = 1, .release = release}, "/data");
+    CHECK_TEXT(refusal.code() == Code::kRefused, release);
+    STRCMP_CONTAINS("the node of /data", refusal.message().c_str());
+    STRCMP_CONTAINS("upgrade that library", refusal.message().c_str());
+  }
 }
 
 }  // namespace dqlite::extension
