@@ -3,7 +3,7 @@
 // A field list is a function `fields(message, each)`: a static member of the message, or a free function for a
 // type of another folder. It passes the fields to `each` in the order of their bytes. `each.require` states
 // what the reader must check. `each.appended` is for a last field that older versions do not know: it is left out
-// while it has the given value. `each.follows` is for a longer end of that kind, and says whether it is there. Pure functions; any thread may call them.
+// while it has the given value. Pure functions; any thread may call them.
 //
 //   integer, enumeration             little-endian, in the width of its type
 //   bool                             u8, 0 or 1
@@ -65,7 +65,6 @@ class FieldWriter : public codec::Writer {
   void appended(const T& value, const std::type_identity_t<T>& absent) {
     if (value != absent) write(value);
   }
-  bool follows(bool is_present) { return is_present; }
 
  private:
   void write(bool value) { u8(value ? 1 : 0); }
@@ -116,7 +115,6 @@ class FieldReader : public codec::Reader {
     value = absent;
     if (remaining() >= sizeof(T)) read(value);
   }
-  bool follows(bool& is_present) { return is_present = remaining() != 0; }
   // Reads a message of which an older version has written fewer fields. The missing ones keep their values.
   // A structure inside of the message must be complete.
   void read_available(auto& message) {
