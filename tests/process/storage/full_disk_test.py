@@ -250,6 +250,8 @@ class FullDiskTest(ScratchTest):
         for name in NODES:
             self.fill(name)
         nodes[leader].kill()
+        for spare in self.path(f"{leader}/dqlite-node").glob("spare-*"):
+            spare.unlink()  # the start would otherwise gain its space
         self.fill(leader)
 
         nodes[leader] = self.node(leader, f"{self.joining[leader]}&url=http://new.example")

@@ -1,7 +1,6 @@
 #include "vfs/sharing/shared_barrier.h"
 
 #include <list>
-#include <semaphore>
 
 #include "tests/vfs/sharing/machines.h"
 
@@ -17,9 +16,9 @@ struct BarrierFixture : Utest {
   void begin_read(Deadline deadline = far_deadline()) {
     const auto has_begun = std::make_shared<std::atomic<bool>>(false);
     const auto ask = [this, has_begun] {
-      asked++;
+      const int number = ++asked;
       *has_begun = true;
-      answers.acquire();
+      for (int seen = answered; seen < number; seen = answered) answered.wait(seen);
       return is_failing ? Status(Code::kTimeout, "no leader is known") : Status::ok();
     };
     const auto is_cancelled = [this, has_begun] {
@@ -37,10 +36,16 @@ struct BarrierFixture : Utest {
     });
   }
 
-  void teardown() override { answers.release(100); }
+  // Ends the barriers in the order in which they have begun.
+  void answer(int count) {
+    answered += count;
+    answered.notify_all();
+  }
+
+  void teardown() override { answer(100); }
 
   SharedBarrier barrier;
-  std::counting_semaphore<> answers{0};
+  std::atomic<int> answered{0};
   std::atomic<int> asked{0};
   std::atomic<bool> is_failing{false};
   std::atomic<bool> is_interrupted{false};
@@ -55,22 +60,22 @@ TEST(SharedBarriers, reads_share_the_next_barrier_but_none_that_began_before_the
   for (int i = 0; i < 6; i++) begin_read();
   LONGS_EQUAL(2, asked.load());
 
-  answers.release(2);
+  answer(2);
   eventually([&] { return asked == 4 && ended_count() == 2; });
 
-  answers.release(2);
+  answer(2);
   for (std::future<Status>& read : reads) CHECK(read.get().is_ok());
-  CHECK(asked <= 4);
+  LONGS_EQUAL(4, asked.load());
 }
 
 TEST(SharedBarriers, a_failed_barrier_confirms_nothing_and_a_waiting_read_begins_another) {
   for (int i = 0; i < 3; i++) begin_read();
   is_failing = true;
-  answers.release(2);
+  answer(2);
   eventually([&] { return asked == 3 && ended_count() == 2; });
 
   is_failing = false;
-  answers.release();
+  answer(1);
   CHECK(reads.front().get().code() == Code::kTimeout);
   CHECK(reads.back().get().is_ok());
 }
