@@ -5,12 +5,27 @@
 
 namespace dqlite::raft {
 
-bool DelayMeter::Times::is_late() const {
+bool DelayMeter::Times::is_late(Clock::duration noise) const {
   // A few entries vary more than many, so the margin counts one more. Without its limit, the many quick entries between two pauses of
   // a member would excuse the pauses.
   constexpr Clock::duration kLargestMargin = Clock::duration(kPeriod) / 2;
   const Clock::duration margin = (entries + 1) * kMarginPerEntry;
-  return excess() > std::min(margin, kLargestMargin);
+  return excess() > std::min(margin, kLargestMargin) + entries * noise;
+}
+
+bool DelayMeter::Marks::judge(const Period& period, Clock::duration noise, Deadline now) {
+  const bool has_stall = period.worst.is_stall(noise);
+  if (has_stall) kept_until = now + kStallMemory;
+
+  const bool is_late = has_stall || period.all.is_late(noise);
+  if (is_late) {
+    count = std::min(count + 1, kMostMarks);
+  } else if (now >= kept_until) {
+    count = std::max(count - 1, 0);
+  }
+
+  is_refused = count >= kRefusedMarks || (is_refused && count > 0);
+  return is_late;
 }
 
 void DelayMeter::begin(Index entry, Deadline now) {
@@ -49,37 +64,47 @@ std::optional<DelayMeter::Times> DelayMeter::take_times(Deadline now) {
 }
 
 void DelayMeter::count(const Times& times, Deadline now) {
-  period_.entries += times.entries;
-  period_.of_majority += times.of_majority;
-  period_.delay += times.delay;
-  forgets_at_ = now + kMemory;
-  if (times.excess() < kStallMargin) return;
+  period_.all.entries += times.entries;
+  period_.all.of_majority += times.of_majority;
+  period_.all.delay += times.delay;
+  if (times.excess() > period_.worst.excess()) period_.worst = times;
 
-  stall_ = times.delay;
-  keeps_marks_until_ = now + kStallMemory;
+  update_jitter(times.of_majority);
+  forgets_at_ = now + kMemory;
 }
 
-void DelayMeter::judge(Deadline now) {
+// The jitter is a moving mean of the differences between consecutive times.
+void DelayMeter::update_jitter(Clock::duration of_majority) {
+  constexpr int kEntriesOfMean = 8;
+  const Clock::duration previous = std::exchange(last_of_majority_, of_majority);
+  // Without this limit, one large transaction would hide a slow member for many entries.
+  const Clock::duration largest = kJittersOfNoise * jitter_ + kMarginPerEntry;
+  const Clock::duration difference = std::min(std::chrono::abs(of_majority - previous), largest);
+
+  jitter_ += (difference - jitter_) / kEntriesOfMean;
+}
+
+std::optional<Clock::duration> DelayMeter::present_delay() const {
+  if (period_.all.entries == 0) return std::nullopt;
+  return period_.all.delay / period_.all.entries;
+}
+
+void DelayMeter::judge(Clock::duration common_delay, Deadline now) {
   if (now >= forgets_at_) return forget();
-  if (period_.entries < kFewestEntries && !stall_) return;
+  const bool has_stall = period_.worst.is_stall();
+  if (period_.all.entries < kFewestEntries && !has_stall) return;
 
-  const Times period = std::exchange(period_, {});
-  const std::optional<Clock::duration> stall = std::exchange(stall_, std::nullopt);
-  const bool is_late = stall.has_value() || period.is_late();
-  if (is_late) {
-    marks_ = std::min(marks_ + 1, kMostMarks);
-  } else if (now >= keeps_marks_until_) {
-    marks_ = std::max(marks_ - 1, 0);
-  }
+  const bool is_late = marks_.judge(period_, {}, now);
+  marks_beyond_noise_.judge(period_, std::max(kJittersOfNoise * jitter_, common_delay), now);
+  is_slow_ = marks_.is_refused && (is_slow_ || marks_beyond_noise_.is_refused);
 
-  is_slow_ = marks_ >= kSlowMarks || (is_slow_ && marks_ > 0);
-  if (is_late || !is_slow_) delay_ = stall.value_or(period.delay / period.entries);
+  if (is_late || !marks_.is_refused) delay_ = has_stall ? period_.worst.delay : present_delay();
+  period_ = {};
 }
 
 void DelayMeter::forget() {
   period_ = {};
-  stall_.reset();
-  marks_ = 0;
+  marks_ = marks_beyond_noise_ = {};
   is_slow_ = false;
   delay_.reset();
 }

@@ -3,6 +3,9 @@
 // The meter follows one entry at a time. The majority's time lasts from the entry's append to its commit, and the member's delay from
 // there to its report that it has applied the entry. Only their relation counts, so a cluster that is slow as a whole has no slow member.
 //
+// On a busy machine the scheduler can make a healthy member late. Its refusal costs little, but a warning would mislead. So a refused
+// member is called slow only if it is late even with an allowance for the noise in the measurements.
+//
 // Pure: the caller passes the time. One thread at a time.
 #pragma once
 
@@ -17,18 +20,20 @@ namespace dqlite::raft {
 class DelayMeter {
  public:
   static constexpr std::chrono::seconds kPeriod{1};
-  // A period without a stall is extended until it has this many entries. With one, three outliers would make a healthy member slow.
+  // A period without a stall is extended until it has this many entries. With one, three outliers would cost a healthy member its lease.
   static constexpr int kFewestEntries = 2;
-  // A period is late if the delays exceed twice the majority's time by a margin, which grows by this for each entry. With less, the
-  // scheduler of a busy machine would make healthy members late.
+  // A period is late if the delays exceed twice the majority's time by a margin, which grows by this for each entry. With less,
+  // healthy members would often be refused.
   static constexpr std::chrono::milliseconds kMarginPerEntry{5};
   // One entry that exceeds twice the majority's time by this much is a stall. It makes its period late, whatever the others take.
   static constexpr std::chrono::milliseconds kStallMargin{200};
-  // No mark is taken away for this long after a stall. Otherwise a member that stalls every few seconds would never be slow.
+  // No mark is taken away for this long after a stall. Otherwise a member that stalls every few seconds would never be refused.
   static constexpr std::chrono::seconds kStallMemory{5};
-  // A late period gives a mark, and a punctual one takes one away. A member is slow from `kSlowMarks` until it has none.
-  static constexpr int kSlowMarks = 3;
+  // A late period gives a mark, and a punctual one takes one away. A member is refused from `kRefusedMarks` until it has none.
+  static constexpr int kRefusedMarks = 3;
   static constexpr int kMostMarks = 5;
+  // The noise is this many times the jitter of the majority's time. With less, healthy members of busy machines would be called slow.
+  static constexpr int kJittersOfNoise = 4;
   // Everything is forgotten after this long without a measurement, so that an idle cluster refuses nobody.
   static constexpr std::chrono::seconds kMemory{30};
 
@@ -40,12 +45,17 @@ class DelayMeter {
   void cut_short(Deadline now);
   // Drops the entry without counting it.
   void discard() { followed_.reset(); }
-  // Ends the period if it has enough entries. Called once in each `kPeriod`.
-  void judge(Deadline now);
+  // Returns the mean delay of the period so far.
+  [[nodiscard]] std::optional<Clock::duration> present_delay() const;
+  // Ends the period if it has enough entries. Called once in each `kPeriod`. `common_delay` is the shortest present delay of the other
+  // members, or zero. It counts as noise, because the leader may cause it.
+  void judge(Clock::duration common_delay, Deadline now);
 
+  [[nodiscard]] bool is_refused() const { return marks_.is_refused; }
+  // True if the member is refused, and noise does not explain that.
   [[nodiscard]] bool is_slow() const { return is_slow_; }
-  // Returns the mean delay of the last period, or the length of its stall. For a slow member only late periods count,
-  // so that the result shows why it is slow.
+  // Returns the mean delay of the last period, or the length of its stall. For a refused member only late periods count,
+  // so that the result shows why it is refused.
   [[nodiscard]] std::optional<Clock::duration> delay() const { return delay_; }
 
  private:
@@ -61,22 +71,37 @@ class DelayMeter {
     Clock::duration delay{};
 
     [[nodiscard]] Clock::duration excess() const { return delay - 2 * of_majority; }
-    [[nodiscard]] bool is_late() const;
+    [[nodiscard]] bool is_late(Clock::duration noise = {}) const;
+    [[nodiscard]] bool is_stall(Clock::duration noise = {}) const { return excess() >= kStallMargin + noise; }
+  };
+  struct Period {
+    Times all;
+    Times worst;  // the entry with the largest excess
+  };
+  struct Marks {
+    int count = 0;
+    bool is_refused = false;
+    Deadline kept_until{};
+
+    // Returns true if the period is late.
+    bool judge(const Period& period, Clock::duration noise, Deadline now);
   };
 
   std::optional<Times> take_times(Deadline now);
   void count(const Times& times, Deadline now);
+  void update_jitter(Clock::duration of_majority);
   void forget();
 
   std::optional<Followed> followed_;
-  Times period_;
-  std::optional<Clock::duration> stall_;  // the last one of this period
+  Period period_;
+  Clock::duration last_of_majority_{};
+  Clock::duration jitter_{};
+  Deadline forgets_at_{};
 
-  int marks_ = 0;
+  Marks marks_;
+  Marks marks_beyond_noise_;
   bool is_slow_ = false;
   std::optional<Clock::duration> delay_;
-  Deadline keeps_marks_until_{};
-  Deadline forgets_at_{};
 };
 
 }  // namespace dqlite::raft

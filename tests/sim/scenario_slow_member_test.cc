@@ -145,6 +145,15 @@ TEST(SimSlowMembers, no_member_of_a_busy_machine_is_named) {
   CHECK_FALSE(follower_seen_by(follower).commit_delay.has_value());
 }
 
+TEST(SimSlowMembers, no_member_is_named_for_a_delay_that_all_have) {
+  cluster.plan.loop = 2 * kMillisecond;
+  form();
+  for (const auto& [number, host] : cluster.hosts()) host->slow_down({.apply = 40 * kMillisecond});
+
+  check_nobody_is_named(20 * kSecond);
+  CHECK(cluster.world.counters[Count::kLeasesRefused] > 0);
+}
+
 TEST(SimSlowMembers, no_follower_is_named_for_the_slow_disk_of_its_leader) {
   form();
   leader->slow_down({.disk = 100 * kMillisecond});

@@ -1,4 +1,4 @@
-// When a leader takes a member for too slow, and which delay it shows.
+// When a leader refuses a member, when it calls it slow, and which delay it shows.
 #include "raft/reads/delay_meter.h"
 
 #include <CppUTest/TestHarness.h>
@@ -11,6 +11,7 @@ TEST_GROUP(DelayMeter) {
   Deadline now = Deadline(1h);
   DelayMeter meter;
   Index entry = 0;
+  Clock::duration common_delay{};
 
   // Appends and commits an entry, and lets `delay` pass without the member's report.
   void commit(Clock::duration of_majority, Clock::duration delay) {
@@ -26,7 +27,7 @@ TEST_GROUP(DelayMeter) {
   }
   void end_period() {
     now = std::chrono::floor<std::chrono::seconds>(now) + DelayMeter::kPeriod;
-    meter.judge(now);
+    meter.judge(common_delay, now);
   }
   void run_periods(int periods, Clock::duration of_majority, Clock::duration delay, int count = 2) {
     for (int i = 0; i < periods; i++) {
@@ -36,44 +37,83 @@ TEST_GROUP(DelayMeter) {
   }
 };
 
-TEST(DelayMeter, a_member_is_slow_from_its_third_late_period) {
+TEST(DelayMeter, a_member_is_refused_from_its_third_late_period) {
   CHECK_FALSE(meter.delay().has_value());
   run_periods(2, 1ms, 20ms);
-  CHECK_FALSE(meter.is_slow());
+  CHECK_FALSE(meter.is_refused());
 
   apply(1ms, 10ms);
   run_periods(1, 1ms, 30ms, 1);
-  CHECK(meter.is_slow());
+  CHECK(meter.is_refused());
   CHECK(meter.delay() == 20ms);
 }
 
 TEST(DelayMeter, the_limit_is_twice_the_majority_and_the_margin) {
   run_periods(10, 10ms, 26ms, 5);
-  CHECK_FALSE(meter.is_slow());
+  CHECK_FALSE(meter.is_refused());
   CHECK(meter.delay() == 26ms);
 
   run_periods(3, 10ms, 27ms, 5);
+  CHECK(meter.is_refused());
+}
+
+TEST(DelayMeter, a_refused_member_is_slow_beside_a_steady_majority) {
+  common_delay = 1ms;
+  run_periods(3, 2ms, 20ms, 10);
+  CHECK(meter.is_slow());
+
+  run_periods(3, 2ms, 1ms, 10);
+  CHECK_FALSE(meter.is_slow());
+}
+
+TEST(DelayMeter, the_jitter_of_a_busy_machine_explains_a_refusal) {
+  const auto run_busy_periods = [this](Clock::duration delay) {
+    for (int period = 0; period < 10; period++) {
+      for (const auto of_majority : {5ms, 30ms, 10ms, 35ms}) apply(of_majority, delay);
+      end_period();
+    }
+  };
+  run_busy_periods(80ms);
+  CHECK(meter.is_refused() && !meter.is_slow());
+
+  run_busy_periods(190ms);
+  CHECK(meter.is_slow());
+  run_busy_periods(80ms);
+  CHECK(meter.is_slow());
+}
+
+TEST(DelayMeter, a_delay_that_all_followers_have_explains_a_refusal) {
+  common_delay = 40ms;
+  run_periods(10, 2ms, 45ms);
+
+  CHECK(meter.is_refused() && !meter.is_slow());
+}
+
+TEST(DelayMeter, one_large_transaction_does_not_hide_a_slow_member) {
+  apply(2s, 20ms);
+  run_periods(4, 1ms, 20ms);
+
   CHECK(meter.is_slow());
 }
 
 TEST(DelayMeter, a_rare_writer_needs_two_entries_for_each_mark) {
   run_periods(5, 1ms, 100ms, 1);
-  CHECK_FALSE(meter.is_slow());
+  CHECK_FALSE(meter.is_refused());
 
   run_periods(1, 1ms, 100ms, 1);
-  CHECK(meter.is_slow());
+  CHECK(meter.is_refused());
 }
 
-TEST(DelayMeter, a_cluster_that_is_slow_as_a_whole_has_no_slow_member) {
+TEST(DelayMeter, a_cluster_that_is_slow_as_a_whole_refuses_nobody) {
   run_periods(10, 150ms, 300ms);
 
-  CHECK_FALSE(meter.is_slow());
+  CHECK_FALSE(meter.is_refused());
 }
 
 TEST(DelayMeter, a_punctual_period_makes_up_for_a_late_one) {
   for (int i = 0; i < 10; i++) {
     run_periods(2, 1ms, 100ms);
-    CHECK_FALSE(meter.is_slow());
+    CHECK_FALSE(meter.is_refused());
     run_periods(2, 1ms, 1ms);
   }
 }
@@ -81,24 +121,24 @@ TEST(DelayMeter, a_punctual_period_makes_up_for_a_late_one) {
 TEST(DelayMeter, a_slow_member_recovers_after_five_punctual_periods_at_most) {
   run_periods(60, 1ms, 20ms);
   run_periods(4, 1ms, 1ms);
-  CHECK(meter.is_slow());
+  CHECK(meter.is_refused());
   CHECK(meter.delay() == 20ms);
 
   run_periods(1, 1ms, 1ms);
-  CHECK_FALSE(meter.is_slow());
+  CHECK_FALSE(meter.is_refused());
   CHECK(meter.delay() == 1ms);
 }
 
 TEST(DelayMeter, periods_without_entries_change_nothing_until_all_is_forgotten) {
   run_periods(3, 1ms, 20ms);
   for (int i = 1; i < DelayMeter::kMemory / DelayMeter::kPeriod; i++) end_period();
-  CHECK(meter.is_slow());
+  CHECK(meter.is_refused());
 
   end_period();
-  CHECK_FALSE(meter.is_slow());
+  CHECK_FALSE(meter.is_refused());
   CHECK_FALSE(meter.delay().has_value());
   run_periods(2, 1ms, 20ms);
-  CHECK_FALSE(meter.is_slow());
+  CHECK_FALSE(meter.is_refused());
 }
 
 TEST(DelayMeter, many_quick_entries_do_not_excuse_the_pauses_between_them) {
@@ -110,26 +150,26 @@ TEST(DelayMeter, many_quick_entries_do_not_excuse_the_pauses_between_them) {
     end_period();
   }
 
-  CHECK(meter.is_slow());
+  CHECK(meter.is_refused());
 }
 
-TEST(DelayMeter, a_member_that_stalls_every_few_seconds_is_slow_and_stays_so) {
+TEST(DelayMeter, a_member_that_stalls_every_few_seconds_is_refused_and_stays_so) {
   for (int stall = 1; stall <= 10; stall++) {
     apply(1ms, 300ms);
     run_periods(4, 1ms, 1ms, 200);
-    CHECK_EQUAL(stall >= 3, meter.is_slow());
+    CHECK_EQUAL(stall >= 3, meter.is_refused());
   }
   CHECK(meter.delay() == 300ms);
 
   run_periods(6, 1ms, 1ms);
-  CHECK_FALSE(meter.is_slow());
+  CHECK_FALSE(meter.is_refused());
 }
 
 TEST(DelayMeter, rare_stalls_do_not_add_up) {
   for (int stall = 0; stall < 10; stall++) {
     apply(1ms, 300ms);
     run_periods(6, 1ms, 1ms);
-    CHECK_FALSE(meter.is_slow());
+    CHECK_FALSE(meter.is_refused());
   }
 }
 
@@ -141,7 +181,7 @@ TEST(DelayMeter, a_silent_member_is_charged_one_lease_time) {
   }
 
   CHECK(meter.delay() == codec::kReadLeaseTime);
-  CHECK_FALSE(meter.is_slow());
+  CHECK_FALSE(meter.is_refused());
 }
 
 TEST(DelayMeter, an_entry_that_is_not_committed_delays_nobody) {
@@ -179,7 +219,7 @@ TEST(DelayMeter, an_entry_that_is_cut_short_counts_only_if_it_is_late) {
     end_period();
   }
 
-  CHECK(meter.is_slow());
+  CHECK(meter.is_refused());
 }
 
 }  // namespace dqlite::raft
