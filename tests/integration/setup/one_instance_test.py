@@ -110,7 +110,8 @@ class UpgradeTest(ServerTest):
         self.set_up_earlier_release("--forward 8080:8000")
         self.stop_all_and_install()
         for machine in self.machines:
-            machine.run("systemctl restart dqlite-notes notes || true")
+            machine.run("systemctl restart --no-block dqlite-notes notes")  # a node's start waits for the others
+        for machine in self.machines:
             machine.run(machine.wait_for("journalctl -u notes | grep -o 'dqlite-ctl setup notes.service --files off'").splitlines()[0] + " --yes")
         self.wait_for_failover()
 
