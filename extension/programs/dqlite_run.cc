@@ -378,9 +378,10 @@ int run_tool_with_lock(const Options& options, const std::string& extension, con
     const bool is_plain = launcher::export_program_database(options, paging);
     return become_with_preload(options, library, !is_plain && reach.accepts_preload != 0);
   };
-  const launcher::ToolLock lock{node_directory_of(options), options.single->name, extension};
-  const launcher::FollowedTool tool{lock, files_task_of(options, extension, paging),
-                                    launcher::may_run_shell(options.program), execute};
+  const launcher::FollowedTool tool{{node_directory_of(options), options.single->name, extension},
+                                    files_task_of(options, extension, paging),
+                                    launcher::may_run_shell(options.program),
+                                    execute};
   if (tool.files && launcher::is_part_of_run(*tool.files)) launcher::follow_with_tool(tool, std::nullopt);
   // A process has one fence, so the tool of a replaced instance could commit with that of this lock.
   if (tool.files && !variable("DQLITE_RUN_FENCE").empty())
@@ -388,8 +389,8 @@ int run_tool_with_lock(const Options& options, const std::string& extension, con
         kUsage,
         "the tool was not started: it needs the service's lock, but runs under another lock of --single; start it outside that lock");
 
-  if (!options.tool->needs_program && !launcher::await_place_for_tool(lock)) return 1;
-  if (const auto run = launcher::ActiveRun::find(lock.directory, lock.name))
+  if (!options.tool->needs_program && !launcher::await_place_for_tool(tool.lock)) return 1;
+  if (const auto run = launcher::ActiveRun::find(tool.lock.directory, tool.lock.name))
     launcher::follow_with_tool(tool, run);
   if (options.tool->needs_program) return 0;
 
@@ -415,9 +416,8 @@ int run_tool(const Options& options, const std::string& extension, const std::st
   if (const Status watched = launcher::watch_tool_reads(); !watched) return fail(1, watched.message());
   if (options.single) return run_tool_with_lock(options, extension, library, reach);
 
-  const auto execute = [&] { return become_without_lock(options, extension, library, reach); };
-  launcher::follow_with_tool({std::nullopt, std::nullopt, launcher::may_run_shell(options.program), execute},
-                             std::nullopt);
+  if (const Status forked = launcher::fork_watched_tool(); !forked) return fail(1, forked.message());
+  return become_without_lock(options, extension, library, reach);
 }
 
 // Variables with untidy names get their exact ones, since shells do not pass the others on.

@@ -188,6 +188,31 @@ class StoredFilesTest(ToolTest, SiteTest):
 
 
 class SignalsTest(ToolTest, TerminalTest):
+    def test_a_tool_without_a_lock_gets_the_terminal_and_each_signal_once(self):
+        self.sidecar("n1", alone=True)
+        self.assertEqual(0, self.ctl("n1", "wait").returncode)
+        tool = self.open_terminal("setsid", "--ctty", *self.tool_line("n1", PYTHON, "-S", SUPPORT / "terminal_program.py", "read"))
+        self.type("", "runs in the foreground")
+        self.type(CTRL_Z + "one\n", "ONE in the foreground")
+        self.type(CTRL_C)
+        self.assertEqual(-signal.SIGINT, tool.wait(TIMEOUT_S))
+
+        # Real-time signals are queued, so none is merged with another.
+        count = "import signal; signal.pthread_sigmask(0, (40, 41)); open('began', 'w'); n = 0\nwhile signal.sigwait((40, 41)) == 40: n += 1\nexit(n)"
+        tool = self.start_tool("n1", PYTHON, "-S", "-c", count)
+        until((self.directory / "began").exists, "the tool")
+        os.killpg(tool.pid, 40)
+        os.kill(tool.pid, 41)
+        self.assertEqual(1, tool.wait(TIMEOUT_S))
+
+    def test_sigkill_for_the_group_ends_the_commands_of_a_tool_without_a_lock(self):
+        self.sidecar("n1", alone=True)
+        self.assertEqual(0, self.ctl("n1", "wait").returncode)
+        tool = self.start_tool("n1", "sh", "-c", "sleep 1000 & touch began; wait")
+        until((self.directory / "began").exists, "the tool")
+        os.killpg(tool.pid, signal.SIGKILL)
+        self.assertEqual("", tool.communicate(timeout=TIMEOUT_S)[1])  # ends when no process has the pipe
+
     def test_the_terminal_and_signals_reach_a_tool_beside_the_program_and_with_its_own_lock(self):
         self.sidecar("n1", alone=True)
         self.assertEqual(0, self.ctl("n1", "wait").returncode)

@@ -465,10 +465,7 @@ void SingleProgram::end_run() {
     if (!stored.is_ok()) print_problem(LOG_ERR, stored.message());
     has_failed_ |= !stored.is_ok();
   }
-  if (const Status read = options_.is_tool ? check_tool_reads() : Status::ok(); !read.is_ok()) {
-    print_problem(LOG_ERR, read.message());
-    has_failed_ = true;
-  }
+  if (options_.is_tool && exit_status_ == 0 && report_refused_reads()) has_failed_ = true;
 
   // After a complete flush, the process of the files still syncs them and records a clean stop. It then exits by itself.
   if (files_ && !is_syncing_files()) files_->kill();

@@ -33,6 +33,7 @@ class ChildProgram : public Program {
   [[nodiscard]] int terminal_descriptor() const { return terminal_.descriptor(); }
   [[nodiscard]] int witness_descriptor() const { return witness_.descriptor(); }
   [[nodiscard]] bool has_exited() const { return exited_at_.has_value(); }
+  [[nodiscard]] bool has_succeeded() const { return has_exited() && status_ == 0; }
   // True if the supervisor must exit, because the kernel has refused a signal that was to end one of the program's processes.
   [[nodiscard]] bool is_out_of_reach() const { return leftovers_.is_out_of_reach(); }
 

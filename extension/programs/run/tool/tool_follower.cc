@@ -86,8 +86,7 @@ void follow_with_tool(const FollowedTool& tool, const std::optional<ActiveRun>& 
   }
 
   // A process that outlived the tool could change the files after they were stored.
-  ChildProgram program(child, lineage, std::move(inherited), /*ends_all_processes=*/tool.lock.has_value(),
-                       tool.may_be_script);
+  ChildProgram program(child, lineage, std::move(inherited), /*ends_all_processes=*/true, tool.may_be_script);
   supervise_tool(program, signals.descriptor(), run);
   signals.restore();  // so that Ctrl-C ends the waits below
 
@@ -95,8 +94,8 @@ void follow_with_tool(const FollowedTool& tool, const std::optional<ActiveRun>& 
   // After the run, the barrier passes every request, so the run is checked last.
   if (run && !run->is_active()) exit_with_failure(run_ended_before_tool());
   if (!stored.is_ok()) exit_with_failure(stored);
-  if (run && !confirm_run(*tool.lock, *run)) ::_exit(1);
-  if (const Status read = check_tool_reads(); !read.is_ok()) exit_with_failure(read);
+  if (run && !confirm_run(tool.lock, *run)) ::_exit(1);
+  if (program.has_succeeded() && report_refused_reads()) ::_exit(1);
   program.exit_like_program();
 }
 

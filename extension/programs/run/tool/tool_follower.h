@@ -1,5 +1,5 @@
-// Runs a tool, and stands in for it like any supervisor. Under a lock, the tool is a part of the run that is active on this machine.
-// Called before any thread exists.
+// Runs a tool as a part of the run that is active on this machine, and stands in for it like any supervisor. Called before any thread
+// exists.
 #pragma once
 
 #include <functional>
@@ -11,7 +11,7 @@
 namespace dqlite::launcher {
 
 struct FollowedTool {
-  std::optional<ToolLock> lock;  // unset if the tool needs none
+  ToolLock lock;
   std::optional<files::FilesTask> files;
   bool may_be_script = false;    // see NodeTask
   std::function<int()> execute;  // called in a forked child; returns an exit status if the tool cannot be run
@@ -23,8 +23,8 @@ bool is_part_of_run(const files::FilesTask& files);
 // Called in the tool's process, which still dies with its supervisor afterwards.
 Status become_tool_user(const Credentials& user);
 
-// Exits like the tool once its changes are stored. Exits with 1 if they are not, if the run has ended first, or if a read of the tool was
-// refused. `run` is unset without a lock, and if `is_part_of_run`.
+// Exits like the tool once its changes are stored. Exits with 1 if they are not, if the run has ended first, or after a refused read. `run` is unset if
+// `is_part_of_run`.
 [[noreturn]] void follow_with_tool(const FollowedTool& tool, const std::optional<ActiveRun>& run);
 
 }  // namespace dqlite::launcher
