@@ -160,8 +160,10 @@ void write_members(Exposition& out, const raft::NodeStatus& status) {
       "member_commit_delay_seconds", Type::kGauge,
       "Mean time from a commit until a follower has applied it. Reported only by the leader, for followers that are being read.");
   for (const raft::MemberStatus& each : status.members) {
-    if (each.commit_delay)
-      write(each, seconds_of_us(static_cast<uint64_t>(*each.commit_delay / std::chrono::microseconds(1))));
+    if (!each.commit_delay && !(each.is_self && each.is_leader)) continue;
+
+    const Clock::duration delay = each.commit_delay.value_or(Clock::duration::zero());
+    write(each, seconds_of_us(static_cast<uint64_t>(delay / std::chrono::microseconds(1))));
   }
   out.family(
       "member_slow", Type::kGauge,
