@@ -100,20 +100,22 @@ int refuse_open(const std::string& message, int code) {
   report_error(nullptr, code, message);
   report_failed_open_to_launcher(message);
   if (!has_launcher()) tell_shell_user(message);
-  errno = 0;  // as in report_error
+  if (code != SQLITE_CANTOPEN)
+    report_refused_read(nullptr);  // the shell continues with an empty database in memory
+  errno = 0;                       // as in report_error
   return code;
 }
 
 void report_refused_read(sqlite3* connection) noexcept {
-  static constinit std::atomic<bool> is_reported{false};
+  static constinit std::atomic<pid_t> reported_in{0};  // a forked child has not reported yet
   // dqlite-ctl prints its errors itself.
-  if (codec::kCtlTimeout || is_reported.exchange(true)) return;
+  if (codec::kCtlTimeout || reported_in.exchange(::getpid()) == ::getpid()) return;
 
   try {
     base::send_refusal_notice(environment_variables()[base::kRefusalNoticeSetting]);
     base::print_error("a read failed: " + last_error(connection), Clock::now() + kFlushTimeout);
   } catch (const std::bad_alloc&) {
-    is_reported = false;
+    reported_in = 0;
   }
   errno = 0;  // as in report_error
 }

@@ -9,6 +9,7 @@
 
 #include "codec/base/fork.h"
 #include "codec/base/io/node_files.h"
+#include "codec/base/net/refusal_notice.h"
 #include "codec/base/threads/memory_retry.h"
 #include "codec/cluster_lock.h"
 #include "codec/command.h"
@@ -343,7 +344,7 @@ bool is_passed_on(const char* name) {
 
   // Otherwise a plain file would take the place of a database that another member has just created.
   const std::shared_ptr<NodeAccess> node = node_provider->find(node_provider->split_at_node(name).directory);
-  // A failure is ignored, because `VACUUM INTO` must be able to save a local copy in an outage.
+  // A failure is ignored, because the statement has not asked for a replicated database, and may save a local copy in an outage.
   constexpr int kNameTimeoutMs = 2000;
   if (node != nullptr) (void)refresh_missing_name(*node, ReadMode::kByRole, kNameTimeoutMs);
   return !is_replicated_here(name);
@@ -560,9 +561,12 @@ bool prepare_kill() {
 bool exit_may_stop_node(bool has_own_timeout) {
   // A node that runs only for a command of dqlite-ctl is not meant to complete a majority.
   if (codec::kCtlTimeout) return false;
-  if (environment_variables().contains(codec::kLauncherNodeSetting)) return true;
 
-  return node_provider->exit_stops_node() || (!has_own_timeout && node_provider->has_host_in_group());
+  const codec::Settings variables = environment_variables();
+  if (variables.contains(codec::kLauncherNodeSetting) || node_provider->exit_stops_node()) return true;
+
+  const bool is_tool = variables.contains(base::kRefusalNoticeSetting);
+  return !has_own_timeout && !is_tool && node_provider->has_host_in_group();
 }
 
 bool is_replicated_here(const char* path) {

@@ -63,7 +63,9 @@ class DamageTest(ScratchTest):
         self.assertIn(str(segment), fault)
         self.assertIn("are affected", fault)
         # Its data lacks acknowledged transactions.
-        self.assertIn("disk I/O error", cluster.run("n1", "SELECT count(*) FROM t;")[0])
+        report, error = cluster.run("n1", "SELECT count(*) FROM t;")
+        self.assertIn("a read failed", report)
+        self.assertIn("disk I/O error", error)
         self.assertIn("read=local", fault)
         cluster.run("n1", ".open 'file:n1/app.db?vfs=dqlite&read=local'")
         left = int(cluster.run("n1", "SELECT count(*) FROM t;")[0])

@@ -189,7 +189,7 @@ TEST(FreshRead, a_refused_writer_that_is_not_reset_exempts_no_read) {
   sqlite3_finalize(insert);
 
   LONGS_EQUAL(SQLITE_BUSY, refusal & 0xff);
-  CHECK(code == codec::kReadUnconfirmed || code == codec::kNoQuorum);
+  LONGS_EQUAL(codec::kReadUnconfirmed, code);
 }
 
 TEST(FreshRead, G46_a_leader_without_a_lease_grants_a_follower_no_write_lock) {
