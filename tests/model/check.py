@@ -44,7 +44,7 @@ def search(fault: int, reader: int, writer: int) -> Search:
         output = subprocess.run(SEARCH, cwd=folder, capture_output=True, text=True).stdout
 
     # Spin reports an invalid array index as a violated assertion, too.
-    is_violated = "assertion violated (" in output
+    is_violated = "assertion violated" in output and "invalid array index" not in output
     is_complete = "errors: 0" in output and "not completed" not in output and "too small" not in output
     states = re.search(r"(\S+) states, stored", output)
     if states is None or not (is_violated or is_complete):
