@@ -94,7 +94,7 @@ slow_mutation("a slow member keeps its lease", GRANTOR, "  if (member.meter.is_s
               "  if (member.meter.is_refused()) return LeaseVerdict::kRefused;\n", "")
 slow_mutation("a delay that all members have is blamed on each", GRANTOR, "quickest_other == ascending.end() ?", "true ?")
 mutation("slow members: jitter is no noise", METER, "std::max(kJittersOfNoise * jitter_, common_delay)", "common_delay")
-slow_mutation("a refused member stops reporting", HOLDER, "if (has_lease) refused_until_", "if (has_lease || is_too_slow_) refused_until_")
+mutation("slow members: a refused member stops reporting", HOLDER, "if (has_lease) refused_until_", "if (has_lease || is_too_slow_) refused_until_")
 slow_mutation("stalls do not add up", METER, "  if (has_stall) kept_until = now + kStallMemory;\n", "")
 slow_mutation("a member that returns its lease is not charged", METER, "if (times && times->is_late()) count", "if (times && false) count")
 mutation("slow members: the majority's time does not count", "raft/reads/delay_meter.h", "delay - 2 * of_majority", "delay")
