@@ -38,6 +38,7 @@ shellcheck            command:shellcheck     ShellCheck                shellchec
 musl-dev              optional               -                         -                           -
 git                   command:git            git                       git                         git
 iproute2              command:tc             iproute,iproute-tc        iproute2                    iproute2
+nftables              optional               -                         -                           -
 btrfs-progs           command:mkfs.btrfs     btrfs-progs               btrfs-progs                 btrfs-progs
 e2fsprogs             command:mkfs.ext4      e2fsprogs                 e2fsprogs                   e2fsprogs
 xfsprogs              command:mkfs.xfs       xfsprogs                  xfsprogs                    xfsprogs
