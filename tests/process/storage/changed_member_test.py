@@ -94,7 +94,9 @@ class ChangedMemberTest(ScratchTest):
         self.stock("n1/app.db", "DELETE FROM t")
         for _ in range(2):
             cluster.open("n1", "timeout=100&read=local")
-            self.assertIn("disk I/O error", cluster.run("n1", "SELECT count(*) FROM t;")[0])
+            report, error = cluster.run("n1", "SELECT count(*) FROM t;")
+            self.assertIn("a read failed", report)
+            self.assertIn("disk I/O error", error)
             self.assertIn("was changed or deleted while this node was down", cluster.run("n1", "SELECT dqlite_last_error();")[0])
             cluster.kill("n1")
         self.assertEqual(["app.db", "app.db.changed-1"], sorted(path.name for path in self.directory.glob("n1/app.db*")))
