@@ -144,16 +144,6 @@ Warning warning_of(const Invocation& invocation, const MemberHealth& member, con
   return {extension::advice_text(advice, context), advice.is_local && !advice.command.empty()};
 }
 
-// A member may repeat the leader's warning about it, but lacks the measurement that the leader appends.
-std::vector<Warning> without_shorter_forms(const std::vector<Warning>& warnings) {
-  std::vector<Warning> kept;
-  for (const Warning& warning : warnings) {
-    const auto extends_it = [&](const Warning& other) { return other.text.starts_with(warning.text + " ("); };
-    if (std::ranges::none_of(warnings, extends_it)) kept.push_back(warning);
-  }
-  return kept;
-}
-
 // Returns each advice once. A member that gives none, because it has not answered, is listed with its problem.
 std::vector<Warning> collect_warnings(const Invocation& invocation, const HealthReport& health) {
   std::vector<Warning> warnings;
@@ -169,7 +159,6 @@ std::vector<Warning> collect_warnings(const Invocation& invocation, const Health
       if (!is_needless(health, advice.kind)) add(warning_of(invocation, member, advice), member);
     }
   }
-  warnings = without_shorter_forms(warnings);
   for (Warning& warning : warnings) {
     if (warning.members == advisers) warning.members.clear();
   }
