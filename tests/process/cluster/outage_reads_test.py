@@ -196,17 +196,20 @@ class StartingNodeTest(OutageTest):
         for node in self.cluster.nodes.values():
             node.kill()
 
-    def expect_wait(self, program):
-        program.send("SELECT x FROM t")
+    def expect_wait(self, program, statement="SELECT x FROM t"):
+        program.send(statement)
         self.assertIn(WAITS, program.process.stdout.readline())
 
-    def test_a_signal_ends_the_wait_for_the_schema(self):
+    def test_a_signal_ends_the_wait_for_the_schema_and_for_the_rows(self):
         host = self.idle(before=exit_at_sigterm).enter(self.cluster.uri("n1", timeout="1h"))
         host.send("SELECT x FROM t")
         # The main thread has no other reason to wait on a futex.
         wait_until(lambda: "futex" in pathlib.Path(f"/proc/{host.pid}/wchan").read_text(), "the wait")
         host.process.terminate()
         self.assertEqual(7, host.process.wait(TIMEOUT_S))
+
+    def test_the_status_does_not_wait_for_the_timeout(self):
+        self.assertEqual("leaderless", self.idle().enter(self.cluster.uri("n1", timeout="1h")).status("state"))
 
     def test_only_a_process_whose_exit_may_stop_the_node_waits_beyond_the_timeout(self):
         self.host = self.idle().enter(self.cluster.uri("n1", timeout="500ms"))
@@ -225,6 +228,14 @@ class StartingNodeTest(OutageTest):
         self.cluster.start("n2")
         for program in self.host, worker:
             self.assertEqual(["kept"], program.answer())
+
+    def test_a_write_has_its_timeout_unless_it_may_only_read(self):
+        self.host = self.idle().enter(self.cluster.uri("n1", timeout="300ms"), busy_s=0.1)
+        self.assertEqual(NO_QUORUM, self.host.fails("INSERT INTO t VALUES('early')")[0])
+        self.expect_wait(self.host, "CREATE TABLE IF NOT EXISTS t(x)")
+
+        self.cluster.start("n2")
+        self.host.answer()
 
     def test_a_program_waits_beyond_its_timeout_if_its_launcher_runs_the_node(self):
         programs = []
