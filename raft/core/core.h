@@ -219,7 +219,8 @@ struct PeerStatus {
 // What a leader's core must know of the read leases (raft/reads/README.md).
 struct LeaseHolders {
   std::vector<NodeId> members{};
-  bool has_unknown = false;  // true if any member may still have a lease of an earlier leader
+  bool has_unknown = false;      // true if any member may still have a lease of an earlier leader
+  bool may_commit_early = true;  // see early_commit.cc; only tests turn it off
 };
 
 class Core {

@@ -15,7 +15,7 @@ bool Core::State::holds_lease(NodeId id) const {
 }
 
 bool Core::State::commits_early(NodeId id) const {
-  if (!holds_lease(id)) return false;
+  if (!lease_holders.may_commit_early || !holds_lease(id)) return false;
 
   const Configuration& members = configuration();
   const bool is_settled = commit >= noop && configurations.newest_index() <= commit;

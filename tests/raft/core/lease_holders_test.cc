@@ -63,6 +63,11 @@ TEST(LeaseHolders, a_holder_commits_what_it_and_the_leader_have_stored) {
   CHECK_FALSE(has_committed(3, index));
 }
 
+TEST(LeaseHolders, without_early_commit_a_holder_waits_for_the_leaders_commit) {
+  form(3, {.members = {2}, .may_commit_early = false});
+  CHECK_FALSE(has_committed(2, propose_unheard()));
+}
+
 TEST(LeaseHolders, F9_an_early_commit_needs_both_disks) {
   for (const NodeId slow : {1, 2}) {
     form(3);
