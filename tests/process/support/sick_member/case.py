@@ -79,7 +79,8 @@ class Case:
     def _start_clients(self) -> None:
         for machine in self._machines:
             writes = machine in self._healthy or self._dice.random() < 0.5
-            machine.start_clients(self._board_path, self._dice.choice(list(READERS)), writes, writes_in_host=self._dice.random() < 0.5)
+            row_bytes = self._fault.row_bytes if writes else 0
+            machine.start_clients(self._board_path, self._dice.choice(list(READERS)), row_bytes, writes_in_host=self._dice.random() < 0.5)
             self._clients[machine] = {"reader", "reconnecting reader", *(["writer"] if writes else [])}
 
     # Roles

@@ -16,7 +16,6 @@ MACHINES = 3
 TABLE = "CREATE TABLE IF NOT EXISTS request(machine INTEGER, number INTEGER, body BLOB, PRIMARY KEY(machine, number))"
 NEWEST = " UNION ALL ".join(f"SELECT ifnull(max(number), 0) FROM request WHERE machine = {machine}" for machine in range(MACHINES))
 TERM = "SELECT value FROM dqlite_status WHERE name = 'term'"
-BODY_BYTES = 4000  # random, so that the transactions fill a narrow link and a small disk
 
 TIMEOUT_S = 30  # of each request; an election on a busy machine can take longer than the default
 # Pauses between requests. They keep a cluster cheap, and a reader frequent enough to keep its lease.
@@ -53,10 +52,10 @@ class Clients:
         self._threads: list[threading.Thread] = []
         self._term = 0
 
-    def start_writer(self) -> None:
+    def start_writer(self, row_bytes: int) -> None:
         connection = child.connect(self._uri, timeout=TIMEOUT_S)
         self._term = connection.execute(TERM).fetchall()[0][0]
-        self._start("writer", WRITER_PAUSE_S, lambda: self._write(connection), connection)
+        self._start("writer", WRITER_PAUSE_S, lambda: self._write(connection, row_bytes), connection)
 
     def start_reader(self, reader: str) -> None:
         connection = open_reader(self._uri, reader, TIMEOUT_S)
@@ -95,13 +94,13 @@ class Clients:
         self._threads.append(threading.Thread(target=repeat, daemon=True))
         self._threads[-1].start()
 
-    def _write(self, connection: sqlite3.Connection) -> None:
+    def _write(self, connection: sqlite3.Connection, row_bytes: int) -> None:
         """After an error, the next request repeats the number. So the numbers in the table have no gap unless one is lost."""
         number = self._board.acknowledged[self._machine] + 1
         term = connection.execute(TERM).fetchall()[0][0]
 
         connection.execute("BEGIN IMMEDIATE")
-        connection.execute("REPLACE INTO request VALUES(?, ?, randomblob(?))", (self._machine, number, BODY_BYTES))
+        connection.execute("REPLACE INTO request VALUES(?, ?, randomblob(?))", (self._machine, number, row_bytes))
         connection.execute(CHANGE)
         connection.execute("COMMIT")
 

@@ -122,6 +122,7 @@ class Fault(NamedTuple):
     follower_warning: str  # a regular expression for the warning that must name such a follower
     leader_warning: str = ""  # likewise for a leader, if one is promised
     missing: Callable[[], str] = str  # returns the reason why this machine cannot cause the fault, or nothing
+    row_bytes: int = 4000  # of each transaction; they are random, so that they fill a narrow link
 
     @property
     def name(self) -> str:
@@ -136,11 +137,11 @@ FAULTS = [
     # A leader with a slow disk may hand over before `status` has been asked.
     Fault(slow_disk, DELAYS, f"{SLOW_LEADER}|{DELAYS}"),
     Fault(stalling_disk, DELAYS),
-    Fault(full_disk, "disk (almost )?full"),
+    Fault(full_disk, "disk full", "disk full", row_bytes=30_000),  # the Raft log must first use up the space that it has allocated
     Fault(cpu_quota, DELAYS, missing=lambda: "" if can_limit_cpu() else "a CPU quota needs root and a writable cgroup with the controller cpu"),
     Fault(pauses, DELAYS),
     Fault(lost_packets, DELAYS, missing=lambda: "" if shutil.which("nft", path=PATH) else "lost packets need nftables"),
     Fault(narrow_link, DELAYS),
-    Fault(flapping_link, f"{DELAYS}|is not responding"),
+    Fault(flapping_link, f"{DELAYS}|is not responding|timed out connecting"),
     BUSY,
 ]

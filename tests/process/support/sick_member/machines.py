@@ -49,13 +49,14 @@ class Machine:
         self.uri = (f"file:{self._database}?vfs=dqlite&listen={self.address}&join={','.join(ADDRESSES)}&tls={test.directory}/cluster.key"
                     f"&timeout={TIMEOUT_S}s")
 
-    def start_clients(self, board_path: pathlib.Path, reader: str, writes: bool, writes_in_host: bool) -> None:
+    def start_clients(self, board_path: pathlib.Path, reader: str, row_bytes: int, writes_in_host: bool) -> None:
+        """Starts two readers, and a writer unless `row_bytes` is 0."""
         for process in self.processes:
             process.run(create_clients, self.uri, str(board_path), self.number)
 
         first, second = self.processes if writes_in_host else reversed(self.processes)
-        if writes:
-            first.run(call_clients, Clients.start_writer)
+        if row_bytes:
+            first.run(call_clients, Clients.start_writer, row_bytes)
         first.run(call_clients, Clients.start_reconnecting_reader)
         second.run(call_clients, Clients.start_reader, reader)
 

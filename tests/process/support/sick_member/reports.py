@@ -11,10 +11,10 @@ ADDRESS = r"10\.0\.0\.\d:\d+"
 
 
 def warnings_by_member(status: str) -> dict[str, str]:
-    """Returns the warnings that name each address. One without an address is about the members that have reported it."""
+    """Returns the warnings that name each address. One that begins with no address is about the members that have reported it, if it lists them."""
     named: dict[str, str] = collections.defaultdict(str)
     for reporters, text in re.findall(rf"^warning: ((?:{ADDRESS}(?:, |: ))*)(.*)", status, re.MULTILINE):
-        for address in re.findall(ADDRESS, text)[:1] or re.findall(ADDRESS, reporters):
+        for address in re.findall(f"^{ADDRESS}", text) or re.findall(ADDRESS, reporters) or re.findall(ADDRESS, text):
             named[address] += f"{text}\n"
     return dict(named)
 
