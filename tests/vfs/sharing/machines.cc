@@ -154,6 +154,8 @@ void Machine::start_behind() {
   make_node({}, 0);
   replicator().set_node_state(NodeState::kLeaderless);
   replicator().set_caught_up(false);
+  // Such a host has no valid lease, so its guests read locally, and wait until it has caught up.
+  if (!cluster_.has_read_leases) read_lease().is_local_by_default = true;
   open_guest_listener();
 }
 
