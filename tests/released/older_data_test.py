@@ -230,7 +230,8 @@ class OlderFilesTest(FilesTest):
         shutil.copy(self.directory / "keys/key", self.directory / "original")
         node = start_machine(released(SIXTH))
         self.run_number(1)
-        self.assertEqual([f"{self.directory}/keys/key"], stored_paths())
+        with mock.patch("single.CTL", released(SIXTH).with_name("dqlite-ctl")):
+            self.assertEqual([f"{self.directory}/keys/key"], stored_paths())
         self.stop_machines("n1")
         node.terminate()
         node.wait()

@@ -1,7 +1,5 @@
 """A cluster of version 0.30.0 that has no key, on addresses that are not loopback, follows the changelog's step."""
 
-import concurrent.futures
-
 import child
 import keyless_mixed_test
 from clusters import files_below
@@ -45,10 +43,5 @@ class OlderKeylessTest(keyless_mixed_test.KeylessTest):
         self.expect_refusal("n1", f"its peer {self.address('n2')}")
 
         self.begin_together(NODES[:2], "&tls=off")
-        self.check()
-
-    def begin_together(self, names, parameters):
-        """Each worker waits for a majority."""
-        with concurrent.futures.ThreadPoolExecutor(len(names)) as pool:
-            list(pool.map(lambda name: self.begin(name, parameters), names))
         self.wait_for_progress()
+        self.check()
