@@ -27,7 +27,7 @@ Status SharedBarrier::pass(Deadline deadline, const Cancel& is_cancelled,
 
     // Only the host knows the cause.
     if (failure_count_ > earlier_failures) return last_failure_;
-    return {Code::kTimeout, "timed out waiting for the node to reach a leader and a quorum"};
+    return unexplained_timeout();
   }
   return open(ask);
 }

@@ -21,6 +21,10 @@ class SharedBarrier {
   // Returns ok when a barrier has succeeded that began after this call. If this thread has to begin it, it calls `ask`, and returns
   // the result of that. `is_cancelled` may block.
   Status pass(Deadline deadline, const Cancel& is_cancelled, const std::function<Status()>& ask);
+  // The failure of a wait that has ended before the host has told a cause.
+  static Status unexplained_timeout() {
+    return {Code::kTimeout, "timed out waiting for the node to reach a leader and a quorum"};
+  }
 
  private:
   Status open(const std::function<Status()>& ask) DQLITE_REQUIRES(mutex_);

@@ -114,6 +114,7 @@ class RunningNodeTest(OutageTest):
         self.suspend_others()
         for program in self.host, guest:
             self.assertEqual((NO_QUORUM, True), program.run(write_and_count_busy_calls, 60))
+            self.assertIn("no leader is known", program.run(lambda: child.last_error(child.db)))
             self.assertEqual([], program.refused_reads)
 
         guest.send("INSERT INTO t VALUES('late')")
@@ -129,6 +130,7 @@ class RunningNodeTest(OutageTest):
         self.host.kill()
         wait_until(lambda: reader.attempt("SELECT x FROM t")[0] == READ_UNCONFIRMED, "the end of the lease")
         self.assertEqual((NO_QUORUM, True), writer.run(write_and_count_busy_calls, 60))
+        self.assertNotIn("leader", writer.run(lambda: child.last_error(child.db)))
 
         writer.send("INSERT INTO t VALUES('late')")
         self.assertEqual(READ_UNCONFIRMED, reader.fails("SELECT x FROM t")[0])
@@ -223,7 +225,7 @@ class StartingNodeTest(OutageTest):
             guest.end()
         tool = subprocess.run([CTL, "run", "--database", "n1/app.db", "--", "sqlite3", "n1/app.db", "SELECT x FROM t"], cwd=self.directory,
                               capture_output=True, text=True, timeout=TIMEOUT_S)
-        self.assertEqual(1, tool.returncode, tool.stderr)
+        self.assertRegex(tool.stderr, "(?s)a read failed.*disk I/O error")
 
         self.cluster.start("n2")
         for program in self.host, worker:
