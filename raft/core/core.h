@@ -218,9 +218,9 @@ struct PeerStatus {
 
 // What a leader's core must know of the read leases (raft/reads/README.md).
 struct LeaseHolders {
-  std::vector<NodeId> members{};
-  bool has_unknown = false;      // true if any member may still have a lease of an earlier leader
-  bool may_commit_early = true;  // see early_commit.cc; only tests turn it off
+  std::vector<NodeId> members{};  // those that have a lease or ask for one
+  bool has_unknown = false;       // true if any member may still have a lease of an earlier leader
+  bool may_commit_early = true;   // see early_commit.cc; only tests turn it off
 };
 
 class Core {

@@ -1,5 +1,5 @@
-// Early commit: where two voters are a majority, a voter with a read lease commits an entry once it and the leader have
-// stored it. Every COMMIT waits until that member has applied the entry, and this saves it a round trip.
+// Early commit: where two voters are a majority, a voter that has or asks for a read lease commits an entry once it and the
+// leader have stored it. Every COMMIT waits until that member has applied the entry, and this saves it a round trip.
 //
 // The rule is that of dissertation 3.6.2, evaluated by the follower: an entry of the current term is durable on a majority of the
 // leader's committed configuration, and both members stored it in that term. So every later leader has it. The leader's own commit

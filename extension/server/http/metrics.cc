@@ -167,7 +167,7 @@ void write_members(Exposition& out, const raft::NodeStatus& status) {
   }
   out.family(
       "member_slow", Type::kGauge,
-      "1 if a member gets no read lease because it would delay commits. A follower reports only itself.");
+      "1 if a member is named as slow, and therefore gets no read lease. A follower reports only itself.");
   for (const raft::MemberStatus& each : status.members) {
     if (status.node_state == raft::NodeState::kLeader || each.is_self)
       write(each, each.is_too_slow_for_lease ? "1" : "0");

@@ -105,7 +105,7 @@ Status refuse_without(const Choice& choice, const SetupRequest& request) {
   if (request.reads_token) {
     replicate =
         "The token is from an earlier version, and lacks this choice. Print a new one on another machine, "
-        "with 'setup --print-token'.";
+        "with 'sudo dqlite-ctl setup SERVICE --print-token'.";
   }
   return {Code::kInvalid, choice.requirement + kNextLine + replicate + kNextLine + off};
 }

@@ -34,7 +34,7 @@ constexpr const char* kLastRunTable =
 constexpr const char* kOfferDetailTable =
     "CREATE TABLE IF NOT EXISTS offer_detail(member INTEGER PRIMARY KEY, filled_roots, has_brought_data, ran_epoch, round)";
 
-// Nothing reads the rows of `launcher`. The table shows that a store has the two columns.
+// Nothing reads the rows of `launcher`. Its existence shows that `head` has the columns that are added here.
 constexpr const char* kRunAdditions = R"(
     ALTER TABLE head ADD tenure;
     ALTER TABLE head ADD epoch;
