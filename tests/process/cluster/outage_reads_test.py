@@ -168,6 +168,9 @@ class RunningNodeTest(OutageTest):
             self.assertEqual(sqlite3.SQLITE_CANTOPEN, program.fails(child.enter, self.uri("none.db", "mode=rw&read=local"))[0])
             program.enter(self.uri(parameters="mode=rw&timeout=300ms"))
 
+        refusal = subprocess.run([CTL, "sql", "--database", "n1/none.db", "SELECT 1"], cwd=self.directory, capture_output=True, text=True).stderr
+        self.assertIn("this node has no database none.db, and no leader is known", refusal)
+
     def test_a_spare_cannot_tell_whether_a_database_exists(self):
         self.host.insist("SELECT dqlite_role(?, 'spare')", self.cluster.addresses["n3"], also="under way|transfer")
         self.host.enter(self.uri("new.db", "timeout=60s")).insist("CREATE TABLE IF NOT EXISTS t(x)")

@@ -79,7 +79,7 @@ class Simulation : private Cluster {
   std::map<NodeId, uint64_t> generations_;
   std::map<NodeId, int> clock_speed_;  // ticks in a thousand steps
   std::set<NodeId> frozen_;
-  std::set<NodeId> full_;  // the members whose disks store nothing for now
+  std::set<NodeId> full_;  // the members whose disks store nothing at present
   std::set<NodeId> retired_;
   // The newest entry of each stream, appended or applied, on which a leader's client builds. It is valid for
   // one term and until a restart.

@@ -359,13 +359,14 @@ Status Target::check_name(Database which, bool& is_new) {
   if (!names) return names.status();
   if (std::ranges::any_of(*names, [&name](const std::string& each) { return is_listed_as(name, each); }))
     return Status::ok();
-  if (names->empty()) {
-    if (!has_leader())
-      return {Code::kNotFound,
-              "this node has no database " + name + ", and no leader is known; see dqlite-ctl status"};
-    is_new = which == Database::kOnlyOrNew;
-    if (is_new) return Status::ok();
-  }
+  // The other members may have created it.
+  if (!has_leader())
+    return {Code::kNotFound,
+            "this node has no database " + name + ", and no leader is known; see dqlite-ctl status"};
+
+  is_new = names->empty() && which == Database::kOnlyOrNew;
+  if (is_new) return Status::ok();
+
   const std::string nearest = codec::nearest_name(name, *names);
   std::string advice =
       names->empty() ? "it has no databases yet." : "its databases are " + listed(*names, "and") + ".";
