@@ -10,7 +10,7 @@ import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "tests" / "lib"))
 from cluster import Cluster, ShellError  # noqa: E402
-from retries import LAG  # noqa: E402
+from retries import LAG, REFUSED_READ  # noqa: E402
 
 INPUT = re.compile(r"^(?P<wait>wait )?(?P<who>[a-z]\w*> |\$ )(?P<text>.*)$")
 SAME = re.compile(r"^same (?P<who>[a-z][\w ]*)> (?P<text>.*)$")
@@ -110,7 +110,8 @@ class Interpreter:
         who, cluster = self._aliases.get(step.who, step.who), self.cluster
         text = self._fill_in(step.text)
         if step.verb == "ask":
-            return cluster.run(who, text)
+            # Which read of a shell fails first may depend on an earlier `wait`.
+            return [line for line in cluster.run(who, text) if not REFUSED_READ.match(line)]
         if step.verb == "system":
             done = subprocess.run(["bash", "-c", text], cwd=self._directory, capture_output=True, text=True,
                                   timeout=60, stdin=subprocess.DEVNULL)

@@ -16,6 +16,9 @@ _FAILOVER = re.compile("|".join((
     "leadership is being transferred", "leadership transfer (failed|timed out|is already)", "no other voter is reachable",
     r"connection to member \d+ was lost", "timed out waiting for the (leader|membership change)")))
 
+# The line that the library prints at the first failed read of a process.
+REFUSED_READ = re.compile(r"\S+ error dqlite: a read failed: ")
+
 # Other errors that several tests expect.
 # SQLite does not retry if the schema changes while it connects to a virtual table (17 is SQLITE_SCHEMA).
 LAG = r"no such table|vtable constructor failed: \w+ \(17\)"

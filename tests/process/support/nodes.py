@@ -25,12 +25,11 @@ import calls
 import child
 from application_database import create_application
 from cluster import free_port, wait_until
-from retries import check_retry
+from retries import REFUSED_READ, check_retry
 
 NODES = ("n1", "n2", "n3")
 TIMEOUT_S = 100
 MOVED_ASIDE = re.compile(r"\S+ error dqlite: .*\.aside-\d.*\n")
-REFUSED_READ = re.compile(r"\S+ error dqlite: a read failed: .*\n")
 
 
 class ProcessExited(AssertionError):
