@@ -108,17 +108,19 @@ TEST(FreshRead, a_writer_waits_for_its_confirmation_as_long_as_its_busy_handler)
 }
 
 TEST(FreshRead, a_follower_without_a_lease_copies_nothing_to_another_database) {
-  for (const std::string& statements :
-       {std::string("ATTACH ':memory:' AS plain; CREATE TABLE plain.c(x); INSERT INTO c SELECT x FROM t"),
-        std::string("CREATE TEMP TABLE c(x); INSERT INTO c SELECT x FROM t"),
-        std::string("VACUUM INTO ':memory:'")}) {
+  const std::pair<std::string, int> cases[] = {
+      {"ATTACH ':memory:' AS plain; CREATE TABLE plain.c(x); INSERT INTO c SELECT x FROM t",
+       codec::kNoQuorum},
+      {"CREATE TEMP TABLE c(x); INSERT INTO c SELECT x FROM t", codec::kNoQuorum},
+      {"VACUUM INTO ':memory:'", codec::kReadUnconfirmed}};
+  for (const auto& [statements, code] : cases) {
     Session copier(follower);
     copier.busy_timeout(0);
     const size_t last = statements.rfind(';') + 1;
     copier.run(statements.substr(0, last));
 
     cut_off(follower);
-    LONGS_EQUAL(codec::kNoQuorum, copier.attempt(statements.substr(last)));
+    LONGS_EQUAL(code, copier.attempt(statements.substr(last)));
     reconnect_follower();
   }
 }
