@@ -46,8 +46,10 @@ void Simulation::check_leases_work() {
     if (member.role != MemberRole::kSpare && host != nullptr && host->is_running()) hosts.push_back(host);
   }
 
-  // The leader may make a standby a spare at any time.
+  // The leader may make a standby a spare at any time, and a clean stop may outlast the faults by Leaving::kLeaveTime.
   const auto is_served = [this](SimHost* host) {
+    if (!host->is_up() || host->is_stopping()) return false;
+
     SimHost* leads = cluster_.leader();
     if (leads == nullptr) return true;
     const Member* member = leads->process()->core().configuration().find(host->identity.node_id);

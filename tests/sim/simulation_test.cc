@@ -45,6 +45,10 @@ TEST(SimSeeds, snapshot_arrives_when_a_majority_is_to_be_restored) {
   STRCMP_EQUAL("", violation_of_seed(11520).c_str());
 }
 
+TEST(SimSeeds, a_clean_stop_ends_while_the_leases_are_checked) {
+  STRCMP_EQUAL("", violation_of_seed(10027).c_str());
+}
+
 TEST(SimSeeds, the_same_seed_is_the_same_run) {
   for (uint64_t seed = 1; seed <= 8; seed++) {
     SimulationOptions options;
