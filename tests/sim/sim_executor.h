@@ -46,12 +46,12 @@ class SimExecutor final : public SerialExecutor {
 
   // Does at once what is due later: the last thing before a crash.
   void work_now() { work(); }
-  [[nodiscard]] bool is_due() const { return is_due_ && !rests_; }
+  [[nodiscard]] bool is_due() const { return is_due_ && !rests_ && !ended_; }
   [[nodiscard]] bool has_ended() const { return ended_; }
 
  private:
   void work() {
-    if (!is_due_ || rests_ || ended_) return;
+    if (!is_due()) return;
     is_due_ = false;
     body_.work();
   }

@@ -49,6 +49,10 @@ TEST(SimSeeds, a_clean_stop_ends_while_the_leases_are_checked) {
   STRCMP_EQUAL("", violation_of_seed(10027).c_str());
 }
 
+TEST(SimSeeds, a_crash_in_the_middle_meets_a_thread_that_has_ended) {
+  STRCMP_EQUAL("", violation_of_seed(29154).c_str());
+}
+
 TEST(SimSeeds, the_same_seed_is_the_same_run) {
   for (uint64_t seed = 1; seed <= 8; seed++) {
     SimulationOptions options;
