@@ -145,7 +145,9 @@ Result<OpenedDatabases> open_databases(const vfs::NodePaths& paths, raft::Identi
   const auto recover = [&](vfs::DatabaseSet& set, const std::vector<vfs::SharedDatabase>& unusable) {
     return recover_files(set, unusable, identity, may_call_sqlite, opened);
   };
-  DQLITE_TRY_VALUE(opened.storage, vfs::NodeStorage::open(vfs::posix_files(), paths, recover));
+  const auto complete_write = may_call_sqlite ? &vfs::recover_with_sqlite : nullptr;
+  DQLITE_TRY_VALUE(opened.storage, vfs::NodeStorage::open(vfs::posix_files(), paths, recover,
+                                                          vfs::kLockTimings, complete_write));
   return opened;
 }
 

@@ -12,6 +12,8 @@
 #include <system_error>
 #include <utility>
 
+#include "vfs/sqlite/stock_recovery.h"
+
 namespace dqlite::vfs::test {
 namespace {
 
@@ -64,8 +66,10 @@ TestNode::TestNode(std::string directory, std::vector<LogEntry> log, const Trans
   TestProvider::instance();
   std::string node_directory = directory_ + "/dqlite-node";
   std::filesystem::create_directories(node_directory);
+  // SQLite sees no simulated disk.
+  const auto complete_write = &files == &posix_files() ? &recover_with_sqlite : nullptr;
   Result<std::unique_ptr<NodeStorage>> storage =
-      NodeStorage::open(files, {directory_, node_directory}, recover, *timings_);
+      NodeStorage::open(files, {directory_, node_directory}, recover, *timings_, complete_write);
   if (!storage) FAIL(storage.status().message().c_str());
   storage_ = std::move(*storage);
   databases().limits() = limits;

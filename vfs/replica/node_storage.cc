@@ -39,7 +39,8 @@ NodeStorage::~NodeStorage() {
 }
 
 Result<std::unique_ptr<NodeStorage>> NodeStorage::open(Files& files, NodePaths paths, const Recover& recover,
-                                                       const LockTimings& timings) {
+                                                       const LockTimings& timings,
+                                                       StrayFiles::CompleteWrite complete_write) {
   std::unique_ptr<NodeStorage> storage(new NodeStorage(files, std::move(paths), timings));
   DatabaseDirectory& databases = storage->databases_;
   DatabaseSet& set = storage->set_;
@@ -48,7 +49,7 @@ Result<std::unique_ptr<NodeStorage>> NodeStorage::open(Files& files, NodePaths p
 
   DQLITE_TRY_VALUE(const std::vector<CheckpointRecord> expected, databases.catalog().load());
   for (const CheckpointRecord& listed : expected) DQLITE_TRY(set.load(listed));
-  DQLITE_TRY(set.strays().load());
+  DQLITE_TRY(set.strays().load(std::move(complete_write)));
   DQLITE_TRY(set.dropped_copies().load());
   if (const auto unusable = unusable_of(databases); recover && !unusable.empty())
     DQLITE_TRY(recover(set, unusable));

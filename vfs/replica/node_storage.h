@@ -27,7 +27,8 @@ class NodeStorage {
   // quarantined, and passed to `recover` before that, which may `reopen` them. Without `recover` the open fails.
   using Recover = std::function<Status(DatabaseSet&, const std::vector<SharedDatabase>& unusable)>;
   static Result<std::unique_ptr<NodeStorage>> open(Files& files, NodePaths paths, const Recover& recover = {},
-                                                   const LockTimings& timings = kLockTimings);
+                                                   const LockTimings& timings = kLockTimings,
+                                                   StrayFiles::CompleteWrite complete_write = {});
   ~NodeStorage();
 
   // Connects the consensus, and starts the checkpointer.

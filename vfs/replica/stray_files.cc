@@ -84,7 +84,9 @@ bool has_other_names(const std::string& path) {
   return ::stat(path.c_str(), &found) == 0 && found.st_nlink > 1;
 }
 
-Status StrayFiles::load() {
+Status StrayFiles::load(CompleteWrite complete_write) {
+  complete_write_ = std::move(complete_write);
+
   std::set<std::string> prefixes;
   for (const SharedDatabase& database : catalog_.list().databases) {
     if (codec::is_in_subdirectory(database->name()))
@@ -184,7 +186,8 @@ void StrayFiles::dispose_of_candidates() {
       const CommitMark state = database != nullptr ? database->committed().mark : CommitMark();
       if (state.page_count == 0) continue;
 
-      if (state.page_count > kMaxSmallCandidatePages && worker_.try_start().is_ok()) {
+      const bool is_large = state.page_count > kMaxSmallCandidatePages || has_unfinished_write(name);
+      if (is_large && worker_.try_start().is_ok()) {
         candidate.first_state = state;
         candidate.checkpoint_limit = database->limit_checkpoints(state.index);
       } else {
@@ -214,6 +217,19 @@ std::optional<CommitMark> StrayFiles::first_state_of(const std::string& name) {
   return found == candidates_.end() ? std::nullopt : found->second.first_state;
 }
 
+bool StrayFiles::has_unfinished_write(const std::string& name) {
+  const std::string candidate = candidate_path(directory_ + "/" + name);
+  return complete_write_ &&
+         (is_occupied(files_, candidate + "-wal") || is_occupied(files_, candidate + "-journal"));
+}
+
+// After a failure the comparison fails too, and the files are moved aside together.
+void StrayFiles::complete_write(const std::string& name, const Cancel& is_cancelled) {
+  const MutexLock completing(completing_);
+  if (!is_cancelled() && has_unfinished_write(name))
+    (void)complete_write_(candidate_path(directory_ + "/" + name));
+}
+
 Deadline StrayFiles::dispose_of_large_candidates() {
   std::vector<std::string> names;
   {
@@ -234,6 +250,7 @@ void StrayFiles::dispose_of_large_candidate(const std::string& name) {
     const std::optional<CommitMark> present = first_state_of(name);
     return worker_.is_stopping() || !present || present->index != state->index;
   };
+  complete_write(name, is_cancelled);
   Result<std::unique_ptr<DatabaseFile>> same = open_if_same(name, *state, is_cancelled);
   const MutexLock moving(moving_);
   if (is_cancelled()) {
@@ -287,6 +304,8 @@ void StrayFiles::move_candidate_aside(const std::string& name) {
 }
 
 void StrayFiles::give_up(const std::string& name) {
+  // SQLite deletes a -wal by its name, which the next candidate could have by then.
+  const MutexLock completing(completing_);
   const MutexLock moving(moving_);
   move_candidate_aside(name);
   if (!first_state_of(name)) return;

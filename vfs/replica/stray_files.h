@@ -11,6 +11,7 @@
 //
 // The comparison reads the whole candidate. For a large one it runs on a thread of its own, and without `moving_`, so
 // that the applier continues. Later commits stay out of the database file meanwhile, so a restart finds the first state again.
+// A candidate with a -wal or -journal counts as large, because SQLite must first complete or undo its last write.
 //
 // Any thread; all but `warnings` may block on the disk.
 #pragma once
@@ -45,6 +46,9 @@ bool has_other_names(const std::string& path);
 
 class StrayFiles {
  public:
+  // Applies the -wal or -journal of the plain database at `path`. After a failure, the files are as they were.
+  using CompleteWrite = std::function<Status(const std::string& path)>;
+
   StrayFiles(Files& files, std::string directory, std::string node_directory, Catalog& catalog)
       : files_(files),
         directory_(std::move(directory)),
@@ -52,7 +56,8 @@ class StrayFiles {
         catalog_(catalog) {}
 
   // Finds the candidates and the files that were moved aside, and completes moves that a crash interrupted. Called when the node starts.
-  Status load();
+  // Without `complete_write`, a candidate that has a -wal or -journal differs from every database.
+  Status load(CompleteWrite complete_write);
   // Finds the candidate of one database before that is adopted or created, because `load` searches only the directories of
   // known databases.
   void find_in_subdirectory(const std::string& name);
@@ -98,6 +103,8 @@ class StrayFiles {
 
   Status load_directory(const std::string& prefix);
   std::optional<CommitMark> first_state_of(const std::string& name);
+  [[nodiscard]] bool has_unfinished_write(const std::string& name);
+  void complete_write(const std::string& name, const Cancel& is_cancelled);
   Deadline dispose_of_large_candidates();
   void dispose_of_large_candidate(const std::string& name);
   // Returns the candidate, locked against other programs, if it has the pages of `state`.
@@ -119,8 +126,10 @@ class StrayFiles {
   Catalog& catalog_;
   AsideNotices notices_{files_, directory_};
   std::atomic<bool> has_candidates_{false};
-  Mutex comparing_;  // held while a large candidate is compared; taken before `moving_`
-  Mutex moving_;     // held over disk calls; taken after FileWatcher::file_mutex, and before Database::mutex
+  CompleteWrite complete_write_;  // set by `load`
+  Mutex comparing_;               // held while a large candidate is compared; taken before `completing_`
+  Mutex completing_;              // held during `complete_write_`; taken before `moving_`
+  Mutex moving_;  // held over disk calls; taken after FileWatcher::file_mutex, and before Database::mutex
   // Moved files that another program may have open.
   std::vector<std::shared_ptr<DataFile>> open_files_ DQLITE_GUARDED_BY(moving_);
   Mutex mutex_;

@@ -112,3 +112,64 @@ TEST(LargeCandidate, a_drop_during_the_comparison_keeps_the_file) {
   node->storage().database_set().strays().stop();
   STRCMP_EQUAL("5", Sql(path + ".aside-1").value("SELECT k FROM t").c_str());
 }
+
+TEST_GROUP(UnfinishedCandidate) {
+  TemporaryDirectory source_directory;
+  TemporaryDirectory leader_directory;
+  TemporaryDirectory directory;
+  const std::string path = directory.path() + "/app.db";
+
+  // Copies a database with its side file, while the connection that has run `sql` is still open.
+  void copy_while_open(const std::string& sql, const std::string& side_file,
+                       const std::vector<std::string>& directories) {
+    const std::string source = source_directory.path() + "/app.db";
+    {
+      Sql open(source);
+      open.run(sql);
+      for (const std::string& each : directories) {
+        std::filesystem::copy_file(source, each + "/app.db");
+        std::filesystem::copy_file(source + side_file, each + "/app.db" + side_file);
+      }
+    }
+    std::filesystem::remove(source);
+  }
+  // Returns the names beside the follower's database, after it has applied the leader's adoption.
+  std::string names_after_adoption() {
+    TestNode leader(leader_directory.path());
+    Sql(leader, "first.db").run(kSchema);  // the first file of a cluster is in no entry
+    STRCMP_EQUAL("5", Sql(leader).value("SELECT k FROM t").c_str());
+
+    TestNode follower(directory.path(), leader.cluster().log());
+    STRCMP_EQUAL("5", Sql(follower).value("SELECT k FROM t").c_str());
+    follower.storage().database_set().strays().await_disposal("app.db");
+
+    std::string names;
+    for (const auto& entry : std::filesystem::directory_iterator(directory.path())) {
+      const std::string name = entry.path().filename();
+      if (name.starts_with("app.db.")) names += name;
+    }
+    return names;
+  }
+};
+
+TEST(UnfinishedCandidate, an_equal_copy_with_a_wal_is_removed) {
+  copy_while_open("PRAGMA journal_mode = WAL; CREATE TABLE t AS SELECT 5 AS k", "-wal",
+                  {leader_directory.path(), directory.path()});
+  STRCMP_EQUAL("", names_after_adoption().c_str());
+}
+
+TEST(UnfinishedCandidate, an_equal_copy_with_a_hot_journal_is_removed) {
+  copy_while_open(
+      "CREATE TABLE t AS SELECT 5 AS k; PRAGMA cache_size = 1; BEGIN; UPDATE t SET k = zeroblob(200000)",
+      "-journal", {leader_directory.path(), directory.path()});
+  STRCMP_EQUAL("", names_after_adoption().c_str());
+}
+
+TEST(UnfinishedCandidate, a_copy_that_differs_only_in_its_wal_is_moved_aside_with_those_commits) {
+  const std::string same = "CREATE TABLE t AS SELECT 5 AS k; PRAGMA journal_mode = WAL; SELECT k FROM t;";
+  copy_while_open(same, "-wal", {leader_directory.path()});
+  copy_while_open(same + "UPDATE t SET k = 7", "-wal", {directory.path()});
+
+  STRCMP_EQUAL("app.db.aside-1", names_after_adoption().c_str());
+  STRCMP_EQUAL("7", Sql(path + ".aside-1").value("SELECT k FROM t").c_str());
+}
