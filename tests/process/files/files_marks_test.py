@@ -289,6 +289,10 @@ def map_file(path, size):
         child.mapping = mmap.mmap(file.fileno(), size)
 
 
+def map_existing_file(path):
+    child.mapping = mmap.mmap(os.open(path, os.O_RDWR), 0)
+
+
 def write_mapped(text):
     child.mapping[:len(text)] = text.encode()
 
@@ -319,6 +323,16 @@ class MappedFileTest(FilesTest):
 
         self.kill_machine(active)
         self.assertEqual("  19", self.content(f"{self.run_number(2).launcher}/counter")[:4])
+
+    def test_the_first_commit_stores_an_existing_file_that_was_mapped_without_an_event(self):
+        write(self.directory / "n1/counter", "    ")
+        _, program = self.start_machines(["n1"], alone=True)
+        program.run(map_existing_file, "n1/counter")
+        program.run(write_mapped, "once")
+        program.insert(1)
+
+        self.assertEqual(0, self.ctl("n1", "files", "extract", "stored").returncode)
+        self.assertEqual("once", self.content("stored/counter"))
 
     def test_a_large_mapped_file_is_marked_until_its_mapping_ends(self):
         _, program = self.start_machines(["n1"], alone=True)

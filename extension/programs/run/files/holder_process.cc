@@ -50,6 +50,8 @@ constexpr std::chrono::seconds kReviewInterval{10};
 constexpr std::chrono::seconds kLongFlushTime{2};
 // Looking for mapped files takes at most this part of the time.
 constexpr int kMappingTimeShare = 100;
+// Programs map their existing files while they start, which causes no event. So every barrier looks for mappings for this long.
+constexpr std::chrono::minutes kStartupTime{1};
 // Deleting the files that were kept delays a barrier by at most this time.
 constexpr milliseconds kExpirySlice{10};
 // A program gets this long to create a database that is to be stored page by page.
@@ -134,6 +136,7 @@ class Holder {
     overflows_ = watch_.overflows();  // a large update causes one
     mounts_of_tree_ = mounts_of(session_.tree());
     database_due_at_ = Clock::now() + kCreationTime;
+    startup_ends_at_ = Clock::now() + kStartupTime;
     return Status::ok();
   }
 
@@ -180,7 +183,8 @@ class Holder {
   }
 
   [[nodiscard]] bool is_idle() const {
-    return !recorder_.has_changes() && !recorder_.needs_polling() && !unreached_.needs_polling();
+    return !recorder_.has_changes() && !recorder_.needs_polling() && !unreached_.needs_polling() &&
+           Clock::now() >= startup_ends_at_;
   }
 
   [[nodiscard]] milliseconds wait_time() const {
@@ -254,7 +258,8 @@ class Holder {
   void poll_program(Deadline now) {
     poll_named_database();
     recorder_.notice_changes();
-    if (now >= may_find_mappings_at_ && watch_.take_new_writer()) find_mappings(now);
+    const bool has_new_writer = now >= may_find_mappings_at_ && watch_.take_new_writer();
+    if (has_new_writer || now < startup_ends_at_) find_mappings(now);
   }
 
   void find_mappings(Deadline began) {
@@ -448,6 +453,7 @@ class Holder {
   Deadline flush_at_ = Deadline::max();
   Deadline check_at_{};
   Deadline review_at_{};
+  Deadline startup_ends_at_{};
   Deadline find_mappings_at_{};
   Deadline may_find_mappings_at_{};  // for a new writer
   Deadline failing_since_ = Deadline::max();
