@@ -50,7 +50,7 @@ find_package(PkgConfig REQUIRED)
 find_package(Threads REQUIRED)
 include(packaging/build_time.cmake)
 # The calls of libuv that go to raft/net/libuv_calls.cc.
-set(DQLITE_LIBUV_CALLS close epoll_create1 epoll_ctl epoll_pwait epoll_wait eventfd open pipe2 read socket syscall write writev)
+set(DQLITE_LIBUV_CALLS close epoll_create1 epoll_ctl epoll_pwait epoll_wait eventfd open pipe2 pthread_atfork read socket syscall write writev)
 list(TRANSFORM DQLITE_LIBUV_CALLS REPLACE "^(.+)$" "\\1=dqlite_uv_\\1")
 list(APPEND DQLITE_LIBUV_CALLS open64=dqlite_uv_open __open_2=dqlite_uv_open __open64_2=dqlite_uv_open)
 include(packaging/static/libraries.cmake)  # the targets uv, lz4, expat, openssl and cxx_runtime

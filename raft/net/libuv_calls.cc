@@ -98,6 +98,12 @@ int dqlite_uv_epoll_wait(int epoll, epoll_event* events, int most, int timeout_m
   return dqlite_uv_epoll_pwait(epoll, events, most, timeout_ms, nullptr);
 }
 
+// libuv's handler replaces a pipe in each forked child, and aborts the child if no descriptor is free. That pipe serves only signal
+// handles, which no node uses.
+int dqlite_uv_pthread_atfork(void (*)(), void (*)(), void (*)()) {
+  return 0;
+}
+
 // libuv closes descriptors this way. From 1.45 on it also sets up an io_uring, but uses epoll_ctl() if that fails.
 long dqlite_uv_syscall(long number, ...) {  // NOLINT(cert-dcl50-cpp)
   std::array<long, 6> values{};

@@ -1,7 +1,7 @@
 // The system calls by which libuv creates, uses and closes descriptors.
 //
-// libuv has descriptors of its own. It aborts the process if its epoll set is gone, and closes a pipe at exit() and in every forked
-// child. So the build renames these calls in its copy of libuv's archive (CMakeLists.txt), and they pass through the table of
+// libuv has descriptors of its own. It aborts the process if its epoll set is gone, and closes a pipe at exit().
+// So the build renames these calls in its copy of libuv's archive (CMakeLists.txt), and they pass through the table of
 // codec/base/io/descriptor_table.h. After a loss a loop has no events any more, but runs its timers until it is stopped. Any thread.
 #pragma once
 

@@ -2,6 +2,7 @@
 
 import multiprocessing
 import os
+import resource
 import signal
 import socket
 import sqlite3
@@ -10,7 +11,7 @@ import sys
 import time
 
 from child import connect
-from processes import ScratchTest
+from processes import ScratchTest, free_port
 
 
 class ForkTest(ScratchTest):
@@ -142,6 +143,24 @@ class ForkTest(ScratchTest):
 
         said = self.program(program)
         self.assertEqual("0\n", said)
+
+    def test_a_child_continues_without_a_free_descriptor(self):
+        (self.directory / "n1").mkdir()
+        port = free_port()
+
+        def program():
+            node = connect(f"file:n1/app.db?vfs=dqlite&listen=127.0.0.1:{port}")
+            node.execute("CREATE TABLE t(x)")
+            limits = resource.getrlimit(resource.RLIMIT_NOFILE)
+            resource.setrlimit(resource.RLIMIT_NOFILE, (3, limits[1]))
+            child = os.fork()
+            resource.setrlimit(resource.RLIMIT_NOFILE, limits)
+            if child == 0:
+                node.execute("INSERT INTO t VALUES(1)")
+                sys.exit(0)
+            print(os.waitpid(child, 0)[1], node.execute("SELECT count(*) FROM t").fetchall())
+
+        self.assertEqual("0 [(1,)]\n", self.program(program))
 
     def test_multiprocessing_works_beside_a_node(self):
         (self.directory / "n1").mkdir()
