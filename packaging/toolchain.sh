@@ -41,5 +41,7 @@ else
   for name in cmake cpack ctest; do add_command "$name" "$tools/cmake/bin/$name"; done
 fi
 
+[ $# -eq 2 ] || echo "The commands in $prefix/bin now run GCC 16 and CMake 4.4; docs/install.md says how to undo this."
+
 # conda's specs would put this directory into the search path of each binary, and the system's shared libstdc++ is too old.
 find "$tools/$processor" \( -name specs -o -name libstdc++.so \) -delete

@@ -1,4 +1,4 @@
-"""Builds the wheel of sqlite-quorum: what pip needs of PEP 517, without any requirement.
+"""Builds the wheel and the source distribution of sqlite-quorum, as a backend of PEP 517 without any requirement.
 
 The wheel holds dqlite.so, dqlite-run, dqlite-ctl, their bash completion and a module that loads the library. It fits every Python 3 on this kind of processor.
 The portable wheel, for macOS and Windows, holds only the module, which opens plain files there.
@@ -9,11 +9,13 @@ The portable wheel, for macOS and Windows, holds only the module, which opens pl
 
 import base64
 import hashlib
+import io
 import pathlib
 import platform
 import re
 import subprocess
 import sys
+import tarfile
 import tempfile
 import zipfile
 from typing import Dict, List, Optional
@@ -24,6 +26,7 @@ NAME = "sqlite_quorum"
 OLDEST_GLIBC_MINOR = 31
 # The tag `any` would let pip choose this wheel on a Linux that no other wheel fits.
 PORTABLE_PLATFORMS = "macosx_10_9_universal2.win32.win_amd64.win_arm64"
+SOURCE_PATHS = ("CMakeLists.txt", "LICENSE", "README.md", "pyproject.toml", "codec", "docs", "examples", "extension", "packaging", "raft", "vfs")
 
 
 def version() -> str:
@@ -60,7 +63,7 @@ def platform_of(binaries: pathlib.Path, processor: str) -> str:
 def metadata() -> Dict[str, str]:
     """The files of the dist-info folder, less WHEEL and RECORD."""
     return {
-        "METADATA": f"Metadata-Version: 2.1\nName: sqlite-quorum\nVersion: {version()}\n"
+        "METADATA": f"Metadata-Version: 2.2\nName: sqlite-quorum\nVersion: {version()}\n"
                     "Summary: SQLite databases that are replicated to a majority of machines before COMMIT returns\n"
                     "License: Apache-2.0\nRequires-Python: >=3.6\n",
         "entry_points.txt": f"[console_scripts]\ndqlite-run = {NAME}:run\ndqlite-ctl = {NAME}:ctl\n",
@@ -124,6 +127,24 @@ def build_wheel(folder: str, config_settings: Optional[Dict[str, str]] = None, m
         if code != 0:
             raise SystemExit(code)  # the script has said why
         return pack(binaries, f"linux_{platform.machine()}", folder)
+
+
+def build_sdist(folder: str, config_settings: Optional[Dict[str, str]] = None) -> str:
+    """Packs the files that git tracks, so that no key or database of a clone is published. Returns the name of the archive."""
+    listed = subprocess.run(["git", "-C", str(ROOT), "ls-files", "-z", "--", *SOURCE_PATHS], stdout=subprocess.PIPE)
+    if listed.returncode != 0 or not listed.stdout:
+        raise SystemExit(f"cannot build a source distribution: git lists no file in {ROOT}; build it in a clone")
+
+    top = f"{NAME}-{version()}"
+    description = metadata()["METADATA"].encode()
+    with tarfile.open(pathlib.Path(folder) / f"{top}.tar.gz", "w:gz", format=tarfile.PAX_FORMAT) as archive:
+        for name in listed.stdout.decode().rstrip("\0").split("\0"):
+            archive.add(ROOT / name, f"{top}/{name}")
+
+        entry = tarfile.TarInfo(f"{top}/PKG-INFO")
+        entry.size = len(description)
+        archive.addfile(entry, io.BytesIO(description))
+    return f"{top}.tar.gz"
 
 
 def prepare_metadata_for_build_wheel(folder: str, config_settings: Optional[Dict[str, str]] = None) -> str:

@@ -182,6 +182,19 @@ class InstallationTest(InstalledTest):
             self.environment["IMITATED"] = system
             self.check_pip(what)
 
+    def test_a_source_distribution_has_only_tracked_files_and_gives_the_same_wheel(self):
+        source, _ = self.clone()
+        (source / "packaging/cluster.key").write_text("secret")
+        name = self.output(PYTHON, "-B", "-c", f"import sys; sys.path[0] = {str(source / 'packaging/python')!r}; "
+                                               "import build_wheel; print(build_wheel.build_sdist('.'))").strip()
+        shutil.unpack_archive(self.directory / name, self.directory)
+        unpacked = self.directory / name.removesuffix(".tar.gz")
+        self.assertIn("Name: sqlite-quorum\n", (unpacked / "PKG-INFO").read_text())
+        self.assertEqual([], list(unpacked.rglob("*.key")))
+
+        self.output(PYTHON, unpacked / "packaging/python/build_wheel.py", "--portable", self.directory)
+        self.assertEqual(PORTABLE_WHEEL.read_bytes(), (self.directory / PORTABLE_WHEEL.name).read_bytes())
+
     def check_npm(self, system, what):
         """npm itself always imitates macOS, because it would use backslashes in its paths. Its scripts imitate `system`."""
         is_npm = "/npm(-cli.js)?$/.test(process.argv[1])"

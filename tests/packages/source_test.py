@@ -43,6 +43,13 @@ class SourceTest(InstalledTest):
         self.pip_install(self.commit())
         self.check_main_job(with_module(PYTHON, "node.py"))
 
+    def test_pip_installs_a_source_distribution(self):
+        self.commit()
+        name = self.output(PYTHON, "-c", f"import sys; sys.path[0] = {str(self.source / 'packaging/python')!r}; "
+                                         "import build_wheel; print(build_wheel.build_sdist('.'))").strip()
+        self.pip_install(self.directory / name)
+        self.check_main_job(with_module(PYTHON, "node.py"))
+
     def test_npm_installs_a_git_url(self):
         """npm packs the clone for that, as `npm pack` does."""
         self.npm_install(self.commit())
