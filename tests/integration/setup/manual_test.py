@@ -164,6 +164,24 @@ class ReplaceTest(NotesTest):
         self.follow("replace.md", "At another address")
         self.check_notes("buy milk")
 
+    def test_from_three_machines_to_one(self):
+        self.set_up_notes()
+        first = self.machines[0]
+        self.lose(2)
+        remove, join, _ = console_commands("replace.md", "At another address")[-3:]
+        self.enter(first, Command("", remove.text, []))
+        for machine in self.machines:
+            self.enter(machine, Command("", join.text.replace(",10.0.0.4", ""), []))
+        self.write(first, "two")
+
+        self.follow("replace.md", "From two machines to one")
+        self.lose(3)
+        self.write(first, "one")
+        first.kill()
+        first.boot()
+        self.check_notes("buy milk", "two", "one")
+        self.wait_for_health()
+
     def test_a_site_that_is_down_and_a_recovery(self):
         self.set_up_notes()
         first, second, third = self.machines

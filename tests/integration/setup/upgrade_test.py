@@ -96,7 +96,7 @@ class UpgradeTest(TranscriptTest):
     def upgrade(self, last, send):
         """Returns the writers."""
         self.assertEqual([EARLIER_VERSION] * 3, self.versions())
-        *commands, status = console_commands("upgrade.md", "Upgrade dqlite")
+        *commands, request, status = console_commands("upgrade.md", "Upgrade dqlite")
 
         with Writers(self.machines, send) as writers:
             writers.wait_for_answers(self.machines)
@@ -104,7 +104,9 @@ class UpgradeTest(TranscriptTest):
                 writers.upgrading = machine
                 for command in commands:
                     self.enter(machine, command)
-                    writers.wait_for_answers(other for other in self.machines if other is not machine)
+                    if command is not commands[-1]:
+                        writers.wait_for_answers(other for other in self.machines if other is not machine)
+                self.wait_for_service(machine, request)
                 writers.upgrading = None
                 writers.wait_for_answers(self.machines)
 
@@ -114,6 +116,9 @@ class UpgradeTest(TranscriptTest):
             self.assertNotRegex(machine.wait_for("dqlite-ctl status"), "warning|stale")
         print(f"\n{len(writers.writes)} writes; those of visitors that failed: {[write.error for write in writers.failures_of_visitors()]}")
         return writers
+
+    def wait_for_service(self, machine, request):
+        self.enter(machine, request)
 
     def versions(self):
         return re.findall(r" voter .* (\S+)$", self.machines[0].run("dqlite-ctl status"), re.M)
@@ -140,6 +145,8 @@ class EveryMachineTest(UpgradeTest):
         self.boot_earlier_release()
         self.follow("tutorial.md", "1. Install the service")
         self.set_up_all(f"notes.service --database {DATABASE} --join {JOIN}")
+        for machine in self.machines:  # like many real services, this one listens only some seconds after its start
+            machine.run("sed -i '1a import time; time.sleep(3)' /usr/bin/gunicorn")
 
         writers = self.upgrade(self.find_in_status(r"([\d.]+):9001 +voter +leader"), self.post)
         self.assertEqual([], writers.failures_of_visitors())
@@ -158,6 +165,10 @@ class OneInstanceTest(UpgradeTest):
         self.machines[0].wait_for("exec 3<>/dev/tcp/127.0.0.1/8000")
         self.set_up_all(f"notes.service --database {DATABASE} --join {JOIN} --single --forward 8080:8000 {options}")
         self.wait_for_failover()
+
+    def wait_for_service(self, machine, request):
+        """This server does not speak HTTP."""
+        machine.wait_for("exec 3<>/dev/tcp/127.0.0.1/8080")
 
     def wait_for_failover(self):
         for machine in self.machines:
