@@ -3,8 +3,8 @@
 #
 #   tests/run.sh [--full]       unit tests, SQL scripts, real processes, the simulator and the released formats
 #   tests/run.sh --quick        only the build, the unit tests and the SQL scripts
-#   tests/run.sh --ci           also the linters, the thread sanitizer, the packages and clusters with the previous release
-#   tests/run.sh --release      also the address sanitizer, other languages, servers, real systems and all releases
+#   tests/run.sh --ci           also the linters, the tutorial under systemd, the packages and clusters with the previous release
+#   tests/run.sh --release      also the sanitizers, other languages, servers, real systems and all releases
 #   tests/run.sh --long         all steps, one after the other, with many more seeds and crashes; takes hours
 #
 #   --list         prints the steps of the run
@@ -74,7 +74,7 @@ check_style() {
   install_missing clang-tidy-22
   configure build-tidy -DCMAKE_UNITY_BUILD_BATCH_SIZE=0 -DCMAKE_DISABLE_PRECOMPILE_HEADERS=ON  # for the commands; nothing is built there
   sources=$(sed -n 's/^ *"file": "\(.*\)",*$/\1/p' build-tidy/compile_commands.json)
-  local tidy=(xargs -n 1 -P "$(nproc)" "$(command -v clang-tidy-22 || echo clang-tidy)" --quiet -p build-tidy
+  local tidy=(xargs -n 1 -P "$(nproc)" "$(command -v clang-tidy-22 || echo clang-tidy)" --quiet -p build-tidy --extra-arg=-Wthread-safety
     --extra-arg=--gcc-install-dir="$(dirname "$(c++ -print-libgcc-file-name)")")
   grep -vE "$tests" <<<"$sources" | "${tidy[@]}" || code=1
   grep -E "$tests" <<<"$sources" | "${tidy[@]}" --config-file=tests/.clang-tidy || code=1
@@ -259,7 +259,7 @@ if [ "$level" = long ]; then
 else
   step process full tests "real processes: kills, forks, full disks, restores" with_product process_tests tests/process
 fi
-step thread ci repeats "thread sanitizer: ${thread_modules[*]}" thread
+step thread release repeats "thread sanitizer: ${thread_modules[*]}" thread
 step tidy ci checks "clang-tidy" when_idle check_style
 step older release tests "the binaries of older releases: their data opens, and they are refused as peers" older_tests
 step toolchain release tests "the example with the newest gcc, CMake and OpenSSL, without dpkg" tests/integration/toolchain/run
@@ -279,6 +279,7 @@ step names quick checks "named tests and files exist; the README lists every pag
 step unit quick tests "unit tests" unit
 step sim full seeds "whole nodes in virtual time, $sim_seeds seeds" nice -n 5 tests/sim/run --seeds $sim_seeds --every-event
 step mixed-short ci tests "clusters with members of the previous release" mixed_tests
+step tutorial ci tests "setup, a failover and the way back, under a real systemd" tests/integration/setup/run --tutorial
 step packages ci tests "the wheel, the npm package and the .deb, installed" tests/packages/run
 step model release checks "the model of the read leases and its planted faults, with spin" check_model
 step corpus release checks "the fuzzers' corpus and seeded mutations of it" when_idle tests/fuzz/run --replay

@@ -25,19 +25,19 @@ jobs:
       matrix:
         options:
           - --full
-          - --only thread
+          - --only tutorial
           - --only tidy --only format --only scripts --only portable
           - --only packages --only mixed-short
     runs-on: ubuntu-24.04
-    container: {image: 'debian:12', options: --init --privileged --shm-size 4g}
+    container: {image: 'debian:12', options: --init --privileged --shm-size 4g --cgroupns host}
     timeout-minutes: 60
     steps:
       - run: apt-get update -q && apt-get install -y -q --no-install-recommends ca-certificates git
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with: {fetch-depth: 0}
       - uses: ./.github/actions/prepare
       - run: bash .ci/run ${{ matrix.options }}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: always()
         with: {name: 'logs-ci-${{ strategy.job-index }}', path: build/test-logs}
 
@@ -46,13 +46,13 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [address, apps-files, apps-single, bare-12, bare-13, corpus, docker, kubernetes, languages, model, older, packages, reality, servers, setup, toolchain, versions, vm-power, vm-systemd, workflow]
+        step: [address, apps-files, apps-single, bare-12, bare-13, corpus, docker, kubernetes, languages, model, older, packages, reality, servers, setup, thread, toolchain, versions, vm-power, vm-systemd, workflow]
     runs-on: ubuntu-24.04
     container: {image: 'debian:12', options: '--init --privileged --shm-size 4g --cgroupns host --volume /lib/modules:/lib/modules:ro'}
     timeout-minutes: 90
     steps:
       - run: apt-get update -q && apt-get install -y -q --no-install-recommends ca-certificates git
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with: {fetch-depth: 0}
       - uses: ./.github/actions/prepare
       - name: Let iptables see the traffic between pods
@@ -66,7 +66,7 @@ jobs:
       - run: tests/run.sh --release --only ${{ matrix.step }}
       - name: Fail if the step was skipped
         run: awk '{ exit ($3 == 0) }' build/test-logs/${{ matrix.step }}.result
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: always()
         with: {name: 'logs-${{ matrix.step }}', path: build/test-logs}
 
@@ -81,7 +81,7 @@ jobs:
     timeout-minutes: 300
     steps:
       - run: apt-get update -q && apt-get install -y -q --no-install-recommends ca-certificates git
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with: {fetch-depth: 0}
       - uses: ./.github/actions/prepare
       - name: Allow unprivileged user namespaces, which Ubuntu restricts
@@ -92,7 +92,7 @@ jobs:
       - run: tests/run.sh --long --only build --only ${{ matrix.step }}
       - name: Fail if the step was skipped
         run: awk '{ exit ($3 == 0) }' build/test-logs/${{ matrix.step }}.result
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: always()
         with: {name: 'logs-long-${{ matrix.step }}', path: build/test-logs}
 
@@ -104,8 +104,8 @@ jobs:
     timeout-minutes: 60
     steps:
       - run: apt-get update -q && apt-get install -y -q --no-install-recommends ca-certificates git
-      - uses: actions/checkout@v4
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
+      - uses: actions/checkout@v7
         with: {repository: sqlite/sqlite, path: build/sqlite-development}
       - uses: ./.github/actions/prepare
       - run: tests/run.sh --quick --only build

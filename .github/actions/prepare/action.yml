@@ -7,9 +7,9 @@ runs:
         git config --global --add safe.directory '*'
         apt-get install -y -q --no-install-recommends libatomic1
       shell: bash
-    - uses: actions/setup-node@v4
+    - uses: actions/setup-node@v7
       with: {node-version: 26}
-    - uses: mamba-org/setup-micromamba@v2
+    - uses: mamba-org/setup-micromamba@v3
       with:
         micromamba-binary-path: /usr/local/bin/micromamba
         init-shell: none

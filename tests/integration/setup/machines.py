@@ -16,7 +16,7 @@ import unittest
 from cluster import REPOSITORY, wait_until
 from networks import Network, Switch
 
-WORK = REPOSITORY / "build" / "machines"
+WORK = pathlib.Path(os.environ.get("DQLITE_MACHINES", REPOSITORY / "build" / "machines"))
 EARLIER_RELEASE = "aa9492e6"  # 0.30.0, the last release whose --single needs no --files
 PREVIOUS_RELEASE = (REPOSITORY / "tests/released/commits.txt").read_text().split()[-1]
 TIMEOUT_S = 180
