@@ -12,6 +12,8 @@ namespace dqlite::codec {
 
 // dqlite-run sets this variable for a program whose exit ends the node. It is no parameter.
 constexpr const char* kLauncherNodeSetting = "run_node";
+// dqlite-run sets this variable in a helper process that uses the node briefly, and without most of the program's parameters.
+constexpr const char* kLauncherHelperSetting = "run_helper";
 
 std::string lower_case(std::string text);
 // Removes blanks and line ends at both ends, and a UTF-8 byte-order mark at the beginning.

@@ -24,6 +24,7 @@
 #include "extension/node/start/descent_file.h"
 #include "extension/node/start/node_settings.h"
 #include "extension/node/start/node_start.h"
+#include "extension/node/start/parameter_changes.h"
 #include "extension/node/stored_facts.h"
 #include "raft/node.h"
 #include "vfs/access/host_access.h"
@@ -81,6 +82,7 @@ class LocalNode {
   [[nodiscard]] NodeUsage& usage() { return usage_; }
   [[nodiscard]] NodeShutdown& shutdown() { return shutdown_; }
   [[nodiscard]] const NodeSettings& settings() const { return settings_; }
+  [[nodiscard]] const NodeValues& values() const { return values_; }
 
   [[nodiscard]] vfs::Members members();
   // Called when the guests of the previous host can see that its read lease is no longer theirs.
@@ -91,7 +93,8 @@ class LocalNode {
   // program has closed the descriptor of the directory's lock [G43].
   [[nodiscard]] bool has_original_directory() const;
 
-  // Checks that the URI of a further open, in this process or in a guest, fits the running node.
+  // Checks that the URI of a further open, in this process or in a guest, fits the running node. A value that has no
+  // effect becomes a warning.
   Status check_parameters(const vfs::OpenParameters& parameters, vfs::Origin origin);
   // Does the periodic work: deletes what has expired, checks the health, and begins a leadership transfer if another member
   // should lead. One thread at a time.
@@ -107,6 +110,7 @@ class LocalNode {
                          RememberedParameters& remembered);
   Status start_consensus(std::unique_ptr<raft::IdentityFile> file, const StartPlan& plan);
   void start_access(const StartPlan& plan, const std::string& adoption_refusal);
+  [[nodiscard]] Status check_address_and_key(const vfs::OpenParameters& parameters, vfs::Origin origin) const;
 
   const vfs::NodePaths paths_;
   const Hooks hooks_;
@@ -116,6 +120,7 @@ class LocalNode {
   const uint32_t descriptor_epoch_ = base::known_descriptor_epoch();
   bool inherits_guests_ = false;
   NodeSettings settings_;
+  NodeValues values_;
   std::optional<raft::Identity> previous_identity_;
 
   NodeHealth health_{*this};

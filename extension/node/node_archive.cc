@@ -1,8 +1,6 @@
 #include "extension/node/node_archive.h"
 
 #include <algorithm>
-#include <filesystem>
-#include <system_error>
 #include <utility>
 
 #include "codec/command.h"
@@ -38,21 +36,6 @@ void remember_archive(const std::string& location, RememberedParameters& remembe
     if (!location.empty() && variables.contains(variable)) remembered.set(variable, "required");
   }
   remembered.set(kArchiveParameter, location);
-}
-
-Result<std::string> archive_mismatch(const std::optional<std::string>& given, const std::string& running) {
-  if (!given || given == running) return std::string();
-
-  std::error_code failure;
-  if (given->starts_with('/') && !std::filesystem::exists(*given, failure) && !failure)
-    return Status(Code::kInvalid,
-                  "invalid archive=" + *given +
-                      ": it does not exist; name an existing directory, or a file of settings");
-
-  return "archive=" + (given->empty() ? "off" : *given) +
-         " has no effect, because the node is already running " +
-         (running.empty() ? "without an archive" : "with archive=" + running) +
-         "; restart the process that runs the node with the new value";
 }
 
 NodeArchive::NodeArchive(const RememberedParameters& remembered, vfs::DatabaseDirectory& databases,

@@ -17,10 +17,6 @@ namespace dqlite::extension {
 // given them again. Otherwise it would write clear text, or delete history that is to be kept.
 void remember_archive(const std::string& location, RememberedParameters& remembered);
 
-// Returns the warning for an open whose `archive=` is not that of the running node; empty if it is. Fails if it is another path that
-// does not exist.
-Result<std::string> archive_mismatch(const std::optional<std::string>& given, const std::string& running);
-
 class NodeArchive final : private archive::LogSource {
  public:
   // All references but the first, and the node of `begin`, must outlive this object.

@@ -8,6 +8,7 @@
 #include "codec/base/io/small_file.h"
 #include "codec/base/log/event_log.h"
 #include "codec/base/log/log_queue.h"
+#include "codec/base/text/lists.h"
 #include "codec/base/text/utf8.h"
 #include "extension/node/advice/files_status.h"
 #include "extension/node/health/nested_nodes.h"
@@ -24,13 +25,18 @@ void NodeHealth::add_notice(const std::string& notice) {
   if (notice_.empty()) notice_ = notice;
 }
 
-void NodeHealth::note_parameter_error(const std::string& error) {
-  if (error.empty()) return;
-
-  std::string message = "configuration error: " + error;
-  base::queue_log(message);
-  const MutexLock lock(mutex_);
-  parameter_error_ = std::move(message);
+void NodeHealth::note_parameter_error(const std::string& errors) {
+  constexpr size_t kMostErrors = std::size(parameter::kAll);
+  for (const std::string& error : base::parts_of(errors, "\n")) {
+    const std::string message = "configuration error: " + error;
+    {
+      const MutexLock lock(mutex_);
+      if (std::ranges::contains(parameter_errors_, message)) continue;
+      if (parameter_errors_.size() == kMostErrors) parameter_errors_.erase(parameter_errors_.begin());
+      parameter_errors_.push_back(message);
+    }
+    base::queue_log(message);
+  }
 }
 
 // Makes the check that precedes a founding, so that a member which has lost its directory is not ready. Returns the refusal.
@@ -104,7 +110,7 @@ void NodeHealth::add_warnings(HealthFacts& facts) {
   warnings.push_back(node_.stored_facts().writer().warning());
   {
     const MutexLock lock(mutex_);
-    warnings.push_back(parameter_error_);
+    std::ranges::copy(parameter_errors_, std::back_inserter(warnings));
     warnings.push_back(notice_);
   }
 

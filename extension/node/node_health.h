@@ -8,6 +8,7 @@
 #include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "codec/base/threads/mutex.h"
 #include "extension/node/health/health.h"
@@ -52,8 +53,8 @@ class NodeHealth {
 
   // Logs an event of this start. The first one stays a warning of the node.
   void add_notice(const std::string& notice);
-  // Logs why a parameter of a URI has no effect, unless `error` is empty. The newest error stays a warning of the node.
-  void note_parameter_error(const std::string& error);
+  // Logs why parameters of a URI have no effect. Each line of `errors` stays a warning of the node, up to a limit.
+  void note_parameter_error(const std::string& errors);
   [[nodiscard]] ClientCounts& clients() { return clients_; }
   [[nodiscard]] NodeMonitor& monitor() { return monitor_; }
 
@@ -77,7 +78,7 @@ class NodeHealth {
 
   Mutex mutex_;
   std::string notice_ DQLITE_GUARDED_BY(mutex_);
-  std::string parameter_error_ DQLITE_GUARDED_BY(mutex_);
+  std::vector<std::string> parameter_errors_ DQLITE_GUARDED_BY(mutex_);  // the newest last
 };
 
 }  // namespace dqlite::extension

@@ -5,7 +5,6 @@
 
 #include "codec/base/text/url_secrets.h"
 #include "codec/key_choice.h"
-#include "extension/node/start/replica_parameters.h"
 
 namespace dqlite::extension {
 
@@ -17,16 +16,18 @@ NodeSettings choose_settings(const vfs::OpenParameters& parameters, const StartP
     remembered.set(codec::kWithoutKey, codec::kWithoutKeyOnLoopback);
 
   const codec::ParameterValues kept = remembered.values();
-  return {.addresses = std::move(addresses),
-          .security = std::move(security),
-          .replica = replica_settings_of(kept),
-          .client_limits = {.clients = parameters.values.amount_or_default(parameter::kClients),
-                            .idle_ms = parameters.values.amount_or_default(parameter::kIdle)},
-          .timeout_ms = parameters.timeout_ms.value_or(stored.timeout_ms),
-          .file_delay_ms = kept.amount_or_default(parameter::kFileDelay),
-          .drops_deleted = kept.text(parameter::kOnDelete) == "drop",
-          .is_meant_to_join = parameters.join.has_value(),
-          .has_archive = !plan.archive.empty()};
+  return {
+      .addresses = std::move(addresses),
+      .security = std::move(security),
+      .replica = {.is_standby = kept.text(parameter::kRole) == "standby",
+                  .remove_after_ms = static_cast<uint32_t>(kept.amount_or_default(parameter::kRemoveAfter))},
+      .client_limits = {.clients = parameters.values.amount_or_default(parameter::kClients),
+                        .idle_ms = parameters.values.amount_or_default(parameter::kIdle)},
+      .timeout_ms = parameters.timeout_ms.value_or(stored.timeout_ms),
+      .file_delay_ms = kept.amount_or_default(parameter::kFileDelay),
+      .drops_deleted = kept.text(parameter::kOnDelete) == "drop",
+      .is_meant_to_join = parameters.join.has_value(),
+      .has_archive = !plan.archive.empty()};
 }
 
 raft::Identity with_parameters(raft::Identity stored, const NodeSettings& settings,

@@ -192,9 +192,10 @@ Status check_archive_settings(const StartFacts& facts, const StartPlan& plan) {
   if (plan.archive.empty()) return Status::ok();
 
   const bool is_new = facts.node <= StartFacts::Node::kNew;
-  // A refusal would leave the processes that use the node without a host.
-  if (!is_new && (facts.caller.kind == StartCaller::Kind::kTakeOver || facts.caller.has_guests))
-    return Status::ok();
+  // A refusal would leave the processes that use the node without a host. But a takeover retries with the stored archive.
+  const bool takes_over = facts.caller.kind == StartCaller::Kind::kTakeOver;
+  const bool is_needed_by_guests = takes_over ? plan.archive == facts.archive : facts.caller.has_guests;
+  if (!is_new && is_needed_by_guests) return Status::ok();
 
   Status checked = archive::check_variables(vfs::environment_variables());
   if (checked.is_ok() && (is_new || plan.archive != facts.archive))

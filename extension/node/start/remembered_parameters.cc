@@ -171,12 +171,6 @@ Status RememberedParameters::store() const {
   return base::replace_file(raft::posix_disk(), node_directory_, base::kParametersFile, body);
 }
 
-std::string file_delay_mismatch(const vfs::OpenParameters& parameters, int running_ms) {
-  if (parameters.values.amount(parameter::kFileDelay).value_or(running_ms) == running_ms) return "";
-  return "file_delay= is ignored: the node is already running with " + std::to_string(running_ms) +
-         " ms; stop all programs that use the node, and give the parameter to the first that starts";
-}
-
 // A node with a full disk must still start, because the others may need its vote.
 Status ParameterWriter::save_at_start(const RememberedParameters& remembered) {
   const MutexLock lock(mutex_);
@@ -230,6 +224,14 @@ std::string listen_address(const vfs::OpenParameters& parameters, const std::str
   return parameters.listen ? *raft::net::complete_listen_address(*parameters.listen) : otherwise;
 }
 
+std::string advertised_address(const std::string& typed) {
+  return typed.empty() ? typed : *complete_advertised(typed);
+}
+
+std::string http_address(const std::string& typed) {
+  return *complete_http(typed);
+}
+
 Result<NodeAddresses> choose_addresses(const vfs::OpenParameters& parameters, const std::string& listened,
                                        RememberedParameters& remembered) {
   const std::string listen = listen_address(parameters, listened);
@@ -240,13 +242,12 @@ Result<NodeAddresses> choose_addresses(const vfs::OpenParameters& parameters, co
     if (listen.empty())
       return Status(Code::kInvalid,
                     "advertise= requires listen=; set listen= to the address to bind to, such as :9001");
-    remembered.set("advertise", *complete_advertised(*parameters.advertise));
+    remembered.set("advertise", advertised_address(*parameters.advertise));
   }
   const std::string advertise = remembered.value("advertise");
   remembered.set("advertised_for", advertise.empty() ? "" : advertise + " " + listen);
   if (parameters.url) remembered.set("url", *parameters.url);
-  if (parameters.http)
-    remembered.set("http", *parameters.http == "on" ? "" : *complete_http(*parameters.http));
+  if (parameters.http) remembered.set("http", *parameters.http == "on" ? "" : http_address(*parameters.http));
 
   const std::string http = remembered.value("http") == listen ? "" : remembered.value("http");
   NodeAddresses addresses{.listen = listen,

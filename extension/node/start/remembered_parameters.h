@@ -68,9 +68,6 @@ class RememberedParameters {
   bool is_text_damaged_ = false;
 };
 
-// Returns why `file_delay` has no effect on a node that runs with `running_ms`, or an empty text.
-std::string file_delay_mismatch(const vfs::OpenParameters& parameters, int running_ms);
-
 // Changes remembered values while the node runs. Any thread; blocks on the disk.
 class ParameterWriter {
  public:
@@ -109,6 +106,9 @@ struct NodeAddresses {
 Status check_addresses(const vfs::OpenParameters& parameters);
 // Returns the complete `listen=` of checked parameters, or `otherwise`.
 std::string listen_address(const vfs::OpenParameters& parameters, const std::string& otherwise);
+// These two return a checked `advertise=` and `http=` in the complete form that the node remembers.
+std::string advertised_address(const std::string& typed);
+std::string http_address(const std::string& typed);
 // Returns the addresses of a node with checked parameters, and brings `remembered` up to date. `listened`: the
 // address at which it listened before, or empty.
 Result<NodeAddresses> choose_addresses(const vfs::OpenParameters& parameters, const std::string& listened,

@@ -49,6 +49,7 @@ Status load_with_only(const std::string& extension, std::initializer_list<std::s
       ::setenv(codec::variable_of(declared->name).c_str(), "", 1);
   }
   ::setenv("DQLITE_CLIENTS", "0", 1);
+  ::setenv(codec::variable_of(codec::kLauncherHelperSetting).c_str(), "1", 1);
   silence_node_warnings();  // the program prints them
   return load_system_sqlite(extension);
 }

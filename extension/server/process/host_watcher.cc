@@ -16,6 +16,7 @@
 #include "extension/node/start/backoff.h"
 #include "extension/server/process/process_handlers.h"
 #include "extension/server/sharing/guest_socket.h"
+#include "vfs/options/environment.h"
 #include "vfs/os/descriptor_cache.h"
 #include "vfs/os/launcher.h"
 #include "vfs/sqlite/adopter.h"
@@ -36,6 +37,14 @@ constexpr std::chrono::seconds kOpenMargin{1};
 // closing the last host's port [G31, G32].
 constexpr std::chrono::milliseconds kFirstRetry{10};
 constexpr int kMostDoublings = 8;
+// How long a takeover with new parameters waits for a port, before it tries the stored parameters.
+constexpr std::chrono::seconds kNewPortTimeout{1};
+
+// True if `known` has all values that `asked` gives for the node.
+bool has_values_of(const vfs::OpenParameters& known, const vfs::OpenParameters& asked) {
+  const NodeValues given = given_values(asked);
+  return given.empty() || std::ranges::includes(given_values(known), given);
+}
 
 }  // namespace
 
@@ -75,12 +84,14 @@ Status HostWatcher::attach(const vfs::OpenRequest& request, bool create) {
 
 void HostWatcher::attach_former_host(LocalNode& node, HostWatcher* earlier) {
   const MutexLock lock(mutex_);
-  take_settings(settings_of(node), {});
+  host_ = settings_of(node);
+  timeout_ms_ = static_cast<int>(host_.timeout_ms);
   first_generation_ = dialer_.peer();
   guest_.inherit_names(node.access());
   if (earlier != nullptr) {
     const MutexLock earlier_lock(earlier->mutex_);
     own_parameters_.join = earlier->own_parameters_.join;
+    pending_ = earlier->pending_;
     backoff_ = earlier->backoff_;
     first_generation_ = earlier->first_generation_;
     serving_ = earlier->serving_.load();
@@ -128,6 +139,12 @@ Status HostWatcher::ask_host(const vfs::OpenRequest& request, bool create, Deadl
                              const Cancel& is_cancelled) {
   const std::string path = directory() + "/" + request.path.name;
   const bool is_new = !was_accepted(request);
+  if (is_new && request.parameters.archive) {
+    if (const Result<NodeValues> stored = read_stored_values(directory()))
+      DQLITE_TRY(check_other_archive(request.parameters, *stored));
+  }
+
+  const uint64_t generation = dialer_.peer();
   // A first open with join= may see the file arrive from the cluster.
   const bool may_arrive = request.parameters.join && (is_new || !guest_.knows(request.path.name));
   const bool is_deleted = !may_arrive && base::inode_at(path) == 0;
@@ -146,31 +163,61 @@ Status HostWatcher::ask_host(const vfs::OpenRequest& request, bool create, Deadl
     if (file && file->size_bytes != 0)
       vfs::report_warning_to_launcher(vfs::restored_warning(path, request.path.name));
   }
-  const vfs::OpenParameters& parameters = request.parameters;
-  const MutexLock lock(mutex_);
-  take_settings(*host, parameters);
-  if (is_new) accepted_.push_back(parameters);
+
+  {
+    const MutexLock lock(mutex_);
+    host_ = *host;
+    timeout_ms_ = static_cast<int>(host_.timeout_ms);
+    if (!is_new) return Status::ok();
+    note_accepted(request.parameters);
+  }
+
+  // After a failure, the watching thread repeats the report.
+  informed_generation_ = report_differences(Clock::now() + kOpenMargin).is_ok() ? generation : 0;
   return Status::ok();
 }
 
-void HostWatcher::take_settings(const HostSettings& host, const vfs::OpenParameters& parameters) {
-  timeout_ms_ = static_cast<int>(host.timeout_ms);
-  listen_ = host.listen;
+void HostWatcher::note_accepted(const vfs::OpenParameters& parameters) {
   if (accepted_.empty()) {
-    // A shell that takes over must not begin to serve clients where the application said clients=0.
-    const codec::ParameterValues& given = parameters.values;
-    codec::ParameterValues& own = own_parameters_.values;
-    own.set(parameter::kClients, given.amount(parameter::kClients).value_or(static_cast<int>(host.clients)));
-    own.set(parameter::kIdle, given.amount(parameter::kIdle).value_or(static_cast<int>(host.idle_ms)));
-
-    // A URI with the key and without plaintext=1 is that of a restart which ends the plain text.
-    const bool allows_plaintext =
-        given.boolean(parameter::kPlaintext).value_or(!parameters.tls && host.plaintext != 0);
-    own.set(parameter::kPlaintext, allows_plaintext ? "1" : "0");
+    pending_.note_first_open(parameters);
+    if (const std::optional<int> idle_ms = parameters.values.amount(parameter::kIdle))
+      own_parameters_.values.set(parameter::kIdle, *idle_ms);
+  } else {
+    pending_.note_later_open(parameters);
   }
+  accepted_.push_back(parameters);
+
   if (parameters.join) own_parameters_.join = parameters.join;
   // The directory remembers this choice only if the host was started with it.
   if (parameters.tls == "") own_parameters_.tls = parameters.tls;
+}
+
+// Returns the values of the node. They come from its directory, so the version of the host does not matter.
+Result<NodeValues> HostWatcher::compare_with_node() {
+  DQLITE_TRY_VALUE(NodeValues stored, read_stored_values(directory()));
+
+  const MutexLock lock(mutex_);
+  NodeValues running =
+      running_values(std::move(stored), static_cast<int>(host_.clients), host_.plaintext != 0);
+  pending_.forget_equal(running);
+  return running;
+}
+
+Status HostWatcher::report_differences(Deadline deadline) {
+  // The values of a launcher's helper are not the user's, or else the program reports them.
+  if (vfs::environment_variables().contains(codec::kLauncherHelperSetting)) return Status::ok();
+
+  // A process that cannot read the directory cannot take over either.
+  const Result<NodeValues> running = compare_with_node();
+  if (!running) return running.status().code() == Code::kFull ? running.status() : Status::ok();
+
+  std::string warnings;
+  {
+    const MutexLock lock(mutex_);
+    warnings = pending_.warnings(*running, may_host_);
+  }
+  if (warnings.empty()) return Status::ok();
+  return report_to_host(guest_, warnings, deadline, [this] { return has_lost_host(); }).status();
 }
 
 bool HostWatcher::was_accepted(const vfs::OpenRequest& request) {
@@ -179,7 +226,8 @@ bool HostWatcher::was_accepted(const vfs::OpenRequest& request) {
   return std::ranges::any_of(accepted_, [&](const vfs::OpenParameters& known) {
     return (!asked.listen || asked.listen == known.listen) && (!asked.join || asked.join == known.join) &&
            (!asked.tls || asked.tls == known.tls) &&
-           (asked.parameter_error.empty() || asked.parameter_error == known.parameter_error);
+           (asked.parameter_error.empty() || asked.parameter_error == known.parameter_error) &&
+           has_values_of(known, asked);
   });
 }
 
@@ -263,8 +311,24 @@ void HostWatcher::watch() {
     vfs::DescriptorCache::of_process().close_idle(Clock::now());
     if (is_next(announce())) take_over();
     if (own_node_ != nullptr) return;
+    greet_new_host();
     if (!guest_.watch_host(Clock::now() + kWatchStep)) backoff.pause(Deadline::max());
   }
+}
+
+// The warnings of the previous host have ended with it, and the new one may have other parameters.
+void HostWatcher::greet_new_host() {
+  const uint64_t generation = dialer_.peer();
+  if (generation == informed_generation_ || is_leaving_ || !guest_.watch_host(Clock::now())) return;
+
+  const Deadline deadline = Clock::now() + kWatchStep;
+  const Result<HostSettings> host = report_to_host(guest_, "", deadline, [this] { return has_lost_host(); });
+  if (!host) return;
+  {
+    const MutexLock lock(mutex_);
+    host_ = *host;
+  }
+  if (report_differences(deadline).is_ok()) informed_generation_ = generation;
 }
 
 // A volunteer keeps its rank until another process has the lock, so the announcement is read before the lock.
@@ -277,7 +341,7 @@ void HostWatcher::consider_volunteering() {
   {
     const MutexLock lock(mutex_);
     is_willing = may_host().is_ok() && !is_leaving_ && backoff_.allows(cause, Clock::now());
-    listen = listen_;
+    listen = host_.listen;
   }
   is_volunteer_ =
       is_willing && (is_volunteer_ ? cause != ResignationCause::kNone : might_do_better(cause, listen));
@@ -323,14 +387,49 @@ void HostWatcher::take_over() {
 
 Result<NodeServer*> HostWatcher::try_start() {
   DQLITE_TRY(dialer_.check_directory());
-  const MutexLock lock(mutex_);
-  const vfs::OpenParameters parameters = own_parameters_;
   try {
-    const MutexUnlock unlock(mutex_);
-    return start_node_(parameters);
+    return start_with_changes();
   } catch (const std::exception& error) {
     return Status(Code::kFull, std::string("cannot allocate memory or start a thread: ") + error.what());
   }
+}
+
+// The directory does not store these values. A shell must not begin to serve clients where the application said clients=0.
+vfs::OpenParameters HostWatcher::unchanged_parameters() {
+  vfs::OpenParameters parameters = own_parameters_;
+  codec::ParameterValues& values = parameters.values;
+  values.set(parameter::kClients, static_cast<int>(host_.clients));
+  values.set(parameter::kPlaintext, host_.plaintext != 0 ? "1" : "0");
+  if (!values.amount(parameter::kIdle)) values.set(parameter::kIdle, static_cast<int>(host_.idle_ms));
+  return parameters;
+}
+
+// A wrong new value must not leave the node without a host.
+Result<NodeServer*> HostWatcher::start_with_changes() {
+  const Result<NodeValues> running = compare_with_node();
+  if (running.status().code() == Code::kFull) return running.status();
+
+  vfs::OpenParameters unchanged;
+  PendingParameters pending;
+  {
+    const MutexLock lock(mutex_);
+    unchanged = unchanged_parameters();
+    pending = pending_;
+  }
+  // The start reports or repairs files that cannot be read.
+  if (!running) return start_node_(unchanged);
+
+  const vfs::OpenParameters changed = pending.with_changes(unchanged, *running);
+  Result<NodeServer*> server = start_node_(changed);
+  if (server || pending.changes(*running).empty()) return server;
+
+  // The kernel may still be closing the last host's port, which is no fault of the new values.
+  const Deadline deadline = Clock::now() + kNewPortTimeout;
+  for (Backoff backoff; server.status().code() == Code::kBusy && !is_stopped_ && backoff.pause(deadline);)
+    server = start_node_(changed);
+  if (server) return server;
+
+  return start_node_(pending.without_changes(unchanged, *running, server.status()));
 }
 
 // One step on the way from the shared memory to the own node.
@@ -342,6 +441,8 @@ void HostWatcher::move_in(LocalNode& node) {
   }
   guest_.renew_mappings(timeout_ms_);
   const MutexLock lock(mutex_);
+  host_ = settings_of(node);
+  pending_.forget_equal(node.values());
   if (own_node_ == &node) guest_.supersede(node.access());
 }
 

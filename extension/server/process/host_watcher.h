@@ -4,6 +4,9 @@
 // in this process, unless a guest of a better Rank does. The process is then its own guest until the node has
 // caught up, so that its reads neither pause nor go back; the thread ends with the last older read.
 //
+// A takeover applies the parameters in which the first open differed from the node (extension/node/start/parameter_changes.h).
+// Until then, each host is told of the differences.
+//
 // A host that resigns gets a new HostWatcher, unless it is still a guest of its own node.
 //
 // Once `attach` has succeeded, a HostWatcher may be destroyed only if it `has_ended`. Any thread.
@@ -17,6 +20,7 @@
 
 #include "codec/base/threads/mutex.h"
 #include "codec/base/threads/worker.h"
+#include "extension/node/start/parameter_changes.h"
 #include "extension/server/process/node_server.h"
 #include "extension/server/sharing/generation_file.h"
 #include "extension/server/sharing/guest_socket.h"
@@ -78,7 +82,10 @@ class HostWatcher {
   Status ask_host(const vfs::OpenRequest& request, bool create, Deadline deadline,
                   const Cancel& is_cancelled);
   bool was_accepted(const vfs::OpenRequest& request);
-  void take_settings(const HostSettings& host, const vfs::OpenParameters& parameters) DQLITE_REQUIRES(mutex_);
+  void note_accepted(const vfs::OpenParameters& parameters) DQLITE_REQUIRES(mutex_);
+  Result<NodeValues> compare_with_node();
+  Status report_differences(Deadline deadline);
+  [[nodiscard]] bool has_lost_host() const { return is_stopped_ || !dialer_.has_host(); }
   // Returns why this process must leave the node to others, or ok.
   [[nodiscard]] Status may_host() const;
   Rank announce();
@@ -87,10 +94,13 @@ class HostWatcher {
   // --- the watching thread ---
   void run();
   void watch();
+  void greet_new_host();
   void consider_volunteering();
   bool is_next(Rank rank);
   void take_over();
   Result<NodeServer*> try_start();
+  Result<NodeServer*> start_with_changes();
+  vfs::OpenParameters unchanged_parameters() DQLITE_REQUIRES(mutex_);
   void move_in(LocalNode& node);
 
   const vfs::NodePaths paths_;
@@ -100,6 +110,7 @@ class HostWatcher {
   vfs::GuestNode guest_;
   uint64_t first_generation_ = 0;
   std::atomic<int> timeout_ms_;
+  std::atomic<uint64_t> informed_generation_{0};  // the newest host that knows the differences
   std::atomic<LocalNode*> own_node_{nullptr};
   std::atomic<int> serving_{0};
   std::atomic<bool> is_volunteer_{false};
@@ -118,9 +129,9 @@ class HostWatcher {
   Mutex mutex_;
   Presence presence_ DQLITE_GUARDED_BY(mutex_);
   ResignationBackoff backoff_ DQLITE_GUARDED_BY(mutex_);
-  std::string listen_ DQLITE_GUARDED_BY(mutex_);
-  vfs::OpenParameters own_parameters_
-      DQLITE_GUARDED_BY(mutex_);  // those that the directory does not remember
+  HostSettings host_ DQLITE_GUARDED_BY(mutex_);                   // of the newest host that has answered
+  vfs::OpenParameters own_parameters_ DQLITE_GUARDED_BY(mutex_);  // those that are not compared with the node
+  PendingParameters pending_ DQLITE_GUARDED_BY(mutex_);
   // The distinct parameters that a host has accepted. They concern the node, so they hold for all databases.
   std::vector<vfs::OpenParameters> accepted_ DQLITE_GUARDED_BY(mutex_);
 };

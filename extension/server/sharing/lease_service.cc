@@ -2,11 +2,9 @@
 
 #include <algorithm>
 
-#include "codec/base/io/node_names.h"
 #include "codec/command.h"
 #include "codec/options/ctl_timeout.h"
 #include "codec/sharing.h"
-#include "extension/node/node_archive.h"
 #include "extension/server/gateway/gateway.h"
 #include "extension/server/sharing/remote_call.h"
 #include "raft/net/peer_version.h"
@@ -14,7 +12,7 @@
 namespace dqlite::extension {
 namespace {
 
-// The other parameters count only at the start of a node. A list has one item, or none if that is unset.
+// The guest itself compares the other parameters with the directory. A list has one item, or none if that is unset.
 struct OpenCall {
   std::string name;
   uint32_t create = 0;
@@ -25,7 +23,7 @@ struct OpenCall {
   std::vector<std::string> tls{};
   uint32_t is_read_only = 0;
   uint32_t is_standby = 0;
-  std::vector<int32_t> remove_after_ms{};
+  std::vector<int32_t> remove_after_ms{};  // only guests of 0.37.0 send it
   codec::Fence fence{};
   uint32_t only_attaches =
       0;  // 1 if the guest must not wait for the start of the node, because it reports on it
@@ -36,16 +34,10 @@ struct OpenCall {
   }
 };
 
-// Returns why archive= or file_delay= has no effect, or an empty text. The call has no fields for them, but the host
-// remembers their values.
-Result<std::string> remembered_mismatch(const std::string& directory, const vfs::OpenParameters& parameters) {
-  if (!parameters.archive && !parameters.values.amount(parameter::kFileDelay)) return std::string();
-  const auto remembered = RememberedParameters::read(base::node_directory_in(directory));
-  if (!remembered) return std::string();
-
-  Result<std::string> mismatch = archive_mismatch(parameters.archive, remembered->value(kArchiveParameter));
-  if (!mismatch.is_ok() || !mismatch->empty()) return mismatch;
-  return file_delay_mismatch(parameters, remembered->values().amount_or_default(parameter::kFileDelay));
+Result<HostSettings> send_open(vfs::GuestNode& guest, const OpenCall& call, Deadline deadline,
+                               const Cancel& is_cancelled) {
+  DQLITE_TRY_VALUE(const Bytes answer, guest.call(write_fields(kOpenCall, call), deadline, is_cancelled));
+  return codec::sharing::decode_fields<HostSettings>(answer);
 }
 
 }  // namespace
@@ -85,8 +77,6 @@ Result<HostSettings> open_at_host(vfs::GuestNode& guest, const vfs::OpenRequest&
                                   Deadline deadline, const Cancel& is_cancelled) {
   const vfs::OpenParameters& parameters = request.parameters;
   OpenCall call{request.path.name, create ? 1U : 0U, parameters.parameter_error};
-  DQLITE_TRY_VALUE(const std::string mismatch, remembered_mismatch(guest.directory(), parameters));
-  if (call.parameter_error.empty()) call.parameter_error = mismatch;
   if (parameters.listen) call.listen.push_back(*parameters.listen);
   if (parameters.join) call.join.push_back(*parameters.join);
   if (parameters.timeout_ms) call.timeout_ms.push_back(static_cast<uint32_t>(*parameters.timeout_ms));
@@ -96,11 +86,13 @@ Result<HostSettings> open_at_host(vfs::GuestNode& guest, const vfs::OpenRequest&
   call.is_read_only = request.is_read_only ? 1 : 0;
   call.reads_locally = request.read_mode == vfs::ReadMode::kLocal ? 1 : 0;
   call.is_standby = parameters.values.text(parameter::kRole) == "standby" ? 1 : 0;
-  if (const auto remove_after_ms = parameters.values.amount(parameter::kRemoveAfter))
-    call.remove_after_ms.push_back(*remove_after_ms);
-  const Bytes bytes = write_fields(kOpenCall, call);
-  DQLITE_TRY_VALUE(const Bytes answer, guest.call(bytes, deadline, is_cancelled));
-  return codec::sharing::decode_fields<HostSettings>(answer);
+  return send_open(guest, call, deadline, is_cancelled);
+}
+
+Result<HostSettings> report_to_host(vfs::GuestNode& guest, const std::string& warnings, Deadline deadline,
+                                    const Cancel& is_cancelled) {
+  const OpenCall call{.name = std::string(vfs::kNodeOnly), .parameter_error = warnings, .only_attaches = 1};
+  return send_open(guest, call, deadline, is_cancelled);
 }
 
 Result<Bytes> answer_open(LocalNode& node, ByteView rest) {

@@ -52,6 +52,9 @@ HostSettings settings_of(LocalNode& node);
 // Called in the guest; may be retried. Waits and fails as vfs::GuestNode::call does.
 Result<HostSettings> open_at_host(vfs::GuestNode& guest, const vfs::OpenRequest& request, bool create,
                                   Deadline deadline, const Cancel& is_cancelled);
+// Like `open_at_host`, but opens nothing. Each line of `warnings` becomes a warning of the node.
+Result<HostSettings> report_to_host(vfs::GuestNode& guest, const std::string& warnings, Deadline deadline,
+                                    const Cancel& is_cancelled);
 // Called on a link handler's thread with what follows the first byte.
 Result<Bytes> answer_open(LocalNode& node, ByteView rest);
 

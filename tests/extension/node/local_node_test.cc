@@ -115,14 +115,14 @@ TEST(LocalNode, a_further_open_must_fit_the_running_node) {
   CHECK_HAS("stop all programs", node->check_parameters(parameters, vfs::Origin::kOwnProcess).message());
 }
 
-TEST(LocalNode, the_first_notice_and_the_newest_parameter_error_are_warnings) {
+TEST(LocalNode, the_first_notice_and_all_parameter_errors_are_warnings) {
   const std::unique_ptr<LocalNode> node = started();
   for (const std::string number : {"1", "2"}) {
     node->health().add_notice("notice " + number);
     parameters.parameter_error = "error " + number;
     CHECK_SUCCEEDS(node->check_parameters(parameters, vfs::Origin::kGuest));
   }
-  CHECK_HAS("error 2\nnotice 1\n", warnings_of(*node));
+  CHECK_HAS("error 1\nconfiguration error: error 2\nnotice 1\n", warnings_of(*node));
 }
 
 TEST(LocalNode, the_health_check_notices_that_the_directory_was_moved) {

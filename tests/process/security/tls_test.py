@@ -206,13 +206,15 @@ class NodesTest(ClusterTest):
         guest.insert(3)
         self.assertEqual(("host", "on", [1, 2, 3]), (guest.status("process"), guest.status("encryption"), guest.rows()))
 
-    def test_a_reload_that_overlaps_ends_the_plain_text(self):
+    def test_a_reload_that_overlaps_keeps_the_plain_text_and_warns(self):
         host = self.open("n1", "tls=n1.key&plaintext=1")
         host.sql("CREATE TABLE t(x)")
         guest = self.enter(self.uri("n1"))
         host.end()
         guest.insert(1)
-        self.assertEqual(("host", "on"), (guest.status("process"), guest.status("encryption")))
+        self.assertEqual("host", guest.status("process"))
+        self.assertIn("on, but plaintext=1", guest.status("encryption"))
+        self.assertIn("plaintext=0 has no effect", guest.status("warning"))
 
     def test_a_forked_child_takes_an_encrypted_node_over(self):
         self.form()

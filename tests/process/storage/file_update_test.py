@@ -103,7 +103,7 @@ class FileUpdateTest(SharingTest):
 
             program = self.idle() if is_guest else host
             program.enter(URI + "&file_delay=1s")
-            self.assertIn("already running with 30000 ms", host.status("warning"))
+            self.assertIn("already running with file_delay=30s", host.status("warning"))
             program.kill()
             host.kill()
 
