@@ -36,13 +36,13 @@ Explanation explain(const UnprotectedPath& path) {
       return {
           "it is a file above 64 KiB that is mapped for writing, and such changes are stored only when the mapping ends",
           "turn off mmap in the program"};
-    case Cause::kLargeOpenFile:
+    case Cause::kLargeOpenFile:  // only a launcher of 0.37.0 reports this
       return {"it is an open file above 8 MiB, whose changes are stored only when it is closed",
               "let the program close or rotate it"};
     case Cause::kLargeOpenDatabase:
       return {
           "it is an open database above 8 MiB, whose changes are stored only when it is closed",
-          "import it if --database names its directory; otherwise do not encrypt it, and exclude neither its -wal nor its -journal file"};
+          "import it if --database names its directory; otherwise exclude neither its -wal nor its -journal file"};
     case Cause::kUnstable:
       return {"it is an open file above 8 MiB that has changed during every read for two seconds",
               "use PRAGMA journal_mode = WAL if it is a SQLite database"};

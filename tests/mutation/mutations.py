@@ -962,7 +962,7 @@ mutation("files: an emptied directory is an edit", FILES + "store/decisions.cc",
 mutation("files: silence counts as an empty directory", FILES + "store/decisions.cc",
          "if (valid.size() + answers.plain_count < answers.machine_count) return Source::kSilence;\n  if (!is_complete) return Source::kAwaitsAnswers;", "")
 mutation("files: an empty last holder provides the first content", FILES + "store/decisions.cc", "last->second.filled_roots == 0", "false")
-mutation("files: an unprotected path is not named", FILES + "holder/recorder.cc", "held_.add_to(list, now);", "")
+mutation("files: an unprotected path is not named", FILES + "holder/recorder.cc", "held_.add_to(list);", "")
 mutation("files: holding a file back publishes its deletion", FILES + "holder/file_states.cc", "  counts_[next.state]++;",
          "  counts_[next.state]++;\n  if (next.state == kHeldFile) batch_[key].reset();")
 mutation("files: a released tree forgets the side files of its name", FILES + "holder/recorder.cc", "action >= Action::kReadWithSideFiles",
@@ -998,16 +998,19 @@ mutation("pages: a stale index is trusted", READER, "if (!is_held) return commit
 mutation("pages: a hot WAL is ignored", READER, "wal_.recover(has_last_frame() ? run_.commit : WalCommit())", "WalCommit()")
 mutation("pages: a hot journal is ignored", READER, "if (journal == Journal::kHot) return lock == MainLock::kReserved;", "")
 mutation("pages: a writer without a journal is ignored", READER, "return journal == Journal::kCold && is_journal_newer_;", "return true;")
-mutation("pages: databases and files are of different moments", FOLLOWED, "if (changed.size() == 1 && other_events_ == events) return {};", "return {};")
+mutation("pages: databases and files are of different moments", FOLLOWED,
+         "if (changed.size() + growing <= 1 && other_events_ == events) return {};", "return {};")
 mutation("pages: the form is used before the cluster supports it", FOLLOWED, "is_enabled_ = settings_.enable().is_ok();", "is_enabled_ = true;")
 mutation("pages: a database on trial loses its events", FOLLOWED, "return !found->second.is_on_trial;", "return true;")
 mutation("pages: the side files stay in the store", FILES + "holder/recorder.cc", "if (main_file_of(key) != key) states_.note_read(key, std::nullopt);", "")
 mutation("pages: a database enters the form in two publications", FILES + "holder/recorder.cc",
-         "has_new_database_ = true;", "has_new_database_ = true; Changes lost;",
+         "has_new_file_ = true;", "has_new_file_ = true; Changes lost;",
          "Event::kReleased, changes_);", "Event::kReleased, lost);", "Event::kFollowBegan, changes_);", "Event::kFollowBegan, lost);")
 mutation("pages: a database leaves the form without its journal", FILES + "holder/file_states.cc",
          "Event::kFollowEnded, kIdle, Action::kReadWithSideFiles", "Event::kFollowEnded, kIdle, Action::kReadKey")
-mutation("pages: a file that changes in place counts as an upload", FILES + "holder/recorder.cc", "if (is_read) return false;", "")
+mutation("files: a growing file is read beyond its size at the moment", FILES + "holder/open_files.cc", "if (known.has_only_grown) info = moment;", "")
+mutation("files: a closed file is not read whole", FILES + "holder/open_files.cc", "if ((mask & (IN_MODIFY | IN_ATTRIB)) == 0) known.whole_read_at = {};", "")
+mutation("files: an outdated list of chunks is trusted", FILES + "waiter/patch.cc", "former.digest() == known.digest", "former.is_file()")
 mutation("pages: an unstable file blocks the others", FILES + "holder/recorder.cc", "hold_back(key, Cause::kUnstable, Scope::kFile);", ";")
 mutation("pages: a file is patched before its rename is durable", FILES + "waiter/mirror.cc", "if (!patched_.empty()) DQLITE_TRY(sync_directories());", "",
          "::fsync(place.parent.get()) != 0", "false")
@@ -1015,8 +1018,6 @@ mutation("pages: a patch is not synced", FILES + "waiter/patch.cc", "::fsync(fil
 mutation("pages: a half-patched file gets its name", FILES + "waiter/mirror.cc", "DQLITE_TRY(patch_file(", "if (!item.is_half_patched) DQLITE_TRY(patch_file(")
 mutation("pages: a tool's WAL stays beside a patched database", FILES + "waiter/planner.cc",
          "if (tree_.selection().contains(member)) plan_.items.try_emplace(member);", "")
-mutation("pages: unstored pages are overwritten", FILES + "waiter/mirror.cc", "!save_differing_pages(file, place.path, *item.stored, store_, target).is_ok()",
-         "false")
 mutation("pages: a WAL with unstored commits is deleted", FILES + "waiter/planner.cc",
          "if (side_files_of(*place).change_main_file() && !main.local.needs_wal) return;", "")
 mutation("pages: a file with several links is patched", FILES + "waiter/patch.cc", " && info.st_nlink == 1", "")

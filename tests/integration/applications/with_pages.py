@@ -10,7 +10,7 @@ from failover import VARIABLES
 from with_files import PORT, FilesTest
 
 NODE_DIRECTORY = "--node-directory /var/lib/dqlite/app"  # setup chooses it for such a program
-LARGE_BYTES = 8 << 20  # an ordinary file above this size is not stored while it is open
+LARGE_BYTES = 8 << 20  # an open database above this size is stored page by page
 
 
 class PagesTest(FilesTest):

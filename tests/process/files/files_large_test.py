@@ -1,4 +1,4 @@
-"""dqlite-run --single --files with large files that change in place, beside a database that the VFS replicates."""
+"""dqlite-run --single --files with large files that grow or change in place, beside a database that the VFS replicates."""
 
 import contextlib
 import pathlib
@@ -12,6 +12,7 @@ from supervising import until
 
 ROWS = 10
 LOG_BYTES = 6_000_000
+JOURNAL_BYTES = 9 << 20
 
 
 def open_second_database(path):
@@ -38,6 +39,13 @@ def append(path, text):
         file.write(text)
 
 
+def write_journal(path, text, count=1):
+    """Keeps the file open, and not for appending."""
+    if not hasattr(child, "journal"):
+        child.journal = open(path, "wb", buffering=0)
+    child.journal.write(text.encode() * count)
+
+
 class SecondDatabaseTest(FilesTest):
     def test_an_open_database_that_grows_large_raises_the_feature_level_and_survives_a_killed_machine(self):
         level = "SELECT value FROM dqlite_status WHERE name = 'feature_level'"
@@ -62,6 +70,17 @@ class SecondDatabaseTest(FilesTest):
 class LogTest(FilesTest):
     def written_bytes(self, name):
         return int(re.search(r"wchar: (\d+)", pathlib.Path(f"/proc/{self.files_process(name)}/io").read_text())[1])
+
+    def test_the_answered_records_of_a_large_open_file_survive_a_killed_machine(self):
+        active, program = self.start_machines(NODES, takeover="4s")
+        program.run(write_journal, f"{active}/journal", ".", JOURNAL_BYTES)
+        for number in range(5):
+            program.run(write_journal, f"{active}/journal", str(number))
+            program.insert(number)
+        self.kill_machine(active)
+
+        successor, _ = self.program_of_run(2)
+        self.assertEqual("01234", self.content(f"{successor}/journal")[JOURNAL_BYTES:])
 
     def test_a_waiter_writes_only_the_end_of_a_log(self):
         log = "a line of the log, 30 letters\n" * (LOG_BYTES // 30)

@@ -59,7 +59,7 @@ class FailoverTest(StaticMachinesTest):
         self.expect_status(successor, "were moved to")
         wal, = (self.directory / "n1").glob("dqlite-node/files-aside/*/app.db-wal")
         self.assertIn(b"never answered", wal.read_bytes())
-        self.assertNotIn("app.db", self.names_aside("n1"))
+        self.assertEqual([str(LARGE_ROWS + 1)], self.output("sqlite3", wal.with_name("app.db"), COUNT).split())
         self.assert_intact(self.switch_over("n1"), LARGE_ROWS)
 
     def test_a_rollback_journal_is_protected_and_named_at_the_start_and_by_status_when_it_is_large(self):

@@ -288,10 +288,10 @@ class OperatorTest(FilesTest):
         run("n1", "sqlite3 n1/app.db 'CREATE TABLE t(x)'; echo kept >n1/key")
         self.assertEqual("kept\n", run("n2", "cat n2/key"))
 
-    def test_a_large_open_file_is_named(self):
+    def test_a_large_open_file_is_stored(self):
         self.launch_with_files("n1", alone=True, program=["sh", "-c", "exec 3>n1/video; head -c 9000000 /dev/zero >&3; exec sleep 1000"])
         self.run_number(1)
-        self.expect_status("n1", "may not be stored yet")
+        until(lambda: "9000000" in self.ctl("n1", "files").stdout, "the open file to be stored")
         self.launchers["n1"].process.terminate()
         self.launchers["n1"].process.wait()
 

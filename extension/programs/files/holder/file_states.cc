@@ -38,12 +38,10 @@ FileStates::Transition FileStates::transition(FileState state, Event event) {
       {kFollowed, Event::kFollowEnded, kIdle, Action::kReadWithSideFiles},
 
       // The hold of a file does not cover the keys below it, so the changes that were left out there must be read now.
-      {Set{kHeldTree}, Event::kHoldUpload, kUploading, Action::kScanTree},
       {Set{kHeldTree}, Event::kHoldUnstable, kUnstable, Action::kScanTree},
       {Set{kHeldTree}, Event::kHoldFile, kHeldFile, Action::kScanTree},
 
       // A hold discards what was read, because its release reads everything that it has covered.
-      {kAny, Event::kHoldUpload, kUploading},
       {Set{kRetryDue}, Event::kHoldUnstable, kSame},
       {kAny, Event::kHoldUnstable, kUnstable},
       {kAny, Event::kHoldFile, kHeldFile},
@@ -81,7 +79,6 @@ FileStates::Transition FileStates::handle(const std::string& key, Event event) {
   File& file = files_[key];
   file.state = next.state;
   if (!kHolds.contains(file.state)) file.hold = {};
-  if (file.state != kUploading) file.upload = {};
   return next;
 }
 

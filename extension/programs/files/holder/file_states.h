@@ -11,7 +11,6 @@
 #include <string>
 #include <vector>
 
-#include "codec/base/clock.h"
 #include "codec/file_store.h"
 #include "extension/programs/files/tree/entry.h"
 
@@ -23,10 +22,9 @@ enum class FileState : uint8_t {
   kPaged,      // the main file of a database that FollowedDatabases follows
   kPagedRead,  // likewise, and the entry of a commit waits for the next publication
   // The other states are holds, which leave the changes of a file and of its side files out of the store.
-  kUploading,  // large and open; its chunks are written ahead
-  kUnstable,   // it has given no consistent read; while it has a writer, it is not read again before a review
-  kRetryDue,   // likewise, and that review has happened
-  kHeldFile,   // for any other cause
+  kUnstable,  // it has given no consistent read; while it has a writer, it is not read again before a review
+  kRetryDue,  // likewise, and that review has happened
+  kHeldFile,  // for any other cause
   kHeldTree,  // an unreadable directory, or a link that has replaced a directory; covers all keys below it instead of side files
 };
 
@@ -48,8 +46,8 @@ class FileStates {
   using enum FileState;
   static constexpr FileStateSet kInBatch{kRead, kPagedRead};
   static constexpr FileStateSet kFollowed{kPaged, kPagedRead};
-  static constexpr FileStateSet kFileHolds{kUploading, kUnstable, kRetryDue, kHeldFile};
-  static constexpr FileStateSet kHolds{kUploading, kUnstable, kRetryDue, kHeldFile, kHeldTree};
+  static constexpr FileStateSet kFileHolds{kUnstable, kRetryDue, kHeldFile};
+  static constexpr FileStateSet kHolds{kUnstable, kRetryDue, kHeldFile, kHeldTree};
 
   enum class Event : uint8_t {
     kEntryRead,
@@ -59,7 +57,6 @@ class FileStates {
     kResumed,      // the database is followed from its stored pages on
     kFollowBegan,
     kFollowEnded,
-    kHoldUpload,
     kHoldUnstable,
     kHoldFile,
     kHoldTree,
@@ -78,18 +75,11 @@ class FileStates {
 
   struct Hold {
     codec::UnprotectedPath::Cause cause = codec::UnprotectedPath::Cause::kUnreadable;
-    Deadline since = Deadline::max();
     bool was_mapped = false;  // true if the file may have changes through a mapping that has ended
   };
-  struct Upload {
-    ino_t inode = 0;
-    std::vector<ChunkRef> chunks{};  // those that were written ahead
-  };
-  // Outside its states, each part has its default value.
   struct File {
     FileState state = kIdle;
-    Hold hold{};      // in kHolds
-    Upload upload{};  // in kUploading
+    Hold hold{};  // has its default value outside kHolds
   };
 
   static Transition transition(FileState state, Event event);
@@ -100,9 +90,8 @@ class FileStates {
   void note_read(const std::string& key, std::optional<Entry> entry);
   // The caller may remove the entries that the store has already.
   Batch& batch() { return batch_; }
-  // For these two, the key must be in a state that has such a part.
+  // The key must be in kHolds.
   Hold& hold_of(const std::string& key) { return files_.at(key).hold; }
-  Upload& upload_of(const std::string& key) { return files_.at(key).upload; }
 
   [[nodiscard]] const File& at(const std::string& key) const;
   [[nodiscard]] bool is_in(const std::string& key, FileStateSet states) const {

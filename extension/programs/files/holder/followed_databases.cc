@@ -13,6 +13,8 @@ constexpr uint64_t kBytesBetweenLooks = 1 << 20;
 // So much may be read after the moment, and wait in memory.
 constexpr uint64_t kMaxRestBytes = 16 << 20;
 constexpr int kMomentAttempts = 20;
+// Later attempts accept sizes from just after the moment. Otherwise two files that grow without a pause would block all responses.
+constexpr int kExactSizeAttempts = 10;
 constexpr std::chrono::seconds kEnableRetry{1};
 // Overwriting the main file under a WAL that stays, and a journal_size_limit exactly at the end of a frame, may escape a reader.
 constexpr std::chrono::hours kFullComparisonInterval{24};
@@ -162,7 +164,7 @@ bool FollowedDatabases::note_event(const std::string& key, uint32_t mask) {
   const bool is_file = (mask & IN_ISDIR) == 0;
   const auto found = is_file && !followed_.empty() ? followed_.find(main_file_of(key)) : followed_.end();
   if (found == followed_.end()) {
-    other_events_++;
+    if (!open_files_.has_size(key)) other_events_++;
     return false;
   }
 
@@ -256,14 +258,16 @@ std::set<std::string> FollowedDatabases::find_moment() {
     drain_();
     const uint64_t events = other_events_;
     changed = look_at_all();
-    if (changed.empty()) return {};
+    const bool needs_exact_sizes = open_files_.take_sizes() && attempt < kExactSizeAttempts;
+    if (changed.empty() && !needs_exact_sizes) return {};
 
-    // If only one database has changed, the last look at it is that moment.
+    // If only one database or growing file has changed, the last look at it is that moment.
     drain_();
     for (const auto& [key, followed] : followed_) {
       if (followed.reader->needs_look()) changed.insert(key);
     }
-    if (changed.size() == 1 && other_events_ == events) return {};
+    const size_t growing = needs_exact_sizes ? open_files_.written_count() : 0;
+    if (changed.size() + growing <= 1 && other_events_ == events) return {};
   }
   return changed;
 }
@@ -288,7 +292,7 @@ Result<bool> FollowedDatabases::complete(const std::string& key, Followed& follo
 }
 
 Result<std::set<std::string>> FollowedDatabases::fix_moment(const TakeEntry& take) {
-  if (followed_.empty()) return std::set<std::string>();
+  if (followed_.empty() && open_files_.is_empty()) return std::set<std::string>();
 
   std::set<std::string> failed = find_moment();
   for (auto& [key, followed] : followed_) {

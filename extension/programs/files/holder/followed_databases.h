@@ -11,6 +11,7 @@
 #include "codec/base/clock.h"
 #include "extension/programs/files/holder/change_watch.h"
 #include "extension/programs/files/holder/database_reader.h"
+#include "extension/programs/files/holder/open_files.h"
 #include "extension/programs/files/holder/store_writer.h"
 
 namespace dqlite::launcher::files {
@@ -27,6 +28,8 @@ struct PageSettings {
   uint64_t large_bytes = kLargeFileBytes;
   // Any other large file is held back if it gives no consistent read for this long.
   Clock::duration read_timeout = std::chrono::seconds(2);
+  // A large file that grows is compared whole after this many times the duration of its last such comparison.
+  int whole_read_spacing = 20;
   // All pages are compared when a WAL is deleted that has lived this long for each byte of its database. A comparison takes about half a
   // nanosecond for each byte, so this costs at most a twentieth of the time.
   Clock::duration old_wal_age_per_byte = std::chrono::nanoseconds(10);
@@ -42,8 +45,13 @@ class FollowedDatabases {
 
   // `drain` must pass all queued events to `note_event`.
   FollowedDatabases(const Tree& tree, Store& store, StoreWriter& writer, const ChangeWatch& watch,
-                    std::function<void()> drain)
-      : tree_(tree), store_(store), writer_(writer), watch_(watch), drain_(std::move(drain)) {}
+                    OpenFiles& open_files, std::function<void()> drain)
+      : tree_(tree),
+        store_(store),
+        writer_(writer),
+        watch_(watch),
+        open_files_(open_files),
+        drain_(std::move(drain)) {}
 
   void configure(PageSettings settings) { settings_ = std::move(settings); }
   [[nodiscard]] const PageSettings& settings() const { return settings_; }
@@ -80,7 +88,7 @@ class FollowedDatabases {
   // Reads most of what has changed. Large changes wait on the local disk if the program may write, and are otherwise written ahead.
   Status read_ahead(bool may_program_write);
   // Passes to `take` the commits that all databases had at one moment, at which the other files had the changes that are drained on
-  // return. Returns the keys of the databases for which that has failed.
+  // return, and the sizes that OpenFiles has taken. Returns the keys of the databases for which that has failed.
   Result<std::set<std::string>> fix_moment(const TakeEntry& take);
 
   // Returns the keys of the large databases that must be compared whole at each change.
@@ -119,6 +127,7 @@ class FollowedDatabases {
   Store& store_;
   StoreWriter& writer_;
   const ChangeWatch& watch_;
+  OpenFiles& open_files_;
   const std::function<void()> drain_;
   PageSettings settings_;
 

@@ -9,9 +9,6 @@
 namespace dqlite::launcher::files {
 namespace {
 
-// Most uploads end sooner, and cause no warning.
-constexpr std::chrono::minutes kUploadTime{1};
-
 // A recorded file will replace its stored version, so a power failure must not take that content from it.
 Status sync_with_side_files(const Tree& tree, const std::string& key) {
   for (const std::string& member : database_files_of(key)) {
@@ -33,9 +30,7 @@ Status HeldBack::load() {
 }
 
 void HeldBack::note_held(const std::string& key, Cause cause) {
-  FileStates::Hold& hold = states_.hold_of(key);
-  hold.cause = cause;
-  hold.since = std::min(hold.since, Clock::now());
+  states_.hold_of(key).cause = cause;
   unsaved_.insert(main_file_of(key));
   unreadable_change_ns_.reset();
 }
@@ -92,9 +87,9 @@ std::string HeldBack::database_or_file(const std::string& key) const {
   return (!side || S_ISREG(side->info.st_mode)) && main && S_ISREG(main->info.st_mode) ? main_file : key;
 }
 
-// Takes the key of a large open file. An upload of a database has fewer pages than its header says.
-bool HeldBack::is_open_database(const std::string& key) const {
-  if (database_or_file(key) != key || tree_.find(key + "-wal")) return true;
+// An upload of a database has fewer pages than its header says.
+bool HeldBack::is_database(const std::string& key) const {
+  if (database_or_file(key) != key || tree_.find(key + "-wal") || tree_.find(key + "-journal")) return true;
 
   std::optional<Tree::Found> found = tree_.find(key);
   const Result<Descriptor> file = found ? found->place.open_file(found->info) : Descriptor();
@@ -110,7 +105,7 @@ std::optional<Cause> HeldBack::why_stale(const std::string& key) const {
   const FileStates::Hold hold = is_held ? states_.at(key).hold : FileStates::Hold();
   if (hold.cause == Cause::kTooLarge || hold.cause == Cause::kUnstable) return hold.cause;
   if (hold.was_mapped || mapped_.contains(key)) return Cause::kMapped;
-  if (hold.cause == Cause::kLargeOpenFile && is_open_database(key)) return Cause::kLargeOpenDatabase;
+  if (hold.cause == Cause::kLargeOpenDatabase) return hold.cause;
   return std::nullopt;
 }
 
@@ -205,19 +200,17 @@ Status HeldBack::save_records(const std::set<std::string>& main_files, bool may_
   return Status::ok();
 }
 
-void HeldBack::add_to(UnprotectedList& list, Deadline now) const {
+void HeldBack::add_to(UnprotectedList& list) const {
   for (const std::string& key : states_.keys_in(FileStates::kHolds)) {
     if (!tree_.is_tracked(key)) continue;
 
     const FileStates::Hold& hold = states_.at(key).hold;
     const std::string main_file = database_or_file(key);
-    if (hold.cause != Cause::kLargeOpenFile) {
+    if (hold.cause == Cause::kLargeOpenDatabase) {
+      list.add(tree_, main_file, hold.cause);
+    } else {
       list.add(tree_, key, hold.cause);
       list.add(tree_, main_file, Cause::kSideFile, tree_.path_of(key));
-    } else if (is_open_database(key)) {
-      list.add(tree_, main_file, Cause::kLargeOpenDatabase);
-    } else if (now >= hold.since + kUploadTime) {
-      list.add(tree_, key, hold.cause);
     }
   }
   for (const std::string& key : mapped_) list.add(tree_, key, Cause::kMapped);

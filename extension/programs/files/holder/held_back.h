@@ -26,6 +26,8 @@ class HeldBack {
   void note_released(const std::string& key);
   // True if the key is held back by itself, with a directory above it, or with another file of its database.
   [[nodiscard]] bool covers(const std::string& key) const;
+  // True for a file of a SQLite database, also of an encrypted one that has a WAL or a journal.
+  [[nodiscard]] bool is_database(const std::string& key) const;
 
   // Large mapped files and links to outside directories are stored, but changes through them are missed. So they are recorded and marked
   // too. The setters return true if the set has changed.
@@ -37,7 +39,7 @@ class HeldBack {
   Result<Marks> prepare_marks(const Batch& batch);
   // Updates the RunRecord. Called after each publication.
   Status save();
-  void add_to(UnprotectedList& list, Deadline now) const;
+  void add_to(UnprotectedList& list) const;
   // Returns the latest ctime among the paths that are held back because they are unreadable, or 0.
   int64_t unreadable_change_ns();
 
@@ -45,7 +47,6 @@ class HeldBack {
   [[nodiscard]] std::string database_or_file(const std::string& key) const;
   [[nodiscard]] bool has_changed_in_run(const std::string& key) const;
   [[nodiscard]] bool had_changes(const std::string& key, const Birth& birth) const;
-  [[nodiscard]] bool is_open_database(const std::string& key) const;
   [[nodiscard]] std::optional<Cause> why_stale(const std::string& key) const;
   Result<HeldFiles> records_for(const std::string& main_file);
   Status save_records(const std::set<std::string>& main_files, bool may_remove);

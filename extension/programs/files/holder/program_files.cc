@@ -1,16 +1,13 @@
 #include "extension/programs/files/holder/program_files.h"
 
-#include <fcntl.h>
 #include <unistd.h>
 
-#include <algorithm>
 #include <cerrno>
 #include <functional>
 
 #include "codec/base/io/acting_user.h"
 #include "codec/base/io/posix_io.h"
 #include "codec/base/io/small_file.h"
-#include "codec/base/system/proc_files.h"
 #include "codec/base/text/lists.h"
 
 namespace dqlite::launcher::files {
@@ -55,39 +52,7 @@ bool inspect_process(const std::string& process, const std::function<bool()>& in
   return is_inspected;
 }
 
-// Returns the flags of open(), or O_RDWR if they are unknown.
-int flags_of(const std::string& process, const std::string& descriptor) {
-  const std::string text = base::read_text_file(process + "/fdinfo/" + descriptor).value_or("");
-  return static_cast<int>(base::number_after(text, "flags:", 8).value_or(O_RDWR));
-}
-
-// Adds the flags of each descriptor that the process has for `file`. Returns false, with errno, if its descriptors are hidden.
-bool find_descriptors(const std::string& process, const FileInfo& file, std::vector<int>& flags) {
-  const std::string directory = process + "/fd/";
-  int error = 0;
-  for (const std::string& descriptor : base::names_in(directory, error)) {
-    FileInfo open{};
-    if (::stat((directory + descriptor).c_str(), &open) != 0) {
-      if (errno == EACCES) return false;
-    } else if (open.st_ino == file.st_ino && open.st_dev == file.st_dev) {
-      flags.push_back(flags_of(process, descriptor));
-    }
-  }
-
-  errno = error;
-  return error == 0;
-}
-
 }  // namespace
-
-bool is_only_appended(const FileInfo& file, pid_t ancestor) {
-  std::vector<int> flags;
-  for (const std::string& process : descendants_of(ancestor))
-    inspect_process(process, [&] { return find_descriptors(process, file, flags); });
-
-  std::erase_if(flags, [](int each) { return (each & O_ACCMODE) == O_RDONLY; });
-  return !flags.empty() && std::ranges::all_of(flags, [](int each) { return (each & O_APPEND) != 0; });
-}
 
 MappedFiles mapped_files(const Tree& tree, pid_t ancestor) {
   MappedFiles found;

@@ -16,9 +16,7 @@ struct MappedFiles {
   std::set<pid_t> hidden_processes{};  // whose mappings the kernel does not show, even to their own user
 };
 
-// These two examine `ancestor` and its descendants. All IDs are those of /proc.
+// Examines `ancestor` and its descendants. All IDs are those of /proc.
 MappedFiles mapped_files(const Tree& tree, pid_t ancestor);
-// True if the processes have the file open for writing, and only with O_APPEND. Hidden processes do not count.
-bool is_only_appended(const FileInfo& file, pid_t ancestor);
 
 }  // namespace dqlite::launcher::files

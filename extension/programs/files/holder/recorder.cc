@@ -53,8 +53,7 @@ void Recorder::handle(const std::string& key, Event event, Changes& to_read) {
 void Recorder::drain() {
   const size_t overflows = watch_.overflows();
   watch_.drain(changes_, [this](const std::string& key, uint32_t mask) {
-    // After a close or a rename, the next writer may use the file in another way.
-    if ((mask & (IN_MODIFY | IN_ATTRIB)) == 0) open_files_.forget(key);
+    open_files_.note_event(key, mask);
     if ((mask & IN_MODIFY) != 0) must_publish_ |= mounted_.note_write(key);
     return databases_.note_event(key, mask);
   });
@@ -166,6 +165,7 @@ Status Recorder::begin_with_own_files() {
 void Recorder::close_files() {
   has_program_ended_ = true;
   notice_changes();
+  changes_.keys.merge(open_files_.take_unverified(Deadline::max()));
   changes_.keys.merge(watch_.take_written());
   changes_.keys.merge(links_.other_hard_links());
   set_mapped({});
@@ -174,7 +174,10 @@ void Recorder::close_files() {
 
 void Recorder::set_mapped(const std::set<std::string>& keys) {
   for (const std::string& key : std::exchange(mapped_, keys)) {
-    if (!keys.contains(key)) read_again(key);
+    if (keys.contains(key)) continue;
+
+    open_files_.forget(key);  // so that all of it is read
+    read_again(key);
   }
   poll();
 }
@@ -246,11 +249,7 @@ Status Recorder::flush(Deadline deadline) {
 // True if a change of the key does not affect the batch.
 bool Recorder::is_left_out(const std::string& key) const {
   // A directory may be excluded because it comes and goes faster than it can be read.
-  if (tree_.is_stored_empty(key)) return true;
-
-  // A closed upload is complete, so a response must wait for it although it is still held back.
-  const bool was_closed = states_.at(key).state == FileState::kUploading && !watch_.is_being_written(key);
-  return held_.covers(key) && !was_closed;
+  return tree_.is_stored_empty(key) || held_.covers(key);
 }
 
 // Returns true if the batch is a state that the directories had.
@@ -258,11 +257,17 @@ Result<bool> Recorder::read_round(bool wants_silence) {
   for (const std::string& key : databases_.lost_keys(has_program_ended_))
     handle(key, Event::kFollowEnded, changes_);
   DQLITE_TRY(databases_.read_ahead(has_published_));
+
+  // A smaller file may grow during a round only once it has had its chances to hold still. One chunk is read faster than a round begins.
+  const PageSettings& settings = databases_.settings();
+  open_files_.begin_round({.min_bytes = wants_silence ? settings.large_bytes : kChunkBytes,
+                           .large_bytes = settings.large_bytes,
+                           .whole_read_spacing = settings.whole_read_spacing});
   const auto take_commit = std::bind_front(&Recorder::note_entry, this);
   DQLITE_TRY_VALUE(std::set<std::string> unstable, databases_.fix_moment(take_commit));
 
   Changes taken = std::exchange(changes_, {});
-  has_new_database_ = false;
+  has_new_file_ = false;
   Status outcome = read_changes(taken);
   if (!outcome.is_ok()) {
     // No further event may come for these keys, so the next round must take them again.
@@ -277,19 +282,25 @@ Result<bool> Recorder::read_round(bool wants_silence) {
 
   if (!unstable.empty()) unstable_key_ = *unstable.begin();
   for (const std::string& key : changes_.keys) {
-    if (open_files_.is_read(key) && taken.keys.contains(key)) unstable.insert(key);
+    if (!taken.keys.contains(key) || !open_files_.is_large(key) || !watch_.is_being_written(key)) continue;
+
+    // Only the second read of a file can show that it has only grown.
+    has_new_file_ |= open_files_.is_first_read(key);
+    if (!open_files_.is_first_read(key) && !open_files_.has_only_grown(key)) unstable.insert(key);
   }
   hold_back_unstable_files(std::move(unstable));
   return false;
 }
 
 bool Recorder::is_consistent(const Changes& taken, bool wants_silence) {
-  if (changes_.trees.empty() &&
-      std::ranges::all_of(changes_.keys, std::bind_front(&Recorder::is_left_out, this)))
-    return true;
+  // A scan may have found files that were written after the sizes were taken.
+  const auto is_harmless = [&](const std::string& key) {
+    return is_left_out(key) || (taken.trees.empty() && open_files_.has_only_grown(key));
+  };
+  if (changes_.trees.empty() && std::ranges::all_of(changes_.keys, is_harmless)) return true;
 
   const auto changed = std::ranges::find_if(
-      changes_.keys, [&](const std::string& key) { return taken.keys.contains(key) && !is_left_out(key); });
+      changes_.keys, [&](const std::string& key) { return taken.keys.contains(key) && !is_harmless(key); });
   unstable_key_ = changed != changes_.keys.end()
                       ? *changed
                       : *(changes_.keys.empty() ? changes_.trees : changes_.keys).begin();
@@ -446,11 +457,14 @@ Status Recorder::read_file(const std::string& key, const Place& place) {
     return Status::ok();
   }
 
-  DQLITE_TRY_VALUE(const Entry last, last_content(key, info.st_ino));
+  DQLITE_TRY_VALUE(const Entry last, last_content(key, info));
   const std::vector<ChunkRef>& likely = last.chunks;
-  const size_t unchanged = file.is_ok() ? open_files_.unchanged_chunks(key, *file, info, last) : 0;
+  const auto is_database = [&] { return held_.is_database(key); };
+  const size_t unchanged = file.is_ok() ? open_files_.begin_read(key, *file, info, last, is_database) : 0;
   DQLITE_TRY_VALUE(Entry entry, file.is_ok() ? attributes_of(info, file->get(), place.path) : Entry());
-  entry.chunks.assign(likely.begin(), likely.begin() + static_cast<ptrdiff_t>(unchanged));
+  for (const ChunkRef& chunk : std::span(likely).first(unchanged))
+    writer_.keep_chunk(entry.chunks.emplace_back(chunk));
+
   Status stored;
   const auto store_chunk = [&](ByteView data) {
     const size_t index = entry.chunks.size();
@@ -481,7 +495,7 @@ Status Recorder::read_file(const std::string& key, const Place& place) {
       !likely.empty() && entry.chunks != likely && mtime_ns_of(info) == ctime_ns_of(info);
   if (was_rewritten || watch_.is_being_written(key)) links_.note_write(key, info);
 
-  open_files_.note_read(key);
+  if (open_files_.end_read(key, *file, last, *read)) read_again(key);
   entry.size = *read;
   note_entry(key, std::move(entry));
   return Status::ok();
@@ -493,12 +507,11 @@ void Recorder::note_entry(const std::string& key, std::optional<Entry> entry) {
 }
 
 // Returns the size and the chunks that the same file had last. At the same offset, an equal checksum is taken for equal content.
-Result<Entry> Recorder::last_content(const std::string& key, ino_t inode) {
-  if (std::optional<Entry> ahead = uploads_.content_of(key, inode)) return std::move(*ahead);
-
-  const auto read = states_.batch().find(key);
+Result<Entry> Recorder::last_content(const std::string& key, const FileInfo& info) {
+  const std::string former = open_files_.former_key(key, info);
+  const auto read = states_.batch().find(former);
   const bool was_read = read != states_.batch().end() && read->second;
-  DQLITE_TRY_VALUE(const std::optional<Entry> last, was_read ? Result(read->second) : store_.find(key));
+  DQLITE_TRY_VALUE(const std::optional<Entry> last, was_read ? Result(read->second) : store_.find(former));
   return last && !last->is_paged() ? *last : Entry();
 }
 
@@ -522,7 +535,7 @@ Status Recorder::publish(int64_t flushed_ns) {
   has_published_ = true;
   must_publish_ = false;
 
-  may_have_garbage_ |= !batch.empty() || !states_.has_any({FileState::kUploading});
+  may_have_garbage_ = true;
   // Without this record, the files would later be moved aside instead of being deleted.
   if (is_new) (void)record_applied(batch, flushed_ns);
 
@@ -530,7 +543,7 @@ Status Recorder::publish(int64_t flushed_ns) {
     handle(key, Event::kPublished, changes_);
   std::erase_if(unstable_since_, [this](const auto& each) { return !held_.covers(each.first); });
   writer_.release_chunks();
-  uploads_.note_published();
+  open_files_.forget_closed(std::bind_front(&ChangeWatch::is_being_written, &watch_));
   // The next publication retries. Without this record, a restart would move the held files aside.
   (void)held_.save();
   return Status::ok();
@@ -557,7 +570,7 @@ Result<Form> Recorder::maybe_follow(const std::string& key, Use use) {
   DQLITE_TRY_VALUE(const Form form, databases_.maybe_follow(main, use));
   if (form != Form::kPaged) return form;
 
-  has_new_database_ = true;
+  has_new_file_ = true;
   unstable_key_ = main;
 
   // The holds of these files end, because their causes apply only to ordinary files.
@@ -570,17 +583,18 @@ Result<Form> Recorder::maybe_follow(const std::string& key, Use use) {
 
 void Recorder::hold_back(const std::string& key, Cause cause, Scope scope) {
   Event event = Event::kHoldFile;
-  if (cause == Cause::kLargeOpenFile) event = Event::kHoldUpload;
   if (cause == Cause::kUnstable) event = Event::kHoldUnstable;
   if (scope == Scope::kTree) event = Event::kHoldTree;
 
   handle(key, event, changes_);
   held_.note_held(key, cause);
-  open_files_.note_unread(key);
 
   // Otherwise the store could get a new WAL beside an old main file, or a part of a directory.
   for (const std::string& each : states_.keys_below(main_file_of(key))) {
-    if (held_.covers(each)) handle(each, Event::kCovered, changes_);
+    if (!held_.covers(each)) continue;
+
+    handle(each, Event::kCovered, changes_);
+    open_files_.forget(each);
   }
 }
 
@@ -611,17 +625,11 @@ Result<bool> Recorder::maybe_hold_back(const std::string& key, const Tree::Found
     hold_back(form == Form::kTooLarge ? main_file_of(key) : key, Cause::kTooLarge, Scope::kFile);
     return true;
   }
-  if (use != Use::kLarge) return false;
 
   // Comparing a whole database at each commit would take too long.
-  if (!is_database()) {
-    const auto last = [&] { return last_content(key, found.info.st_ino); };
-    DQLITE_TRY_VALUE(const bool is_read, open_files_.is_read_at_each_change(key, found.place, last));
-    if (is_read) return false;
-  }
+  if (use != Use::kLarge || !is_database() || !held_.is_database(key)) return false;
 
-  hold_back(key, Cause::kLargeOpenFile, Scope::kFile);
-  uploads_.begin(key, found.info.st_ino);
+  hold_back(key, Cause::kLargeOpenDatabase, Scope::kFile);
   return true;
 }
 
@@ -647,7 +655,6 @@ Status Recorder::review_held_files(Changes& taken) {
       if (is_held) continue;
     }
 
-    uploads_.end(key);
     handle(key, Event::kReleased, taken);
   }
   return Status::ok();
@@ -659,8 +666,8 @@ void Recorder::hold_back_unstable_files(std::set<std::string> keys) {
   keys.erase(databases_.settings().program_database);
   std::erase_if(keys, [this](const std::string& key) { return databases_.is_at_commit(key); });
 
-  // A round that begins to follow a database has not tried its pages yet, so it must not restart the time of that database.
-  if (!has_new_database_)
+  // A round that begins to follow a file has not tried its pages or its growth yet, so it must not restart the time of that file.
+  if (!has_new_file_)
     std::erase_if(unstable_since_,
                   [&](const auto& each) { return !keys.contains(each.first) && !held_.covers(each.first); });
 
@@ -681,12 +688,13 @@ void Recorder::hold_back_unstable_files(std::set<std::string> keys) {
 
 void Recorder::review(Deadline now) {
   (void)databases_.compare_some(now);  // the next review retries
+  changes_.keys.merge(open_files_.take_unverified(now));
   for (const std::string& key : states_.keys_in(FileStates::kHolds)) {
     handle(key, Event::kReviewed, changes_);
 
     // No event tells that the cluster allows pages now, that the store has room, or that a file has become readable.
     const Cause cause = states_.at(key).hold.cause;
-    const bool may_take_pages = cause == Cause::kLargeOpenFile || cause == Cause::kTooLarge;
+    const bool may_take_pages = cause == Cause::kLargeOpenDatabase || cause == Cause::kTooLarge;
     if (may_take_pages && base::has_sqlite_header(tree_.path_of(main_file_of(key)))) read_again(key);
     if (cause != Cause::kUnreadable && cause != Cause::kCopyOfKey) continue;
 
@@ -744,8 +752,7 @@ Result<bool> Recorder::do_background_work() {
 }
 
 Result<bool> Recorder::maintain_store() {
-  DQLITE_TRY_VALUE(const bool has_written, uploads_.write_some());
-  if (has_written || !may_have_garbage_) return has_written;
+  if (!may_have_garbage_) return false;
 
   DQLITE_TRY_VALUE(const bool has_more_garbage, writer_.collect_garbage());
   if (has_more_garbage) return true;
@@ -754,18 +761,10 @@ Result<bool> Recorder::maintain_store() {
   return may_have_garbage_;
 }
 
-std::vector<std::string> Recorder::delayed_paths() const {
-  std::vector<std::string> paths;
-  for (const std::string& key : states_.keys_in({FileState::kUploading})) {
-    if (watch_.is_being_written(key)) paths.push_back(tree_.path_of(key));
-  }
-  return paths;
-}
-
-UnprotectedList Recorder::unprotected(Deadline now) const {
+UnprotectedList Recorder::unprotected() const {
   UnprotectedList list;
   links_.add_to(list);
-  held_.add_to(list, now);
+  held_.add_to(list);
   for (const auto& [key, mark] : mounted_.marks()) list.add(key, mark);
   return list;
 }

@@ -3,7 +3,8 @@
 // A *round* takes the keys that have changed so far, and reads them. If none of them has changed again by its end, the batch is the
 // state at its beginning. Otherwise the next round reads what has changed. A directory that was not watched yet may have changed
 // unseen, so a round that has scanned one counts only if nothing at all has changed. Databases that are stored page by page need not
-// stay unchanged, because their WAL keeps the commit of that beginning.
+// stay unchanged, because their WAL keeps the commit of that beginning. Nor need files that only grow, which are read up to the size
+// that they had then.
 //
 // FileStates decides what becomes of each file. This class examines the disk, reports events to that table, and carries out its actions.
 #pragma once
@@ -22,7 +23,6 @@
 #include "extension/programs/files/holder/omitted_attributes.h"
 #include "extension/programs/files/holder/open_files.h"
 #include "extension/programs/files/holder/store_writer.h"
-#include "extension/programs/files/holder/uploads.h"
 #include "extension/programs/files/local/applied_state.h"
 #include "extension/programs/files/tree/mounts.h"
 
@@ -35,8 +35,6 @@ class Recorder {
 
   // Without this call, no further database is stored page by page.
   void use_pages(PageSettings settings) { databases_.configure(std::move(settings)); }
-  // Without this call, a log counts as an upload.
-  void set_append_test(OpenFiles::IsOnlyAppended test) { open_files_.set_append_test(std::move(test)); }
   // Only tests call this.
   void set_boot(uint64_t boot, std::chrono::nanoseconds event_delay) {
     boot_ = boot;
@@ -76,12 +74,10 @@ class Recorder {
   // Removes those keys from the store. No machine deletes its own for that.
   Status erase_secrets();
 
-  // Writes some chunks of large open files ahead, deletes some garbage, or shrinks the store. Returns true if more of that is left.
+  // Deletes some garbage, or shrinks the store. Returns true if more of that is left.
   Result<bool> do_background_work();
 
-  // Returns the paths of the large open files, including those that are not listed as unprotected yet.
-  [[nodiscard]] std::vector<std::string> delayed_paths() const;
-  [[nodiscard]] UnprotectedList unprotected(Deadline now) const;
+  [[nodiscard]] UnprotectedList unprotected() const;
   // True if the last publication had marks, including those whose loss is accepted.
   [[nodiscard]] bool has_marks() const { return has_marks_; }
   int64_t unreadable_change_ns() { return held_.unreadable_change_ns(); }
@@ -111,7 +107,7 @@ class Recorder {
   Status read_link(const std::string& key, const Tree::Found& found);
   Status read_file(const std::string& key, const Place& place);
   void note_entry(const std::string& key, std::optional<Entry> entry);
-  Result<Entry> last_content(const std::string& key, ino_t inode);
+  Result<Entry> last_content(const std::string& key, const FileInfo& info);
   Status publish(int64_t flushed_ns);
   Status record_applied(const Batch& published, int64_t flushed_ns);
 
@@ -139,9 +135,8 @@ class Recorder {
   LinkSurvey links_{tree_};
   MountedFiles mounted_{tree_};
   OmittedAttributes omitted_{tree_};
-  FollowedDatabases databases_{tree_, store_, writer_, watch_, [this] { drain(); }};
-  OpenFiles open_files_;
-  Uploads uploads_{tree_, writer_, states_};
+  OpenFiles open_files_{tree_, changes_.keys};
+  FollowedDatabases databases_{tree_, store_, writer_, watch_, open_files_, [this] { drain(); }};
   const std::set<std::string> remote_mounts_ = remote_mount_keys(tree_);
   std::set<std::string> mapped_;
   std::set<std::string> small_mapped_;  // those that each flush reads
@@ -151,7 +146,7 @@ class Recorder {
   bool must_publish_ = true;
   bool has_published_ = false;
   bool has_program_ended_ = false;
-  bool has_new_database_ = false;  // true if this round has begun to follow one
+  bool has_new_file_ = false;  // true if this round has begun to follow a database or a large open file
   // By key: since when a large file has given no consistent read. The time outlasts the hold and the release of the file, so that a
   // failed retry holds it back again at once.
   std::map<std::string, Deadline> unstable_since_;

@@ -13,7 +13,7 @@
 
 namespace dqlite::launcher::files {
 
-// Follows the name of a database whose differing pages were set aside.
+// Follows the name of a database whose differing pages a launcher before 0.39.0 has set aside.
 inline constexpr const char* kDifferingPagesEnding = ".pages";
 
 struct AsideFile {

@@ -17,7 +17,7 @@ namespace dqlite::launcher::files {
 // Part of the format, because a digest depends on it.
 inline constexpr size_t kChunkBytes = 64 << 10;
 
-// A larger file is not read at each change while it is open. Otherwise each COMMIT during an upload would read all of it again.
+// A larger file is not read whole each time that it grows. Otherwise each COMMIT during an upload would read all of it again.
 inline constexpr uint64_t kLargeFileBytes = 8 << 20;
 
 struct ChunkRef {

@@ -10,7 +10,6 @@
 #include "extension/programs/files/local/placement.h"
 #include "extension/programs/files/tree/mounts.h"
 #include "extension/programs/files/waiter/excluded_directories.h"
-#include "extension/programs/files/waiter/patch.h"
 #include "extension/programs/files/waiter/placeholder.h"
 
 namespace dqlite::launcher::files {
@@ -26,8 +25,7 @@ constexpr std::chrono::seconds kExpiryTime{1};
 
 // A patch writes at least this much, unless the file must be replaced after all.
 uint64_t bytes_to_write(const Plan::Item& item, const Entry& stored) {
-  const bool is_patch =
-      is_worth_patching(stored) && (item.disposal == Disposal::kDelete || item.has_unstored_commits);
+  const bool is_patch = is_worth_patching(stored) && item.disposal == Disposal::kDelete;
   if (!is_patch) return stored.size;
   if (!stored.pages) return stored.size - std::min(stored.size, item.local_size);
   return item.changed_pages ? std::min(stored.size, item.changed_pages->size() * stored.pages->page_size)
@@ -112,6 +110,10 @@ Result<Plan> Mirror::update(Comparison comparison, const std::function<void(cons
   DQLITE_TRY(tree_.check_in_place());
   const Status outcome = store_.database().read([&] {
     DQLITE_TRY_VALUE(plan_, Planner(tree_, store_, applied_, settings_.plan).make(comparison));
+    for (const auto& [key, item] : plan_.items) {
+      if (!item.needs_creation()) settings_.chunk_lists->remember(key, item.stored);
+    }
+
     // An update passes over its items a dozen times, while the program waits.
     std::erase_if(plan_.items, [](const auto& each) { return is_settled(each.second); });
     announce(plan_);
@@ -196,21 +198,14 @@ Status Mirror::clear_places() {
 // If this does nothing, the file is replaced.
 Status Mirror::maybe_begin_patch(const std::string& key, const Item& item) {
   if (!item.stored || !is_worth_patching(*item.stored) || !item.is_file_or_link()) return Status::ok();
-  if (item.disposal != Disposal::kDelete && !item.has_unstored_commits) return Status::ok();
+  if (item.disposal != Disposal::kDelete) return Status::ok();
 
   DQLITE_TRY_VALUE(const Place place, tree_.locate(key));
   FileInfo info{};
   const Descriptor file = open_for_patch(place, info);
   if (!file.is_open() || identity_of(info) != item.local_identity) return Status::ok();
 
-  if (item.disposal == Disposal::kDelete) {
-    DQLITE_TRY(DQLITE_CHECK_EVIDENCE(has_stored_content(item) || has_applied_content(item)));
-  } else {
-    DQLITE_TRY_VALUE(const Place target, place_aside(key + kDifferingPagesEnding));
-    if (!save_differing_pages(file, place.path, *item.stored, store_, target).is_ok()) return Status::ok();
-    report_.moved_aside.push_back(key + kDifferingPagesEnding);
-  }
-
+  DQLITE_TRY(DQLITE_CHECK_EVIDENCE(has_stored_content(item) || has_applied_content(item)));
   DQLITE_TRY_VALUE(const Place temporary, patch_place_of(place));
   const Status moved = item.stored->is_paged() ? displace_database(place, temporary, *item.stored)
                                                : rename_place(place, temporary);
@@ -377,6 +372,7 @@ Status Mirror::fill(const std::string& key, Item& item) {
 
   DQLITE_TRY_VALUE(const Place place, tree_.locate(key));
   DQLITE_TRY(item.needs_creation() ? create(key, place, item) : correct_attributes(place, item));
+  settings_.chunk_lists->remember(key, item.stored);
   changed_directories_.insert(parent_prefix(key));
 
   DQLITE_TRY_VALUE(const std::optional<FileInfo> info, place.info());
@@ -419,7 +415,8 @@ Status Mirror::create(const std::string& key, const Place& place, const Item& it
       if (::fsync(place.parent.get()) != 0) return failed_to("sync", place.path);
 
       const bool is_exact = item.disposal == Disposal::kDelete && !item.local.needs_wal && item.changed_pages;
-      const KnownVersion known{item.local.digest.value_or(0), is_exact ? &*item.changed_pages : nullptr};
+      const KnownVersion known{item.local.digest.value_or(0), is_exact ? &*item.changed_pages : nullptr,
+                               settings_.chunk_lists->by_key[key]};
       DQLITE_TRY(patch_file(file, place.path, entry, known, store_));
       return adopt_file(temporary, place, entry);
     }

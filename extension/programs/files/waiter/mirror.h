@@ -4,11 +4,13 @@
 
 #include <functional>
 #include <map>
+#include <memory>
 #include <optional>
 #include <set>
 #include <string>
 
 #include "extension/programs/files/waiter/deleted_files.h"
+#include "extension/programs/files/waiter/patch.h"
 #include "extension/programs/files/waiter/planner.h"
 
 namespace dqlite::launcher::files {
@@ -17,6 +19,7 @@ struct MirrorSettings {
   std::string aside_directory;  // unknown files are moved to a new directory in it
   std::string deleted_directory;
   PlanSettings plan{};
+  std::shared_ptr<ChunkLists> chunk_lists = std::make_shared<ChunkLists>();  // should outlast the update
 };
 
 struct MirrorReport {

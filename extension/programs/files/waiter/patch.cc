@@ -30,13 +30,15 @@ class Patch {
   Patch(const Descriptor& file, const std::string& path, const Entry& stored, Store& store)
       : file_(file), path_(path), stored_(stored), pages_(stored.pages.value_or(Pages())), store_(store) {}
 
-  Status write_chunks() {
-    uint64_t offset = 0;
-    for (const ChunkRef& chunk : stored_.chunks) {
-      const size_t size = std::min<uint64_t>(stored_.size - offset, kChunkBytes);
-      DQLITE_TRY(read_local(offset, size));
+  // `known` are the first chunks of the local file.
+  Status write_chunks(std::span<const ChunkRef> known) {
+    for (size_t index = 0; index < stored_.chunks.size(); index++) {
+      const ChunkRef& chunk = stored_.chunks[index];
+      if (index < known.size() && known[index].checksum == chunk.checksum) continue;
+
+      const uint64_t offset = index * kChunkBytes;
+      DQLITE_TRY(read_local(offset, std::min<uint64_t>(stored_.size - offset, kChunkBytes)));
       if (codec::checksum(local_) != chunk.checksum) DQLITE_TRY(write_chunk(offset, chunk));
-      offset += size;
     }
     return Status::ok();
   }
@@ -61,18 +63,18 @@ class Patch {
     return sum == pages_.sum;
   }
 
-  // Calls `take` with the number and the stored chunk of each page that differs, while `local` has that page.
-  Status compare_pages(const Store::TakePage& take) {
+  Status write_differing_pages() {
     uint64_t sum = 0;
     DQLITE_TRY(
         store_.list_pages(pages_.file, 1, stored_.page_count(), [&](uint32_t number, const ChunkRef& chunk) {
           DQLITE_TRY_VALUE(const uint64_t local, read_local_page(number));
           sum += chunk.checksum;
-          return local == chunk.checksum ? Status::ok() : take(number, chunk);
+          return local == chunk.checksum ? Status::ok() : write_page(number, chunk);
         }));
     return sum == pages_.sum ? Status::ok() : pages_do_not_match(path_);
   }
 
+ private:
   Status write_page(uint32_t number, const ChunkRef& chunk) {
     const Result<Bytes> page = store_.read_page(pages_, number, chunk);
     if (!page.is_ok()) return page.status().in("cannot write " + path_);
@@ -80,9 +82,7 @@ class Patch {
   }
 
   [[nodiscard]] uint64_t offset_of(uint64_t page) const { return (page - 1) * pages_.page_size; }
-  [[nodiscard]] ByteView local() const { return local_; }
 
- private:
   // The file reads as zeros beyond its end, as it does after it has been extended.
   Status read_local(uint64_t offset, size_t size) {
     begin_step();
@@ -108,7 +108,7 @@ class Patch {
 
     for (size_t at = 0; at < local_.size(); at += kDiskBlockBytes) {
       const ByteView block = ByteView(*data).subspan(at, std::min(kDiskBlockBytes, local_.size() - at));
-      if (!std::ranges::equal(block, local().subspan(at, block.size())))
+      if (!std::ranges::equal(block, ByteView(local_).subspan(at, block.size())))
         DQLITE_TRY(write_part(file_, path_, offset + at, block));
     }
     return Status::ok();
@@ -122,27 +122,15 @@ class Patch {
   Bytes local_;
 };
 
-Status write_differing_pages(const Descriptor& file, const std::string& path, const Entry& stored,
-                             Store& store, const Descriptor& copy, const std::string& copy_path) {
-  FileInfo info{};
-  if (::fstat(file.get(), &info) != 0) return failed_to("examine", path);
-  const auto size = static_cast<uint64_t>(info.st_size);
-
-  Patch patch(file, path, stored, store);
-  DQLITE_TRY(patch.compare_pages([&](uint32_t number, const ChunkRef&) {
-    const uint64_t offset = patch.offset_of(number);
-    return offset < size ? write_part(copy, copy_path, offset, patch.local()) : Status::ok();
-  }));
-
-  uint64_t offset = stored.size;
-  return read_chunks(file, path, offset, size,
-                     [&](ByteView rest) {
-                       return write_part(copy, copy_path, std::exchange(offset, offset + rest.size()), rest);
-                     })
-      .status();
-}
-
 }  // namespace
+
+void ChunkLists::remember(const std::string& key, const std::optional<Entry>& stored) {
+  if (stored && stored->chunks.size() >= min_chunks) {
+    by_key[key] = stored->chunks;
+  } else {
+    by_key.erase(key);
+  }
+}
 
 bool is_sole_user(const Descriptor& file) {
   const base::FileUse use = base::other_opens_of(file.get());
@@ -194,26 +182,16 @@ Status patch_file(const Descriptor& file, const std::string& path, const Entry& 
     DQLITE_TRY_VALUE(is_done, patch.write_changed_pages(
                                   known, static_cast<uint64_t>(info.st_size) / stored.pages->page_size));
   }
-  if (!is_done)
-    DQLITE_TRY(stored.is_paged() ? patch.compare_pages(std::bind_front(&Patch::write_page, &patch))
-                                 : patch.write_chunks());
+  if (stored.is_paged() && !is_done) DQLITE_TRY(patch.write_differing_pages());
+  if (!stored.is_paged()) {
+    const Entry former{.mode = S_IFREG, .size = static_cast<uint64_t>(info.st_size), .chunks = known.chunks};
+    DQLITE_TRY(
+        patch.write_chunks(former.digest() == known.digest ? known.chunks : std::span<const ChunkRef>()));
+  }
 
   begin_step();
   if (::ftruncate(file.get(), static_cast<off_t>(stored.size)) != 0) return failed_to("write", path);
   return ::fsync(file.get()) == 0 ? Status::ok() : failed_to("sync", path);
-}
-
-Status save_differing_pages(const Descriptor& file, const std::string& path, const Entry& stored,
-                            Store& store, const Place& target) {
-  const Descriptor copy(::openat(target.parent.get(), target.name.c_str(),
-                                 O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, S_IRUSR | S_IWUSR));
-  if (!copy.is_open()) return failed_to("create", target.path);
-
-  Status saved = write_differing_pages(file, path, stored, store, copy, target.path);
-  if (saved.is_ok() && (::fsync(copy.get()) != 0 || ::fsync(target.parent.get()) != 0))
-    saved = failed_to("sync", target.path);
-  if (!saved.is_ok()) (void)delete_file(target);
-  return saved;
 }
 
 }  // namespace dqlite::launcher::files

@@ -39,8 +39,6 @@ struct Plan {
     bool is_excluded = false;
     // True if the file is missing because it has the temporary name of a patch.
     bool is_half_patched = false;
-    // True for a large database with unknown commits of this machine's crashed run. Only its differing pages are set aside.
-    bool has_unstored_commits = false;
     // Of a stored database: the pages that have changed since this machine's last update, if the store knows them.
     std::optional<std::set<uint32_t>> changed_pages{};
 

@@ -160,7 +160,6 @@ Status Planner::read_record() {
 
 Status Planner::read_marker() {
   DQLITE_TRY_VALUE(std::optional<RunMarker> marker, record_.marker());
-  has_crashed_ = !marker || !marker->is_clean();
   if (discards_marker_) return record_.remove_marker();
   if (!marker || !plan_.is_last_holder) return Status::ok();
 
@@ -474,8 +473,6 @@ Status Planner::examine_databases() {
     dispose_of_side_files(key, item);
     if (!pages || !item.is_file_or_link()) continue;
 
-    item.has_unstored_commits =
-        has_crashed_ && item.applied && !held_.contains(key) && item.stored->size > settings_.large_bytes;
     if (item.needs_creation() && ancestry_ == Store::Ancestry::kRecent) {
       DQLITE_TRY_VALUE(item.changed_pages, store_.pages_changed_since(pages->file, applied_version_));
     }

@@ -25,7 +25,6 @@ enum class NamedDatabase : uint8_t { kMissing, kPlainFile, kReplicated };
 struct PlanSettings {
   uint64_t lineage = 0;  // codec::FilesDetails::lineage
   Limits limits{};
-  uint64_t large_bytes = kLargeFileBytes;  // a smaller database with unknown commits is moved aside whole
   // Called only for a mark of that file.
   std::function<Result<NamedDatabase>()> named_database = [] { return NamedDatabase::kMissing; };
   std::set<std::string> shared_prefixes{};  // of the directories that a waiter shares with another machine
@@ -87,7 +86,6 @@ class Planner {
   bool is_waiter_ = false;
   bool discards_marker_ = false;
   // True if this machine's last run has had no clean stop, and no update has followed.
-  bool has_crashed_ = false;
   int64_t applied_version_ = 0;
   int64_t synced_ns_ = INT64_MIN;  // all earlier changes of the files are on the disk
   int64_t compared_ns_ = 0;        // as in AppliedState

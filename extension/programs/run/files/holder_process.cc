@@ -74,7 +74,7 @@ std::string rollback_journal_text(const std::string& path) {
 
 std::string hidden_process_text(pid_t process) {
   return "cannot see which files process " + std::to_string(process) +
-         " of the program has mapped or open, so a failover may lose its writes through mmap() or to an open file above 8 MiB: the "
+         " of the program has mapped, so a failover may lose its writes through mmap(): the "
          "kernel hides that process; give dqlite-run CAP_SYS_PTRACE, or change the user before the program starts";
 }
 
@@ -108,7 +108,6 @@ class Holder {
         status_(task),
         aside_summary_(task.directory),
         deleted_(task.deleted_files()) {
-    recorder_.set_append_test([this](const FileInfo& file) { return is_only_appended(file, launcher_); });
     recorder_.use_pages({.program_database = session.program_database_key(),
                          .enable = [&session] { return session.enable_pages(); },
                          .is_for_node = std::bind_front(&Session::is_for_node, &session)});
@@ -318,7 +317,7 @@ class Holder {
   }
 
   void warn_of_data_left_behind() {
-    const UnprotectedList list = recorder_.unprotected(Clock::now());
+    const UnprotectedList list = recorder_.unprotected();
     std::vector<std::string> paths;
     for (const auto& [key, each] : list.by_key()) paths.push_back(each.path);
     if (!paths.empty())
@@ -418,16 +417,12 @@ class Holder {
   }
 
   [[nodiscard]] std::string notice() const {
-    const std::vector<std::string> paths = recorder_.delayed_paths();
-    if (!paths.empty())
-      return "changes of large open files may not be stored yet: " + base::name_list(paths, kMaxNamedPaths);
-
     const std::vector<std::string> slow = recorder_.databases().with_rollback_journal();
     return slow.empty() ? hidden_notice_ : rollback_journal_text(session_.tree().path_of(slow.front()));
   }
 
   [[nodiscard]] UnprotectedList unprotected() const {
-    UnprotectedList list = recorder_.unprotected(Clock::now());
+    UnprotectedList list = recorder_.unprotected();
     list.add_network_mounts(session_.tree(), mounts_of_tree_);
     for (const auto& [key, mark] : unreached_.marks()) list.add(key, mark);
     if (const std::string key = session_.program_database_key();

@@ -223,8 +223,9 @@ Result<Plan> Session::update_files(Comparison comparison, const std::set<std::st
                               .program_end = read_program_end(task_.state_path(kNotKilledEnding)),
                               .chosen = chosen_,
                               .watch_directory = watch_directory};
-  Mirror mirror(*tree_, store_, applied_,
-                {task_.directory + base::kFilesAsideDirectory, task_.deleted_files().path(), settings});
+  Mirror mirror(
+      *tree_, store_, applied_,
+      {task_.directory + base::kFilesAsideDirectory, task_.deleted_files().path(), settings, chunk_lists_});
   bool has_refused_deletions = false;
   Result<Plan> done = mirror.update(comparison, [&](const Plan& plan) {
     has_refused_deletions = !plan.emptied_directory.empty();

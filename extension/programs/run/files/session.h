@@ -181,6 +181,7 @@ class Session {
   SqlDatabase database_;
   Store store_{database_};
   AppliedState applied_;
+  std::shared_ptr<ChunkLists> chunk_lists_ = std::make_shared<ChunkLists>();
   std::optional<Tree> tree_;  // always set
 };
 

@@ -209,7 +209,6 @@ class DatabaseFailoverRun {
     return files;
   }
 
-  // Of a large database, only the pages that differ are set aside.
   void check_survival(const Machine& machine, const Files& unstored) {
     if (unstored.empty()) return;
 

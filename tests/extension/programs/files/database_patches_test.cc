@@ -269,36 +269,13 @@ TEST(FilesDatabasePatches, a_former_holder_whose_commits_are_all_stored_sets_not
   CHECK(first.contents_aside().empty());
 }
 
-TEST(FilesDatabasePatches, a_former_holder_sets_aside_its_wal_and_the_pages_that_differ) {
+TEST(FilesDatabasePatches, a_former_holder_moves_a_database_with_unstored_commits_aside_whole) {
   program->run("PRAGMA wal_checkpoint;" + transaction(3) + "PRAGMA wal_checkpoint;" + transaction(4));
   crash();
   run_on_second(20);
   must_work(Process(first).update());
   expect_stored_version(first);
-
-  Files aside = files_aside(first);
-  CHECK_FALSE(aside.contains("db"));
-  const std::string& differing = aside.at("db.pages");
-  std::string& main = aside["db"] = content_at(first.files / "db");
-  size_t count = 0;
-  for (size_t at = 0; at < differing.size(); at += 4096) {
-    if (differing.find_first_not_of('\0', at) >= at + 4096) continue;
-    main.replace(at, 4096, differing, at, 4096);
-    count++;
-  }
-  CHECK(count < main.size() / 4096 / 2);
-  LONGS_EQUAL(4, value_of(last_transaction(aside, "db")));
-}
-
-TEST(FilesDatabasePatches, a_former_holder_moves_a_small_database_aside_whole) {
-  first.follow_databases("db", kLargeFileBytes);
-  program->run(transaction(3));
-  crash();
-  run_on_second(20);
-  must_work(Process(first).update());
-
-  expect_stored_version(first);
-  LONGS_EQUAL(3, value_of(last_transaction(files_aside(first), "db")));
+  LONGS_EQUAL(4, value_of(last_transaction(files_aside(first), "db")));
 }
 
 // --- after a clean stop ---

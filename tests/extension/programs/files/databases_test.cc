@@ -161,6 +161,34 @@ TEST(FilesDatabases, a_commit_is_stored_while_the_holder_finds_that_it_cannot_us
 
 // --- following ---
 
+TEST(FilesDatabases, a_growing_file_and_a_database_are_stored_as_of_one_moment) {
+  start();
+  std::ofstream log(first.files / "log");
+  log << std::string(kLargeBytes, '.') << '1' << std::flush;
+  must_work(holder->flush());
+
+  // The program appends a byte, commits, and appends again, at each step of a flush in turn.
+  int number = 1;
+  const auto append = [&log] { log << 'x' << std::flush; };
+  for (int step = 0; step < 20; step++) {
+    append();
+    const uint64_t size_before = fs::file_size(first.files / "log");
+    const int number_before = number;
+    before_step = [&, steps_left = step]() mutable {
+      if (steps_left-- != 0) return;
+
+      append();
+      program->run(transaction(++number, ""));
+      append();
+    };
+    must_work(holder->flush());
+    before_step = {};
+
+    const uint64_t appended = first.stored_files().at("log").size() - size_before;
+    CHECK(stored_transaction() == number_before ? appended <= 1 : appended == 1 || appended == 2);
+  }
+}
+
 TEST(FilesDatabases, commits_and_a_restart_of_the_wal_need_no_comparison_of_all_pages) {
   start();
   commit_and_flush(2);

@@ -9,6 +9,7 @@
 #include <fstream>
 #include <random>
 
+#include "tests/extension/programs/files/growing_files.h"
 #include "tests/extension/programs/files/machines.h"
 
 namespace dqlite::launcher::files::test {
@@ -16,8 +17,8 @@ namespace {
 
 class RandomProgram {
  public:
-  RandomProgram(fs::path directory, std::mt19937& random)
-      : directory_(std::move(directory)), random_(random) {
+  RandomProgram(fs::path directory, std::mt19937& random, GrowingFiles* growing)
+      : directory_(std::move(directory)), random_(random), growing_(growing) {
     history_.push_back(snapshot_of(directory_));
   }
 
@@ -26,6 +27,11 @@ class RandomProgram {
 
   // Most changes fail, because their paths are random.
   void change() {
+    if (growing_ != nullptr && random_() % 3 != 0) {
+      growing_->change();
+      return history_.push_back(snapshot_of(directory_));
+    }
+
     for (;;) {
       const fs::path other = random_path();
       const fs::path path = random_path();
@@ -120,12 +126,21 @@ class RandomProgram {
 
   const fs::path directory_;
   std::mt19937& random_;
+  GrowingFiles* const growing_;
   std::vector<Snapshot> history_;
 };
 
 class FailoverRun {
  public:
-  explicit FailoverRun(unsigned seed) : random_(seed), name_("seed " + std::to_string(seed)) {}
+  explicit FailoverRun(unsigned seed)
+      : random_(seed), name_("seed " + std::to_string(seed)), has_growing_files_(seed % 2 == 0) {
+    if (!has_growing_files_) return;
+
+    for (Machine& machine : machines_)
+      machine.pages = {.large_bytes = GrowingFiles::kLargeBytes,
+                       .read_timeout = std::chrono::hours(1),
+                       .whole_read_spacing = seed % 6 == 0 ? 0 : kLongReadSpacing};
+  }
 
   void run() {
     write_file(machines_[0].files / "a", "first");
@@ -202,13 +217,16 @@ class FailoverRun {
     CHECK_TEXT(std::ranges::count(possible_, machine.snapshot()) != 0, name_.c_str());
     note_stored();
 
-    RandomProgram program(machine.files, random_);
+    std::optional<GrowingFiles> growing;
+    if (has_growing_files_) growing.emplace(machine.files, random_, machine.pages->whole_read_spacing == 0);
+    RandomProgram program(machine.files, random_, growing ? &*growing : nullptr);
     size_t oldest = 0;  // the state at the last barrier
     try {
-      for (unsigned steps_left = random_() % 400;;) {
+      for (unsigned steps_left = random_() % (growing ? 1000 : 400);;) {
         for (unsigned count = random_() % 4; count > 0; count--) program.change();
 
         const size_t at_barrier = program.history().size() - 1;
+        if (growing) growing->note_barrier();
         before_step = [&, changes_left = random_() % 8]() mutable {
           if (steps_left-- == 0) throw Crash();
           if (changes_left == 0 || random_() % 3 != 0) return;
@@ -237,6 +255,7 @@ class FailoverRun {
 
   std::mt19937 random_;
   const std::string name_;
+  const bool has_growing_files_;
   Scratch scratch_;
   std::vector<Machine> machines_{{scratch_.path(), "n1"}, {scratch_.path(), "n2"}, {scratch_.path(), "n3"}};
   // True if the machine's last update has finished, and no program has run since.

@@ -63,7 +63,7 @@ TEST_GROUP(FilesStates) {
     return paths;
   }
   static bool is_hold(Event event) {
-    return event >= Event::kHoldUpload && event <= Event::kHoldTree;
+    return event >= Event::kHoldUnstable && event <= Event::kHoldTree;
   }
 };
 
@@ -142,7 +142,6 @@ TEST(FilesStates, a_file_has_only_the_data_of_its_state_and_an_idle_file_is_not_
     for (const Event event : paths.at(cell.from)) states.handle("./a", event);
     if (states.is_in("./a", FileStates::kInBatch)) states.note_read("./a", Entry());
     if (states.is_in("./a", FileStates::kHolds)) states.hold_of("./a").was_mapped = true;
-    if (cell.from == kUploading) states.upload_of("./a").inode = 1;
 
     states.handle("./a", cell.event);
     const FileStates::File& file = states.at("./a");
@@ -151,8 +150,7 @@ TEST(FilesStates, a_file_has_only_the_data_of_its_state_and_an_idle_file_is_not_
     };
     const size_t count = cell.to == kIdle ? 0 : 1;
     return file.state == cell.to && states.batch().contains("./a") == stays_in(FileStates::kInBatch) &&
-           file.hold.was_mapped == stays_in(FileStates::kHolds) &&
-           (file.upload.inode == 1) == stays_in({kUploading}) && states.keys_below("./").size() == count &&
+           file.hold.was_mapped == stays_in(FileStates::kHolds) && states.keys_below("./").size() == count &&
            states.keys_in({cell.to}).size() == count &&
            states.has_any({cell.from, cell.to}) == (count == 1) &&
            (cell.from == cell.to || !states.has_any({cell.from}));

@@ -6,7 +6,6 @@
 #include <fstream>
 #include <random>
 
-#include "extension/programs/files/holder/program_files.h"
 #include "tests/extension/programs/files/machines.h"
 
 namespace dqlite::launcher::files::test {
@@ -40,6 +39,10 @@ void write_into(const Descriptor& file, off_t offset, const std::string& text) {
   LONGS_EQUAL(text.size(), ::pwrite(file.get(), text.data(), text.size(), offset));
 }
 
+void append(const Descriptor& file, const std::string& text) {
+  LONGS_EQUAL(text.size(), ::write(file.get(), text.data(), text.size()));
+}
+
 }  // namespace
 
 TEST_GROUP(FilesLarge) {
@@ -54,13 +57,34 @@ TEST_GROUP(FilesLarge) {
   Descriptor start(int flags, Clock::duration read_timeout = std::chrono::hours(1)) {
     write_file(original, random_bytes(16 * kTestLargeBytes + 100));
     holder.hold();
-    holder.recorder->use_pages({.large_bytes = kTestLargeBytes, .read_timeout = read_timeout});
-    holder.recorder->set_append_test([](const FileInfo& file) { return is_only_appended(file, ::getpid()); });
+    holder.recorder->use_pages({.large_bytes = kTestLargeBytes,
+                                .read_timeout = read_timeout,
+                                .whole_read_spacing = kLongReadSpacing});
     must_work(Process(second).update());
     return open_original(flags);
   }
   [[nodiscard]] Descriptor open_original(int flags) const {
     return Descriptor(::open(original.c_str(), flags | O_CLOEXEC));
+  }
+  // Returns a descriptor at the end of the file, which the holder has read once since then.
+  Descriptor start_log(int flags, Clock::duration read_timeout = std::chrono::hours(1)) {
+    Descriptor log = start(flags, read_timeout);
+    CHECK(::lseek(log.get(), 0, SEEK_END) > 0);
+    append(log, "first line\n");
+    expect_replicated();
+    return log;
+  }
+  // Expects the flush to store all that was appended before it, although the file grows at each step.
+  void flush_while_growing(const Descriptor& log, const fs::path& path) {
+    append(log, "answered\n");
+    const std::string answered = content_at(path);
+    before_step = [&log] { append(log, "line\n"); };
+    must_work(holder.recorder->flush(Clock::now() + std::chrono::minutes(1)));
+    before_step = {};
+
+    const std::string stored = first.stored_files().at(path.filename());
+    CHECK(stored.starts_with(answered) && content_at(path).starts_with(stored));
+    CHECK(holder.unprotected().empty() && first.marks().empty());
   }
   void expect_replicated() {
     must_work(holder.flush());
@@ -76,7 +100,7 @@ TEST(FilesLarge, an_open_file_that_changes_in_place_is_stored_at_each_change) {
     write_into(file, offset, "changed");
     expect_replicated();
   }
-  CHECK(holder.unprotected(std::chrono::hours(1)).empty());
+  CHECK(holder.unprotected().empty());
 }
 
 TEST(FilesLarge, a_file_that_grows_before_it_changes_in_place_is_stored_from_then_on) {
@@ -89,11 +113,10 @@ TEST(FilesLarge, a_file_that_grows_before_it_changes_in_place_is_stored_from_the
   expect_replicated();
 }
 
-TEST(FilesLarge, a_file_that_is_written_anew_is_held_back_like_an_upload) {
+TEST(FilesLarge, a_file_that_is_written_anew_is_stored_while_it_is_open) {
   const Descriptor file = start(O_WRONLY | O_TRUNC);
   write_into(file, 0, random_bytes(2 * kTestLargeBytes));
-  must_work(holder.flush());
-  CHECK(first.stored_files().at("large") == content_at(copy));
+  expect_replicated();
 }
 
 TEST(FilesLarge, a_file_without_a_consistent_read_is_named_and_blocks_nothing) {
@@ -113,12 +136,9 @@ TEST(FilesLarge, a_file_without_a_consistent_read_is_named_and_blocks_nothing) {
   CHECK(first.marks().empty());
 }
 
-TEST(FilesLarge, an_append_to_an_open_log_costs_what_was_appended) {
-  const Descriptor log = start(O_WRONLY | O_APPEND);
-  write_into(log, 0, "first line\n");
-  expect_replicated();
-
-  write_into(log, 0, "second line\n");
+TEST(FilesLarge, an_append_to_an_open_file_costs_what_was_appended) {
+  const Descriptor log = start_log(O_WRONLY);
+  append(log, "second line\n");
   const uint64_t read_before = io_counter("rchar:");
   must_work(holder.flush());
   CHECK(io_counter("rchar:") - read_before < 4 * kChunkBytes);
@@ -128,6 +148,109 @@ TEST(FilesLarge, an_append_to_an_open_log_costs_what_was_appended) {
   must_work(waiter.update(Comparison::kChanges));
   CHECK(io_counter("wchar:") - written_before < kChunkBytes);
   CHECK(first.snapshot() == second.snapshot());
+}
+
+TEST(FilesLarge, a_waiter_reads_at_most_three_times_what_has_changed) {
+  constexpr size_t kChangedBytes = 2 * kChunkBytes;
+  const Descriptor file = start(O_WRONLY);
+  Process waiter(second);
+  second.chunk_lists->by_key.clear();  // as after a restart
+  must_work(waiter.update());
+
+  for (const bool is_append : {true, true, false, true}) {
+    write_into(file, is_append ? fs::file_size(original) : 4 * kChunkBytes, random_bytes(kChangedBytes));
+    must_work(holder.flush());
+    const uint64_t read_before = io_counter("rchar:");
+    must_work(waiter.update(Comparison::kChanges));
+    CHECK_COMPARE(io_counter("rchar:") - read_before, <=, 3 * kChangedBytes);
+    CHECK(first.snapshot() == second.snapshot());
+  }
+}
+
+TEST(FilesLarge, a_waiter_does_not_trust_the_chunks_of_another_version) {
+  const Descriptor file = start(O_WRONLY);
+  write_into(file, kChunkBytes, "changed");
+  must_work(holder.flush());
+  second.chunk_lists->remember("./large", value_of(holder.store.find("./large")));
+  expect_replicated();
+}
+
+TEST(FilesLarge, growth_voids_no_round_with_or_without_append_mode) {
+  const Descriptor log = start_log(O_WRONLY, {});
+  flush_while_growing(log, original);
+  flush_while_growing(open_original(O_WRONLY | O_APPEND), original);
+  expect_replicated();
+}
+
+TEST(FilesLarge, a_log_that_is_rotated_while_it_grows_is_stored_under_its_new_name) {
+  const Descriptor log = start_log(O_WRONLY, {});
+  fs::rename(original, first.files / "rotated");
+  flush_while_growing(log, first.files / "rotated");
+  expect_replicated();
+}
+
+TEST(FilesLarge, a_smaller_log_that_never_holds_still_is_stored) {
+  const Descriptor log = start(O_WRONLY | O_TRUNC);
+  append(log, random_bytes(kChunkBytes + 1));
+  flush_while_growing(log, original);
+}
+
+TEST(FilesLarge, logs_that_never_pause_or_are_opened_for_each_line_block_nothing) {
+  const Descriptor log = start_log(O_WRONLY, {});
+  write_file(first.files / "other", random_bytes(2 * kTestLargeBytes));
+  append(log, "answered\n");
+  const Files answered = files_in(first.files);
+  before_step = [&] {
+    append(log, "line\n");
+    std::ofstream(first.files / "other", std::ios::app) << "line\n";
+  };
+  must_work(holder.recorder->flush(Clock::now() + std::chrono::minutes(1)));
+  before_step = {};
+
+  for (const auto& [name, content] : answered) CHECK(first.stored_files().at(name).starts_with(content));
+  CHECK(first.marks().empty());
+  expect_replicated();
+}
+
+TEST(FilesLarge, a_marked_file_that_only_grows_from_then_on_loses_its_mark) {
+  const Descriptor log = start_log(O_WRONLY, {});
+  write_into(log, 0, "changed");
+  before_step = [&log, count = 0]() mutable { write_into(log, 0, std::to_string(count++)); };
+  must_work(holder.flush());
+  before_step = {};
+  CHECK(first.marks().at("large") == Cause::kUnstable);
+
+  holder.recorder->review();
+  flush_while_growing(log, original);
+}
+
+TEST(FilesLarge, a_change_in_the_middle_of_a_growing_file_is_stored_by_the_next_whole_read) {
+  Descriptor log = start_log(O_WRONLY);
+  const auto change_and_grow = [&](const std::string& text) {
+    append(log, "line\n");
+    expect_replicated();
+    write_into(log, 5 * kChunkBytes, text);
+    append(log, "line\n");
+    must_work(holder.flush());
+  };
+
+  change_and_grow("found without a further event");
+  holder.recorder->review(Deadline::max());
+  expect_replicated();
+
+  // After such a change, the next read is whole at once.
+  write_into(log, 7 * kChunkBytes, "found at once");
+  change_and_grow("found at the close");
+  log = Descriptor();
+  expect_replicated();
+}
+
+TEST(FilesLarge, a_growing_file_of_an_encrypted_database_is_read_whole) {
+  write_file(first.files / "large-wal", "frames");
+  const Descriptor file = start_log(O_WRONLY);
+  write_into(file, 5 * kChunkBytes, "page");
+  append(file, "page");
+  expect_replicated();
 }
 
 TEST(FilesLarge, a_log_is_read_whole_after_any_other_change) {

@@ -253,9 +253,8 @@ Status Process::update(Comparison comparison) {
                      {.aside_directory = machine.aside, .boot = machine.boot, .limits = machine.limits});
   if (!confirmed.is_ok()) machine.order.clear();
   settings.chosen = chosen = confirmed.is_ok() ? *confirmed : ChosenFiles();
-  if (machine.pages) settings.large_bytes = machine.pages->large_bytes;
   if (watch) settings.watch_directory = std::bind_front(&ChangeWatch::add_watch, watch.get());
-  Mirror mirror(tree, store, applied, {machine.aside, machine.deleted, settings});
+  Mirror mirror(tree, store, applied, {machine.aside, machine.deleted, settings, machine.chunk_lists});
   DQLITE_TRY_VALUE(const Plan done,
                    mirror.update(comparison, [this](const Plan& announced) { plan = announced; }));
   plan.kept = done.kept;
@@ -344,8 +343,8 @@ int64_t Machine::store_format() const {
   return value_of(value_of(SqlDatabase::open(store, "vfs=unix")).number("PRAGMA user_version"));
 }
 
-std::map<std::string, Cause> Process::unprotected(Clock::duration time) const {
-  const UnprotectedList list = recorder ? recorder->unprotected(Clock::now() + time) : plan.unprotected;
+std::map<std::string, Cause> Process::unprotected() const {
+  const UnprotectedList list = recorder ? recorder->unprotected() : plan.unprotected;
   std::map<std::string, Cause> causes;
   for (const auto& [key, each] : list.by_key()) causes[relative_path_of(key)] = each.cause;
   return causes;

@@ -48,6 +48,9 @@ T value_of(Result<T> result) {
   return std::move(*result);
 }
 
+// With this PageSettings::whole_read_spacing, the time that a test takes makes no whole read due.
+inline constexpr int kLongReadSpacing = 100'000'000;
+
 struct Crash {};
 // Throws a Crash after so many steps.
 void crash_after(unsigned steps);
@@ -110,6 +113,8 @@ struct Machine {
   std::vector<std::string> databases{};
   std::optional<PageSettings> pages{};
   std::set<std::string> shared_prefixes{};
+  // It outlasts crashes here, so that updates also meet outdated lists.
+  std::shared_ptr<ChunkLists> chunk_lists = std::make_shared<ChunkLists>(ChunkLists{.min_chunks = 2});
 
   // Lets databases be stored page by page. No database is then held back because of the time that a test takes.
   void follow_databases(const std::string& program_database, uint64_t large_bytes);
@@ -136,8 +141,8 @@ struct Process {
   Status flush() { return recorder->flush(Deadline::max()); }
   // Ends the run cleanly. `meanwhile` changes the files as if that had happened before the stop, and unseen.
   void stop(const std::function<void()>& meanwhile = {});
-  // Returns the causes by path, as they are after `time`.
-  [[nodiscard]] std::map<std::string, Cause> unprotected(Clock::duration time = {}) const;
+  // Returns the causes by path.
+  [[nodiscard]] std::map<std::string, Cause> unprotected() const;
 
   Machine& machine;
   SqlDatabase database;

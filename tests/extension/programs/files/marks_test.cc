@@ -191,7 +191,7 @@ TEST(FilesMarks, an_open_upload_and_links_to_a_file_or_to_the_system_are_not_mar
   upload << std::string(kLargeFileBytes + 1, 'u') << std::flush;
   must_work(holder->flush());
   CHECK(first.marks().empty());
-  LONGS_EQUAL(2, holder->unprotected(std::chrono::minutes(1)).size());
+  LONGS_EQUAL(1, holder->unprotected().size());
 }
 
 TEST(FilesMarks, a_link_is_marked_by_the_first_flush_after_its_outside_directory_appears) {

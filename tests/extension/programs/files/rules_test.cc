@@ -103,17 +103,13 @@ TEST(FilesRules, after_an_overflow_everything_is_compared) {
   CHECK(first.snapshot() == second.snapshot());
 }
 
-TEST(FilesRules, a_large_file_goes_ahead_and_is_published_when_it_is_closed) {
+TEST(FilesRules, an_upload_is_published_while_it_is_open_and_its_rename_stores_nothing_again) {
   holder.hold();
   const std::string content = distinct_chunks(160);
   std::ofstream upload(first.files / "upload");
   upload << content << std::flush;
   publish_and_follow();
-  CHECK(second.snapshot().empty());
-  LONGS_EQUAL(1, holder.recorder->delayed_paths().size());
-
-  while (value_of(holder.recorder->do_background_work())) {
-  }
+  CHECK(content == content_at(second.files / "upload"));
   LONGS_EQUAL(160, chunk_count());
 
   upload.close();

@@ -173,16 +173,6 @@ TEST(FilesUnprotected, a_file_of_an_image_does_not_count_as_the_held_file) {
   CHECK(files_in(first.files) == old_database);
 }
 
-TEST(FilesUnprotected, an_upload_is_named_only_after_a_minute) {
-  holder->hold();
-  std::ofstream upload(first.files / "upload");
-  upload << large << std::flush;
-  const Deadline before = Clock::now();
-  must_work(holder->flush());
-  CHECK(holder->recorder->unprotected(before + std::chrono::seconds(59)).by_key().empty());
-  CHECK(holder->unprotected(std::chrono::minutes(1)) == Causes({{"upload", Cause::kLargeOpenFile}}));
-}
-
 TEST(FilesUnprotected, a_large_mapped_file_is_named_and_is_not_rolled_back) {
   const std::string rest(64 << 10, '.');
   write_file(first.files / "index", "old" + rest);
