@@ -1,7 +1,7 @@
 #!/bin/bash
 # Measures what dqlite-run --single --files costs. Installs what it needs and builds first. See README.md here.
 #
-#   tests/bench/files.sh [--only CASE]... [--rounds N] [--directory DIR]
+#   tests/bench/files.sh [--only CASE]... [--rounds N] [--upload-mb N] [--directory DIR]
 set -eu
 source "$(dirname "${BASH_SOURCE[0]}")/cluster_setup.sh"
 install_missing python3-psycopg2

@@ -104,6 +104,10 @@ class SingleCluster:
     def wake_ups(self) -> int:
         return count_wake_ups(self._launchers)
 
+    def waiters(self) -> dict[pathlib.Path, Process]:
+        """Returns the launchers of the machines that do not run the program, by their directories."""
+        return {self._files[machine].parent: self._launchers[machine] for machine in MACHINES if machine != self.active}
+
     def stop(self) -> None:
         for launcher in self._launchers:
             launcher.signal(signal.SIGTERM)

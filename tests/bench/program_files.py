@@ -15,7 +15,7 @@ from collections.abc import Iterator
 
 from cluster_cases import MACHINES
 from cluster_machines import Network
-from process import REPOSITORY, Process, free_port, scratch
+from process import REPOSITORY, Process, free_port, scratch, wait_until
 from program import WORKER, Figures, SingleCluster, call, create_tables, threads_of
 from report import Table, ratios
 
@@ -82,21 +82,33 @@ def wait_until_idle(worker: Process) -> None:
         time.sleep(1)
 
 
+def files_counter(launcher: Process, file: str, name: str) -> int:
+    """Returns a number that /proc has for the process that keeps the files."""
+    thread = next(thread for thread in threads_of(launcher.pid()) if (thread / "comm").read_text() == "dqlite-files\n")
+    return int(re.findall(rf"{name}:\s*(\d+)", pathlib.Path("/proc", thread.parent.parent.name, file).read_text())[0])
+
+
 def peak_megabytes(worker: Process) -> float:
-    """Returns the peak memory of the process that keeps the files."""
-    status, = [text for thread in threads_of(worker.pid()) if "dqlite-files" in (text := (thread / "status").read_text())][:1]
-    return int(re.findall(r"VmHWM:\s*(\d+)", status)[0]) * 1024 / 1e6
+    return files_counter(worker, "status", "VmHWM") * 1024 / 1e6
+
+
+def size_of(path: pathlib.Path) -> int:
+    """A waiter's file lacks its name while it is patched."""
+    try:
+        return path.stat().st_size
+    except FileNotFoundError:
+        return 0
 
 
 class FilesBenchmark:
-    def __init__(self, root: pathlib.Path, rounds: int) -> None:
-        self._root, self._rounds = root, rounds
+    def __init__(self, root: pathlib.Path, rounds: int, upload_mb: int) -> None:
+        self._root, self._rounds, self._upload_mb = root, rounds, upload_mb
         self._network = Network()
         self.table = Table([WITH, WITHOUT])
 
     @contextlib.contextmanager
-    def _cluster(self, name: str, has_files: bool) -> Iterator[tuple[Process, int]]:
-        """Yields the program on three machines, and the forwarded port of its machine."""
+    def _cluster(self, name: str, has_files: bool) -> Iterator[tuple[SingleCluster, int]]:
+        """Yields three machines, and the forwarded port of the active one."""
         root = self._root / name
         ports, program_port = [free_port() for _ in MACHINES], free_port()
 
@@ -107,15 +119,15 @@ class FilesBenchmark:
         cluster = SingleCluster(root, self._network, BUILD, options_of)
         cluster.lead_here()
         call(cluster.worker, "serve_echo", program_port)
-        yield cluster.worker, ports[cluster.active]
+        yield cluster, ports[cluster.active]
         cluster.stop()
 
     def quiet(self) -> None:
         commits: Figures = {WITH: [], WITHOUT: []}
         requests: Figures = {WITH: [], WITHOUT: []}
         with self._cluster("with", True) as first, self._cluster("without", False) as second:
-            for name, (worker, port) in [(WITH, first), (WITHOUT, second)] * self._rounds:
-                commits[name].append(call(worker, "repeat", "insert", SECONDS)["ms"])
+            for name, (cluster, port) in [(WITH, first), (WITHOUT, second)] * self._rounds:
+                commits[name].append(call(cluster.worker, "repeat", "insert", SECONDS)["ms"])
                 requests[name].append(request_ms(port))
 
         for label, figures in (("an INSERT, ms", commits), ("a forwarded request, ms", requests)):
@@ -123,9 +135,16 @@ class FilesBenchmark:
             self.table.require("speed beside no --files", ratios(figures, WITHOUT, WITH), at_least=0.9)
 
     def upload(self) -> None:
-        with self._cluster("upload", True) as (worker, _):
-            slowest = call(worker, "slowest_insert_during_upload", UPLOAD_MB, UPLOAD_MB_PER_SECOND)
-        self.table.require("the slowest COMMIT, beside the upload's time", [slowest * UPLOAD_MB_PER_SECOND / UPLOAD_MB], at_most=0.1)
+        size = self._upload_mb * 10**6
+        with self._cluster("upload", True) as (cluster, _):
+            waiters = cluster.waiters()
+            before = {directory: files_counter(launcher, "io", "rchar") for directory, launcher in waiters.items()}
+            slowest = call(cluster.worker, "slowest_insert_during_upload", self._upload_mb, UPLOAD_MB_PER_SECOND)
+            wait_until(lambda: all(size_of(directory / "upload") == size for directory in waiters), "the waiters to have the file")
+            read = [files_counter(launcher, "io", "rchar") - before[directory] for directory, launcher in waiters.items()]
+
+        self.table.require("the slowest COMMIT, beside the upload's time", [slowest * UPLOAD_MB_PER_SECOND / self._upload_mb], at_most=0.05)
+        self.table.require("a waiter's reads, beside the file's growth", [max(read) / size], at_most=3)
 
     def space(self) -> None:
         directory = self._root / "space"
@@ -163,11 +182,12 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--only", action="append", choices=list(CASES))
     parser.add_argument("--rounds", type=int, default=7)
+    parser.add_argument("--upload-mb", type=int, default=UPLOAD_MB)
     parser.add_argument("--directory", help="where the files go (default: build/)")
     options = parser.parse_args()
 
     with scratch("files-", options.directory and os.path.abspath(options.directory)) as root:
-        benchmark = FilesBenchmark(root, options.rounds)
+        benchmark = FilesBenchmark(root, options.rounds, options.upload_mb)
         benchmark.table.begin()
         for name in options.only or CASES:
             CASES[name](benchmark)
