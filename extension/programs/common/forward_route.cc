@@ -122,6 +122,15 @@ std::string mapped_option(const ForwardRule& rule, uint16_t port, uint16_t progr
   return "--forward " + listen + ":" + std::to_string(program_port);
 }
 
+std::string shared_address_notice(const std::vector<ForwardRule>& rules) {
+  if (rules.empty()) return "";
+
+  const bool has_mapped_port = std::ranges::any_of(rules, &ForwardRule::is_mapped);
+  return std::string(has_mapped_port ? "all forwarded visitors" : "the visitors of each waiting machine") +
+         " share one address: a limit for each client, such as on failed logins, locks them out together; "
+         "if the program has one, put a proxy in front that sets X-Forwarded-For";
+}
+
 std::string explain_forward_failure(const ForwardRule& rule, const ForwardTarget& target,
                                     const ForwardFailure& failure) {
   const std::string failed = "cannot forward to " + failure.address + ": ";

@@ -79,6 +79,8 @@ struct ForwardFailure {
 
 // Returns the option that maps the ports, with the host of `rule`.
 std::string mapped_option(const ForwardRule& rule, uint16_t port, uint16_t program_port);
+// Returns the line that tells at which address the program sees forwarded visitors, or an empty text if there are no rules.
+std::string shared_address_notice(const std::vector<ForwardRule>& rules);
 // Returns a message with the address, the error and the remedy.
 std::string explain_forward_failure(const ForwardRule& rule, const ForwardTarget& target,
                                     const ForwardFailure& failure);

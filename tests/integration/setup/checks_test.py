@@ -132,7 +132,9 @@ class ChecksTest(AppTest):
 
         machine.run("dqlite-ctl setup --undo --yes; rm -r /var/tmp/archive/*")
         machine.wait_for(ask.format(8000))
-        self.assertIn("page by page", machine.said(f"{ALONE} --single --files /var/lib/app --forward 8080:8000"))
+        said = machine.said(f"{ALONE} --single --files /var/lib/app --forward 8080:8000")
+        self.assertIn("page by page", said)
+        self.assertIn("note: all forwarded visitors share one address", said)
         machine.wait_for(ask.format(8080))
 
     def test_a_port_of_another_process_is_refused(self):

@@ -269,6 +269,7 @@ class OwnNetworkTest(SiteTest):
         for options, source in ([], "10.0.0.1"), (["--forward-as-remote"], "10.0.0.1"), (["--forward-as-remote=off"], "127.0.0.1"):
             done = self.run_in_own_network(setup, "print(visit()[2][0])", "--listen=10.0.0.1", *options)
             self.assertEqual(f"{source}\n", done.stdout, done.stderr)
+            self.assertEqual(1, done.stderr.count("all forwarded visitors share one address: a limit for each client"))
 
     def test_without_a_route_or_a_nodes_address_only_local_clients_look_local(self):
         program = "print(visit()[2][0], visit(source='10.0.0.2', host='10.0.0.1')[2][0])"

@@ -118,6 +118,7 @@ class StreamTest(ForwardTest):
 
         for name in NODES:
             self.assertNotIn("--forward", self.errors(name))
+            self.assertIn("the visitors of each waiting machine share one address", self.errors(name))
 
     def check_more_connections_than_descriptors(self, name):
         connections = [self.request(name, "name") for _ in range(120)]

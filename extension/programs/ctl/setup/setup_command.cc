@@ -189,6 +189,9 @@ void ServiceSetup::show_consequences() const {
     std::cerr
         << "The existing node keeps its data and its place in the cluster. Afterwards, do the same on one machine after another.\n";
 
+  const std::string notice = launcher::shared_address_notice(setup_.options.forward_rules());
+  if (!notice.empty()) std::cerr << "note: " << notice << "\n";
+
   if (setup_.options.has("paged"))
     std::cerr
         << "The database will be stored page by page: responses through --forward wait for the cluster, but COMMITs do not.\n";

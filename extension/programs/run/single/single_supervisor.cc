@@ -63,6 +63,9 @@ Status supervise_single(const NodeTask& task, const SingleOptions& options,
     warn_of_unguarded_answers(options);
   }
 
+  const std::string notice = shared_address_notice(options.forward);
+  if (!notice.empty() && !options.is_tool) print_problem(LOG_NOTICE, notice);
+
   NodeKeeper node(task, {.owns_group = true, .dies_with_supervisor = true});
   SingleProgram program(options, task, files, node, command, [&](const codec::Fence& fence) {
     signals.restore();
