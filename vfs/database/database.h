@@ -23,6 +23,7 @@
 
 #include "codec/base/threads/mutex.h"
 #include "vfs/database/checkpoint_planner.h"
+#include "vfs/database/copy_wait.h"
 #include "vfs/database/file_watcher.h"
 #include "vfs/database/pending_databases.h"
 #include "vfs/database/proposal_list.h"
@@ -55,7 +56,8 @@ struct DatabaseView {
 // The result of one checkpoint.
 struct DatabaseCheckpoint {
   CheckpointCost cost;
-  uint64_t index = 0;  // of the last log entry that is in the file
+  uint64_t index = 0;        // of the last log entry that is in the file
+  bool awaits_copy = false;  // true if nothing was written, because a program has the file open for reading
 };
 
 struct WalSize {
@@ -240,7 +242,9 @@ class Database : public std::enable_shared_from_this<Database> {
   // --- the checkpoint thread ---
   // Moves the commits up to `durable_index` to the file, or fewer (CheckpointPlanner). kBusy: not possible now,
   // and the message says why. If the disk is full, the StateReaders that take space on it are ended first.
-  Result<DatabaseCheckpoint> checkpoint(uint64_t durable_index, Deadline deadline);
+  // It waits for copies of the file only if it is given `log_bytes` (CopyWait::Facts).
+  Result<DatabaseCheckpoint> checkpoint(uint64_t durable_index, Deadline deadline,
+                                        std::optional<uint64_t> log_bytes = {});
   // Keeps commits after the log entry `index` out of the file, as long as a copy of the result exists. Any thread.
   [[nodiscard]] std::shared_ptr<const uint64_t> limit_checkpoints(uint64_t index);
   // Says what has kept a checkpoint waiting, or old pages in memory, for long; empty: nothing.
@@ -276,7 +280,9 @@ class Database : public std::enable_shared_from_this<Database> {
   // Called when the file was replaced by another copy, at `record`.
   void replaced_by(const CheckpointRecord& record);
 
-  Result<DatabaseCheckpoint> try_checkpoint(uint64_t durable_index, Deadline deadline);
+  Result<DatabaseCheckpoint> try_checkpoint(uint64_t durable_index, Deadline deadline,
+                                            std::optional<uint64_t> log_bytes);
+  bool awaits_copy(const CopyGuard& guard, uint64_t log_bytes) DQLITE_REQUIRES(file_watcher_.file_mutex());
   Result<CheckpointCost> carry_out(const CheckpointPlan& plan, CheckpointRecord record,
                                    MemoryWal::Excerpt& excerpt, Deadline deadline);
   Result<CheckpointCost> write_file(const CheckpointPlan& plan, const CheckpointRecord& next,
@@ -289,7 +295,8 @@ class Database : public std::enable_shared_from_this<Database> {
   FileVersions versions_;
   BlockingWriteLock write_lock_;
   FileWatcher file_watcher_;
-  SpaceCheck space_check_;  // of checkpoints, which hold FileWatcher::file_mutex
+  SpaceCheck space_check_;            // of checkpoints, which hold FileWatcher::file_mutex
+  CopyWait copy_wait_{Clock::now()};  // likewise
   Mutex mutex_;
   MemoryWal wal_ DQLITE_GUARDED_BY(mutex_);
   ProposalList proposals_ DQLITE_GUARDED_BY(mutex_);  // one for each proposal of wal_

@@ -3,6 +3,7 @@
 #include <new>
 #include <utility>
 
+#include "codec/base/log/log_queue.h"
 #include "codec/base/system/large_blocks.h"
 #include "codec/base/system/memory_budget.h"
 #include "vfs/database/database.h"
@@ -28,12 +29,13 @@ uint64_t checkpoint_space_for(uint64_t page_bytes) {
   return page_bytes + std::min(page_bytes, journal_overhead + kMargin);
 }
 
-Result<DatabaseCheckpoint> Database::checkpoint(uint64_t durable_index, Deadline deadline) {
-  Result<DatabaseCheckpoint> done = try_checkpoint(durable_index, deadline);
+Result<DatabaseCheckpoint> Database::checkpoint(uint64_t durable_index, Deadline deadline,
+                                                std::optional<uint64_t> log_bytes) {
+  Result<DatabaseCheckpoint> done = try_checkpoint(durable_index, deadline, log_bytes);
   if (done.is_ok() && done->cost.pages >= kPagesBeforeTrim) base::trim_heap();
   if (done.status().code() != Code::kFull) return done;
   if (MutexLock lock(mutex_); !readers_.give_up_spilling_scans(versions_)) return done;
-  return try_checkpoint(durable_index, deadline);
+  return try_checkpoint(durable_index, deadline, log_bytes);
 }
 
 std::shared_ptr<const uint64_t> Database::limit_checkpoints(uint64_t index) {
@@ -43,7 +45,8 @@ std::shared_ptr<const uint64_t> Database::limit_checkpoints(uint64_t index) {
   return limit;
 }
 
-Result<DatabaseCheckpoint> Database::try_checkpoint(uint64_t durable_index, Deadline deadline) {
+Result<DatabaseCheckpoint> Database::try_checkpoint(uint64_t durable_index, Deadline deadline,
+                                                    std::optional<uint64_t> log_bytes) {
   MutexLock work(file_watcher_.file_mutex());
   // Nobody waits for a quarantined copy. The log keeps what it lacks: see `durable_point`.
   if (!availability()) return DatabaseCheckpoint{{}, durable_index};
@@ -52,6 +55,15 @@ Result<DatabaseCheckpoint> Database::try_checkpoint(uint64_t durable_index, Dead
   }
   CheckpointPlan plan;
   const CheckpointRecord record = versions_.file().record();
+  // The guard would reopen an idle file.
+  if (!file_lags()) return DatabaseCheckpoint{{}, durable_index};
+
+  const CopyGuard guard = versions_.file().guard_copies();
+  if (log_bytes && awaits_copy(guard, *log_bytes)) {
+    spill_frames();
+    return DatabaseCheckpoint{.cost = {}, .index = record.index, .awaits_copy = true};
+  }
+
   std::optional<MemoryWal::Excerpt> excerpt;
   {
     MutexLock lock(mutex_);
@@ -93,6 +105,27 @@ Result<DatabaseCheckpoint> Database::try_checkpoint(uint64_t durable_index, Dead
   }
   spill_frames();
   return cost.status();
+}
+
+bool Database::awaits_copy(const CopyGuard& guard, uint64_t log_bytes) {
+  const Deadline first_open = copy_wait_.ignored_until();
+  if (!guard.has_copy(first_open)) return false;
+
+  const Result<uint64_t> free = versions_.file().free_bytes();
+  const CopyWait::Facts facts{
+      .now = Clock::now(),
+      .file_index = versions_.file().record().index,
+      .log_bytes = log_bytes,
+      .spare_bytes = free.is_ok() ? *free - std::min(*free, checkpoint_space()) : UINT64_MAX,
+      .is_older_than_host = guard.has_copy(first_open, copy_wait_.began()),
+  };
+  if (copy_wait_.continues(facts, limits_)) return true;
+
+  base::queue_log(
+      "checkpoints of " + name_ +
+      " no longer wait for a program that keeps the file open for reading: the wait has taken too long, or too "
+      "much disk space; a copy that this program is making may be corrupt, so use dqlite-ctl backup");
+  return false;
 }
 
 // Moves the pages of a plan to the file.

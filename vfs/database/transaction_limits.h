@@ -4,6 +4,7 @@
 
 #include <chrono>
 #include <cstddef>
+#include <cstdint>
 
 #include "codec/base/system/memory_budget.h"
 
@@ -19,6 +20,9 @@ struct TransactionLimits {
   std::chrono::milliseconds space_interval{100};  // how often a full disk is tried again
   // How long a checkpoint waits for readers that need many old pages, before it keeps these on the disk.
   std::chrono::milliseconds reader_timeout{10000};
+  // How long checkpoints wait for a program that has the file open for reading, and how much the Raft log may grow meanwhile.
+  std::chrono::milliseconds copy_timeout = std::chrono::minutes(10);
+  uint64_t copy_log_bytes = 256'000'000;
 };
 
 }  // namespace dqlite::vfs

@@ -142,6 +142,10 @@ bool DatabaseFile::is_open_elsewhere() {
   return file != nullptr && file->is_open_elsewhere();
 }
 
+CopyGuard DatabaseFile::guard_copies() {
+  return CopyGuard(state_->current_file());
+}
+
 void DatabaseFile::forget_cached() {
   if (const std::shared_ptr<DataFile> file = state_->current_file()) file->forget_cached();
 }

@@ -37,6 +37,7 @@
 
 #include "codec/base/clock.h"
 #include "codec/base/status.h"
+#include "vfs/file/copy_guard.h"
 #include "vfs/file/file_state.h"
 #include "vfs/file/page_changes.h"
 #include "vfs/file/read_ahead.h"
@@ -201,6 +202,8 @@ class DatabaseFile {
 
   // True if `take` would fail because of another program. Any thread.
   bool is_open_elsewhere();
+  // A checkpoint that is to wait for copies of the file keeps the result until it ends.
+  [[nodiscard]] CopyGuard guard_copies();
 
   // False if the file was deleted, truncated or overwritten, or if another file has its name. Any thread.
   bool has_path();

@@ -38,6 +38,18 @@ constexpr std::chrono::seconds kMemoryIsKept{3};
 // A close waits for a step that pauses have prevented for this long. Otherwise short connections could starve the thread.
 constexpr milliseconds kLongestPostponement{250};
 
+// Raises a counter as long as it exists.
+class CallCount {
+ public:
+  explicit CallCount(std::atomic<int>& count) : count_(count) { count_++; }
+  ~CallCount() { count_--; }
+  CallCount(const CallCount&) = delete;
+  CallCount& operator=(const CallCount&) = delete;
+
+ private:
+  std::atomic<int>& count_;
+};
+
 bool needs_update(Database& database, FileUpdate cause) {
   const DatabaseView view = database.committed();
   if (cause == FileUpdate::kFirstContent) return view.file_page_count == 0 && view.mark.page_count != 0;
@@ -165,7 +177,12 @@ void Checkpointer::propose_if_due(Time now) {
   replicator_.propose(std::move(proposal));
 }
 
-Result<CheckpointReport> Checkpointer::attempt(uint64_t requested, bool follows_updates) {
+std::optional<uint64_t> Checkpointer::log_bytes_for_copies() const {
+  if (local_checkpoints_ > 0) return std::nullopt;
+  return applier_.applied_bytes();
+}
+
+Result<CheckpointReport> Checkpointer::attempt(uint64_t requested, bool follows_updates, bool& awaits_copy) {
   Time begin = Clock::now();
   CheckpointReport report;
   // Entries that are durable but not applied yet are in no frame, so a later request for them must not count
@@ -175,15 +192,18 @@ Result<CheckpointReport> Checkpointer::attempt(uint64_t requested, bool follows_
   const uint64_t durable = std::min(replicator_.durable_index(), applied);
   report.index = durable;
   Status failure;
+  std::string copied;
   const uint64_t corrupt_pages = repairer_.pages_found();
   for (const SharedDatabase& database : databases_.active_databases()) {
     if (MutexLock lock(mutex_); !worker_.is_stopping())
       serve_update();  // its caller need not wait for all databases
-    Result<DatabaseCheckpoint> done = database->checkpoint(durable, Clock::now() + kLockWait);
+    Result<DatabaseCheckpoint> done =
+        database->checkpoint(durable, Clock::now() + kLockWait, log_bytes_for_copies());
     if (!done) {
       if (failure.is_ok()) failure = done.status();
       continue;
     }
+    if (done->awaits_copy) copied = database->name();
     report.index = std::min(report.index, done->index);
     report.pages += done->cost.pages;
     report.bytes += done->cost.bytes;
@@ -192,7 +212,13 @@ Result<CheckpointReport> Checkpointer::attempt(uint64_t requested, bool follows_
   report.duration_us = std::chrono::duration_cast<std::chrono::microseconds>(Clock::now() - begin).count();
   if (report.pages > 0 || follows_updates) replicator_.checkpoint_done();
   if (!failure.is_ok()) return failure;
-  return report;
+
+  awaits_copy = !copied.empty();
+  if (!awaits_copy) return report;
+  return Status(
+      Code::kBusy,
+      "the checkpoint of " + copied +
+          " is blocked by a program that has the file open for reading, and may be copying it; close the file");
 }
 
 void Checkpointer::pause(Clock::duration timeout, const Cancel& is_needed) {
@@ -238,6 +264,15 @@ void Checkpointer::resume() {
 void Checkpointer::end_pause() {
   paused_until_ = {};
   if (postponed_at_ != Time::max()) worker_.wake();
+}
+
+void Checkpointer::retry_after_copy() {
+  const MutexLock lock(mutex_);
+  if (!std::exchange(awaits_copy_, false)) return;
+
+  last_failure_ = Status::ok();
+  retry_at_ = {};
+  worker_.wake();
 }
 
 Checkpointer::Time Checkpointer::step() {
@@ -300,12 +335,14 @@ void Checkpointer::serve_request() {
   const bool follows_updates = std::exchange(updated_, {}).frames > 0;
   Result<CheckpointReport> result = CheckpointReport{};
   PendingFrames left;
+  bool awaits_copy = false;
   {
     const MutexUnlock unlock(mutex_);
-    result = attempt(requested, follows_updates);
+    result = attempt(requested, follows_updates, awaits_copy);
     left = databases_.pending_frames();
   }
   ended_ = begun_;
+  awaits_copy_ = awaits_copy;
   const Time now = Clock::now();
   if (left.frames > 0) arm(now);
   if (CheckpointSchedule::are_many(left)) due_known_ = true;
@@ -328,8 +365,10 @@ void Checkpointer::serve_request() {
     const bool is_corrupt = result.status().code() == Code::kCorrupt;
     if (is_corrupt && last_failure_.message() != result.status().message()) verifier_.suspect();
     last_failure_ = result.status();
-    base::queue_log(last_failure_.message());
-    retry_at_ = now + kRetryInterval;
+    // Every backup would fill the event log otherwise.
+    if (!awaits_copy) base::queue_log(last_failure_.message());
+    const bool is_obstacle_gone = awaits_copy && local_checkpoints_ > 0;
+    retry_at_ = is_obstacle_gone ? now : now + kRetryInterval;
   }
   done_.notify_all();
 }
@@ -419,9 +458,10 @@ PendingFrames Checkpointer::checkpoint_one(const std::string& name) {
   while (replicator_.durable_index() < newest && Clock::now() < end)
     std::this_thread::sleep_for(kDurableWait);
   const uint64_t corrupt_pages = repairer_.pages_found();
-  const bool is_done =
-      database->checkpoint(replicator_.durable_index(), Clock::now() + kUpdateLockWait).status().is_ok();
+  const Result<DatabaseCheckpoint> done = database->checkpoint(
+      replicator_.durable_index(), Clock::now() + kUpdateLockWait, log_bytes_for_copies());
   repairer_.maybe_read_again(corrupt_pages);
+  const bool is_done = done.is_ok() && !done->awaits_copy;
   return is_done ? PendingFrames{size.frames, size.pending_bytes} : PendingFrames{};
 }
 
@@ -452,6 +492,7 @@ Result<CheckpointReport> Checkpointer::checkpoint_cluster(Deadline deadline,
                                                           const AppBusyHandler& busy_handler) {
   if (replicator_.node_state() == NodeState::kNew) return CheckpointReport{};  // nothing was written yet
   DQLITE_TRY_VALUE(uint64_t index, replicator_.request_checkpoint(deadline));
+  retry_after_copy();
   if (!busy_handler) return wait(index, deadline);
   Result<CheckpointReport> report =
       wait(index, std::min(deadline, Clock::now() + databases_.timings().brief_wait));
@@ -466,6 +507,8 @@ Result<CheckpointReport> Checkpointer::checkpoint_cluster(Deadline deadline,
 }
 
 Status Checkpointer::checkpoint_locally(Deadline deadline) {
+  const CallCount counted(local_checkpoints_);
+  retry_after_copy();
   wait_for_guests({});
   // Checks the names of the files first: there may be nothing to checkpoint, which would check them as well.
   Status path_error;

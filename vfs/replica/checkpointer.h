@@ -2,7 +2,7 @@
 //
 // On the leader it proposes a checkpoint when one is due (checkpoint_schedule.h). On every node it carries
 // out those that committed entries ask for, while commits, reads and the applier continue. A checkpoint that has
-// to wait for a reader or for stock SQLite is tried again every second, and `last_failure` says why.
+// to wait for a reader, for stock SQLite or for a copy of the file is tried again every second, and `last_failure` says why.
 //
 // It also updates single files, of this node alone: when a program is about to look at one, and when the writes to its
 // database pause. Only a checkpoint of the cluster reports a failure.
@@ -12,6 +12,7 @@
 
 #include <atomic>
 #include <chrono>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -66,7 +67,7 @@ class Checkpointer {
   Result<CheckpointReport> checkpoint_cluster(Deadline deadline, const AppBusyHandler& busy_handler = {});
   // Moves what this node has applied and holds durably into its own files, without asking the cluster: for an
   // orderly end, after which stock SQLite finds it there. A database file that has lost its name does not
-  // keep the others from that; the failure is returned.
+  // keep the others from that; the failure is returned. Waits for no copy of a file.
   Status checkpoint_locally(Deadline deadline);
   // Returns how far a checkpoint may go: entries up to here are published, and durable on this node.
   uint64_t checkpoint_bound();
@@ -110,10 +111,15 @@ class Checkpointer {
   // The part of `step` that a pause prevents.
   Time work() DQLITE_REQUIRES(mutex_);
   void end_pause() DQLITE_REQUIRES(mutex_);
+  // If the last attempt has waited for a copy, forgets that failure, and makes the next attempt due. The copy may have ended.
+  void retry_after_copy();
   // Makes one attempt at the requested checkpoint, and records its outcome. Releases the mutex meanwhile.
   void serve_request() DQLITE_REQUIRES(mutex_);
-  // Tries a checkpoint of every database once. Returns the index that all have reached.
-  Result<CheckpointReport> attempt(uint64_t requested, bool follows_updates);
+  // Tries a checkpoint of every database once. Returns the index that all have reached. `awaits_copy` becomes true if
+  // the only failure is the wait for a copy.
+  Result<CheckpointReport> attempt(uint64_t requested, bool follows_updates, bool& awaits_copy);
+  // Returns the last argument of Database::checkpoint.
+  [[nodiscard]] std::optional<uint64_t> log_bytes_for_copies() const;
   // Makes one requested update, if one is due, and returns whether it did. Releases the mutex meanwhile.
   bool serve_update() DQLITE_REQUIRES(mutex_);
   // Does the same for a database whose writes have paused.
@@ -134,15 +140,17 @@ class Checkpointer {
   Repairer& repairer_;
   Verifier& verifier_;
   // Read without the mutex for speed, changed under it.
-  std::atomic<bool> armed_{false};        // frames wait for a checkpoint, and the thread knows
-  std::atomic<bool> due_known_{false};    // there are many of them, and the thread knows
-  std::atomic<bool> is_sampling_{false};  // a file may lag, and the thread knows
+  std::atomic<bool> armed_{false};         // frames wait for a checkpoint, and the thread knows
+  std::atomic<bool> due_known_{false};     // there are many of them, and the thread knows
+  std::atomic<bool> is_sampling_{false};   // a file may lag, and the thread knows
+  std::atomic<int> local_checkpoints_{0};  // the running calls of `checkpoint_locally`
   Mutex mutex_;
   Condition done_;
   uint64_t requested_ DQLITE_GUARDED_BY(mutex_) = 0;
   CheckpointReport report_ DQLITE_GUARDED_BY(mutex_);
   bool reached_ DQLITE_GUARDED_BY(mutex_) = true;  // report_ covers what was requested then
   Status last_failure_ DQLITE_GUARDED_BY(mutex_);
+  bool awaits_copy_ DQLITE_GUARDED_BY(mutex_) = false;  // true if that failure is the wait for a copy
   uint64_t completed_ DQLITE_GUARDED_BY(mutex_) = 0;
   bool is_file_lost_ DQLITE_GUARDED_BY(mutex_) = false;
   uint64_t begun_ DQLITE_GUARDED_BY(mutex_) = 0;  // attempts

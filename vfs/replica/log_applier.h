@@ -58,6 +58,8 @@ class LogApplier {
   [[nodiscard]] std::string apply_waits_for() const { return stage_.waiting_for(); }
   // Transactions of any node that have taken effect here since the start.
   [[nodiscard]] uint64_t applied_transactions() const;
+  // Bytes of the entries that were applied since the start.
+  [[nodiscard]] uint64_t applied_bytes() const { return applied_bytes_; }
   // Bytes of the pages of transactions whose fragments are still arriving.
   [[nodiscard]] uint64_t staged_bytes() const { return stage_.size_bytes(); }
 
@@ -87,6 +89,7 @@ class LogApplier {
   Outcomes outcomes_;
   std::map<uint64_t, std::string> void_creates_;  // CREATE entries whose name was taken
   std::atomic<uint64_t> others_transactions_{0};
+  std::atomic<uint64_t> applied_bytes_{0};
   std::atomic<uint64_t> newest_command_{0};
   std::atomic<uint64_t> newest_snapshot_{0};
   Mutex mutex_;

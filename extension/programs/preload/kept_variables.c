@@ -64,6 +64,8 @@ static void keep_secret_name(const char* name, size_t length) {
   if (length > 0 && count < kMostSecrets) secret_names[count] = strndup(name, length);
 }
 
+static void keep_named_paths(void);
+
 void keep_variables(void) {
   const char* database = value_in(environ, "DQLITE_DATABASE");
   if (!database || !*database || !value_in(environ, "DQLITE_EXTENSION")) return;
@@ -83,6 +85,7 @@ void keep_variables(void) {
     names += length;
   }
   keep_own_path();
+  keep_named_paths();
 }
 
 const char* kept_value(const char* name) {
@@ -204,6 +207,53 @@ int is_near_named_database(const char* path) {
   if (!is_directory(named, &found)) return is_same_node(named, path);
   const size_t length = strlen(named);
   return strncmp(path, named, length) == 0 && path[length] == '/';
+}
+
+/* The named path as it was given, and without links. Only one of the two fields is set. */
+static struct NamedPath {
+  char* directory;
+  char* file_name;
+} named_paths[2];
+
+static void keep_named_path(const char* path, struct NamedPath* named) {
+  struct stat found;
+  if (!*name_of(path) || is_directory(path, &found)) {
+    named->directory = strdup(path);
+  } else if (wants_subdirectories()) {
+    named->directory = strndup(path, (size_t)(name_of(path) - path));
+  } else {
+    named->file_name = strdup(name_of(path));
+  }
+}
+
+static void keep_named_paths(void) {
+  const char* database = kept_value("DQLITE_DATABASE");
+  const char* resolved = kept_value("DQLITE_WATCHED");
+  if (database) keep_named_path(database, &named_paths[0]);
+  if (database && resolved && strcmp(database, resolved) != 0) keep_named_path(resolved, &named_paths[1]);
+}
+
+/* These are the endings of vfs/sqlite/unreplicated_files.cc. */
+static int ends_like_database(const char* name) {
+  const char* dot = strrchr(name, '.');
+  if (!dot) return 0;
+
+  static const char* const endings[] = {"db", "db3", "sqlite", "sqlite3", "s3db", nullptr};
+  for (const char* const* ending = endings; *ending; ending++) {
+    if ((dot[1] | ('a' - 'A')) == **ending && strcasecmp(dot + 1, *ending) == 0) return 1;
+  }
+  return 0;
+}
+
+int may_be_replicated(const char* path) {
+  if (!kept[0]) return 0;
+
+  const char* name = name_of(path);
+  for (const struct NamedPath* named = named_paths; named != named_paths + 2; named++) {
+    if (named->file_name && strcmp(name, named->file_name) == 0) return 1;
+    if (named->directory && (*path != '/' || strncmp(path, named->directory, strlen(named->directory)) == 0)) return 1;
+  }
+  return ends_like_database(name);
 }
 
 /* --- restoring the variables --- */

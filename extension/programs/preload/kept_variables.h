@@ -23,6 +23,10 @@ int is_named_database(const char* path);
 /* Returns 1 if the file `path`, which has no links, is next to the named file or below the named directory. */
 int is_near_named_database(const char* path);
 
+/* Returns 1 if `path`, which may be relative to any directory, has the name of the named file, ends like the name of a database,
+   or may be in the named directory. Every open of the program calls this, so it makes no system call. */
+int may_be_replicated(const char* path);
+
 /* The next three allocate nothing and take no lock, so they can be called between vfork() and exec(). */
 
 /* Returns 1 if a child with this environment is meant to replicate. An empty DQLITE_DATABASE exempts it. */

@@ -7,15 +7,12 @@
    1. The program calls sqlite3_open() or a variant in a shared library. The extension is loaded before the call.
    2. SQLite is linked into the program or an addon, or is called through dlsym(). Every SQLite gets the loading VFS
       (sqlite_instance.h) as soon as its file is loaded, and that VFS loads the extension for the named database.
-   3. SQLite opens the named database as a plain file in spite of both. That open is refused.
+   3. SQLite opens the named database as a plain file in spite of both. That open is refused (preload_open.c).
 
    A SQLite in another namespace of dlmopen() calls none of these functions, so its load is reported.
 
    dqlite-run sets DQLITE_EXTENSION to the path of dqlite.so. Without it, or without DQLITE_DATABASE, nothing is done. */
 #include <dlfcn.h>
-#include <errno.h>
-#include <fcntl.h>
-#include <stdarg.h>
 #include <string.h>
 
 #include "extension/programs/common/binaries/elf_file.h"
@@ -24,25 +21,16 @@
 #include "extension/programs/preload/sqlite_instance.h"
 #include "extension/programs/common/binaries/sqlite_search.h"
 
-/* The name under which SQLite calls open(). */
-#ifdef __GLIBC__
-#define OPEN_SYMBOL "open64"
-#else
-#define OPEN_SYMBOL "open"
-#endif
-
 typedef int Open(const char* name, sqlite3** handle);
 typedef int OpenV2(const char* name, sqlite3** handle, int flags, const char* vfs);
 typedef int Open16(const void* name, sqlite3** handle);
 typedef void* Dlopen(const char* name, int mode);
-typedef int OpenFile(const char* path, int flags, ...);
-
-static OpenFile* next_open_file;
 
 /* Also called from the functions below, because the constructor of another library may come first. */
 __attribute__((constructor)) static void begin(void) {
-  if (next_open_file) return;
-  next_open_file = (OpenFile*)dlsym(RTLD_NEXT, OPEN_SYMBOL);
+  static int has_begun;
+  if (has_begun) return;
+  has_begun = 1;
   keep_variables();
   if (kept_value("DQLITE_EXTENSION")) discover_instances(nullptr);
 }
@@ -162,31 +150,3 @@ EXPORTED void* dlmopen(Lmid_t space, const char* name, int mode) {
   return next(space, name, mode);
 }
 #endif
-
-/* --- 3. A SQLite that opens the named database as a plain file --- */
-
-/* `caller` is the address of the code that opens the file. */
-static __attribute__((noinline)) int may_open_plain(const char* path, const void* caller) {
-  struct LoadedFile file;
-  if (!instance_at(caller) && !(find_loaded_file(caller, &file) && contains_sqlite(&file.image))) return 1;
-  struct SqliteInstance* instance = instance_with(caller);
-  if (!instance) return allow_unreplicated(path, "this process has too many copies of SQLite");
-  /* At the end of this open, the extension refuses a new connection unless its VFS is permitted. */
-  const char* obstacle = load_extension_into(instance, kDuringOpen);
-  return !obstacle || allow_unreplicated(path, obstacle);
-}
-
-/* The name in C differs, because _FORTIFY_SOURCE defines open() inline. */
-EXPORTED int watch_open(const char* path, int flags, ...) __asm__(OPEN_SYMBOL);
-int watch_open(const char* path, int flags, ...) {
-  va_list rest;
-  va_start(rest, flags);
-  const mode_t mode = (flags & O_CREAT) || (flags & O_TMPFILE) == O_TMPFILE ? va_arg(rest, mode_t) : 0;
-  va_end(rest);
-  const int has_flags_of_sqlite = (flags & ~(O_CREAT | O_LARGEFILE)) == (O_RDWR | O_NOFOLLOW | O_CLOEXEC);
-  if (has_flags_of_sqlite && is_named_database(path) && !may_open_plain(path, __builtin_return_address(0))) {
-    errno = EISDIR; /* after any other error, SQLite opens the file for reading */
-    return -1;
-  }
-  return next_open_file ? next_open_file(path, flags, mode) : openat(AT_FDCWD, path, flags, mode);
-}

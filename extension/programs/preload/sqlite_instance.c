@@ -79,7 +79,7 @@ static int resolve(struct SqliteInstance* instance, const char* name, int size, 
   if ((code & 0xff) != SQLITE_OK) return code;
   if ((!instance->has_opened_other || instance->cipher_load_pid) && !is_named(name, path)) note_other_database(instance);
   if (!is_connected(instance) && !is_named(name, path)) return code;
-  /* After any other obstacle than a failure, the caller may be the extension, so watch_open() decides. */
+  /* After any other obstacle than a failure, the caller may be the extension, so may_open_plain() decides. */
   load_extension_into(instance, kDuringOpen);
   if (instance->state == kFailed)
     return !is_named(name, path) || allow_unreplicated(path, instance->failure) ? code : SQLITE_CANTOPEN;

@@ -31,7 +31,8 @@ class LibraryTest(ScratchTest):
         self.assertEqual(["sqlite3_dqlite_init"], exports(EXTENSION))
 
     def test_the_preloaded_library_exports_only_what_it_intercepts(self):
-        opening = "dlmopen dlopen open64 sqlite3_open sqlite3_open16 sqlite3_open_v2"
+        opening = ("dlmopen dlopen sqlite3_open sqlite3_open16 sqlite3_open_v2 open open64 openat openat64 __open_2 __open64_2 __openat_2 "
+                   "__openat64_2 fopen fopen64 freopen freopen64")
         starting = "execl execle execlp execv execve execveat execvp execvpe fexecve popen posix_spawn posix_spawnp system"
         self.assertEqual({"dqlite_run_report", "dqlite_run_report_failed_open", "dqlite_run_report_load"},
                          set(exports(PRELOAD)) - {*opening.split(), *starting.split()})

@@ -29,7 +29,7 @@ static int begins_with(const struct ElfFile* elf, uint64_t address, const char* 
 
 /* --- opening --- */
 
-/* Calls openat(), because the preloaded library defines open(). After mlockall(), a writable mapping would be a copy. */
+/* After mlockall(), a writable mapping would be a copy. */
 static void map_privately(const char* path, struct ElfFile* elf) {
   const int descriptor = openat(AT_FDCWD, path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
   if (descriptor < 0) return;

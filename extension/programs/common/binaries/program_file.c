@@ -30,7 +30,7 @@ int find_command(const char* command, enum Lookup lookup, char* file) {
   }
 }
 
-/* Returns 1 if the file is a script. Calls openat(), because the preloaded library defines open(). */
+/* Returns 1 if the file is a script. */
 static int read_first_line(const char* file, char* line) {
   const int descriptor = openat(AT_FDCWD, file, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
   if (descriptor < 0) return 0;
