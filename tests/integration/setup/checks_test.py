@@ -27,6 +27,28 @@ class ChecksTest(AppTest):
         for fact in ("app.service is running", f"{DATABASE} open through the node", "www-data may write"):
             self.assertRegex(said, f"\nChecked: .*{fact}")
 
+    def test_a_repeated_setup_lists_links_and_its_trial_is_left_alone_by_the_launchers(self):
+        for machine in self.boot(2):
+            self.install(machine)
+        self.set_up_all(f"{PAIR} --single --files /var/lib/app --forward off")
+        first = self.machines[0]
+        first.wait_for("dqlite-ctl status | grep '^default'")
+
+        for machine in self.machines:
+            machine.run("install -o www-data /dev/null /srv/settings; runuser -u www-data -- ln -sfn /srv/settings /var/lib/app/settings")
+        for takeover in ("5s", "6s"):
+            for machine in self.machines:
+                said = machine.said(f"dqlite-ctl setup app --takeover {takeover} --yes")
+                self.assertRegex(said, "no failover after the first write to /var/lib/app/settings: .*--accept-loss")
+        for machine in self.machines:
+            self.assertNotIn("trial", machine.run("find /var/lib/app; dqlite-ctl files"))
+
+    def test_a_trial_fails_if_its_launcher_waits(self):
+        machine, = self.boot(1)
+        self.install(machine, "SystemCallFilter=~inotify_init1", "SystemCallErrorNumber=EPERM")
+        error = self.refusal(machine, f"{ALONE} --single --files /var/lib/app --forward off", "app")
+        self.assertRegex(error, "(?s)cannot watch the files.*the trial has timed out")
+
     def test_a_service_that_fails_or_has_no_port_is_reported(self):
         machine, = self.boot(1)
         self.install(machine)

@@ -23,8 +23,13 @@ namespace dqlite::ctl {
 namespace {
 
 constexpr const char* kTrialOutput = "/run/dqlite-setup.log";
-// A node imports nothing from a directory with this ending (vfs/sqlite/unreplicated_files.h).
-constexpr const char* kScratchName = "/.dqlite-trial.part";
+// A node imports nothing from a directory with this ending (vfs/sqlite/unreplicated_files.h). A running launcher, also one of the previous
+// release, neither stores nor touches a name with this beginning (files/tree/selection.cc).
+constexpr const char* kScratchName = "/dqlite-node.trial.part";
+// A launcher waits without a limit for an obstacle to end, so only these times make such a trial fail. The longer one is for the trials that
+// examine real data.
+constexpr const char* kScratchTrialTime = "30s";
+constexpr const char* kDataTrialTime = "2min";
 
 // The beginnings of the settings that control a service's life cycle, or claim something that the running service has.
 constexpr std::string_view kLifeCycleSettings[] = {"BusName",
@@ -93,6 +98,11 @@ std::string explain_trial_failure(const std::string& unit) {
   std::map<std::string, std::string> properties = unit_properties(unit);
   if (properties["Result"] == "exit-code" && !output.empty()) return output;
 
+  if (properties["Result"] == "timeout")
+    return output +
+           as_error_lines(
+               "the trial has timed out; remove the cause that its output names, and repeat the setup");
+
   const bool was_filtered = properties["ExecMainStatus"] == std::to_string(SIGSYS);
   const std::string hint = "its SystemCallFilter= has killed the process; allow at least @system-service";
   return output + (was_filtered ? as_error_lines(hint) : journal_lines(unit));
@@ -100,12 +110,13 @@ std::string explain_trial_failure(const std::string& unit) {
 
 // Runs the commands in the settings as a unit that looks like `service` to its specifiers, with its instance. Returns their output.
 Result<std::string> run_trial_unit(const std::string& service, UnitSettings settings,
-                                   const std::string& failure) {
+                                   const std::string& failure, const char* time_limit) {
   const size_t instance = std::min(service.find('@'), service.rfind('.'));
   const std::string unit = "dqlite-trial" + service.substr(instance);
   for (UnitSetting& setting : settings) setting.value = with_service_names(setting.value, service);
   settings.insert(settings.end(), {{"Type", "oneshot"},
-                                   {"TimeoutStartSec", "2min"},
+                                   {"TimeoutStartSec", time_limit},
+                                   {"TimeoutStopSec", "5s"},
                                    {"RuntimeDirectoryPreserve", "yes"},
                                    {"StandardOutput", std::string("append:") + kTrialOutput}});
 
@@ -153,13 +164,14 @@ Status try_node(const Setup& setup, const Service& service, const Machine& machi
   if (has_running_node) settings.push_back(without_node_variables());
   settings.push_back({"ExecStart", command_value(launcher_words(machine, options))});
   return run_trial_unit(service.name, settings,
-                        "the node would not start as the user " + machine.account.user + ":")
+                        "the node would not start as the user " + machine.account.user + ":", kDataTrialTime)
       .status();
 }
 
 // Runs the `commands`, which are values of ExecStart=, with the service's own settings. Returns their output.
 Result<std::string> run_as_service(const Service& service, const std::vector<std::string>& commands,
-                                   const UnitSettings& added = {without_node_variables()}) {
+                                   const UnitSettings& added = {without_node_variables()},
+                                   const char* time_limit = kScratchTrialTime) {
   UnitSettings settings = service.settings;
   std::erase_if(settings, [](const UnitSetting& setting) {
     return std::ranges::any_of(kLifeCycleSettings,
@@ -169,7 +181,7 @@ Result<std::string> run_as_service(const Service& service, const std::vector<std
   settings.insert(settings.end(), added.begin(), added.end());
   for (const std::string& command : commands) settings.push_back({"ExecStart", command});
   return run_trial_unit(service.name, settings,
-                        service.name + " would not work under dqlite-run with its settings:");
+                        service.name + " would not work under dqlite-run with its settings:", time_limit);
 }
 
 Status try_service(const Setup& setup, const Service& service, const Machine& machine,
@@ -232,7 +244,7 @@ Result<std::string> check_launcher(const Service& service, const Machine& machin
   words.insert(words.end(), {"--check", "--unit", "--", "ExecStart=", machine.ctl_path()});
   std::string privileges = service.commands.at("ExecStart").front().prefixes;
   std::erase_if(privileges, [](char prefix) { return prefix != '+' && prefix != '!'; });
-  return run_as_service(service, {privileges + command_value(words)}, added);
+  return run_as_service(service, {privileges + command_value(words)}, added, kDataTrialTime);
 }
 
 Status try_ports(const Setup& setup, const Service& service, const Machine& machine,
