@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "codec/base/io/node_files.h"
+#include "codec/base/system/proc_files.h"
 #include "codec/fields.h"
 #include "codec/options/path_values.h"
 #include "extension/programs/files/tree/mounts.h"
@@ -147,22 +148,37 @@ Result<bool> AppliedState::was_mount_point(const std::string& path) {
 }
 
 Status AppliedState::check_mounts(const Tree& tree) {
+  const auto record = [this](const std::string& path) {
+    return database_.run("INSERT OR IGNORE INTO mount_point VALUES(?)", {path});
+  };
   for (const Mount& mount : mounts_of(tree)) {
-    if (!mount.is_selected_directory())
-      DQLITE_TRY(database_.run("INSERT OR IGNORE INTO mount_point VALUES(?)", {tree.path_of(mount.key)}));
+    if (!mount.is_selected_directory()) DQLITE_TRY(record(tree.path_of(mount.key)));
   }
-
-  for (const auto& [key, mount] : tree.unstored_mounts())
-    DQLITE_TRY(database_.run("INSERT OR IGNORE INTO mount_point VALUES(?)", {tree.path_of(key)}));
+  for (const auto& [key, mount] : tree.unstored_mounts()) DQLITE_TRY(record(tree.path_of(key)));
 
   for (const Root& root : tree.selection().roots()) {
-    if (tree.directory_of(root).is_mount_point()) {
-      DQLITE_TRY(database_.run("INSERT OR IGNORE INTO mount_point VALUES(?)", {root.path}));
+    const Directory& directory = tree.directory_of(root);
+    if (directory.is_mount_point()) {
+      DQLITE_TRY(record(root.path));
       continue;
     }
 
+    // A bind mount may have the device of its parent. But the sandbox of a unit mounts a directory on itself, which must neither hide a
+    // missing disk, nor look like an unmounted directory outside that sandbox. So the bound directory is recorded too.
     DQLITE_TRY_VALUE(const bool was_mounted, was_mount_point(root.path));
-    if (!was_mounted) continue;
+    const Birth birth = birth_of(directory.descriptor());
+    const std::string any_bound = root.path + "//";
+    const std::string this_bound =
+        any_bound + std::to_string(birth.inode) + " " + std::to_string(birth.time_ns);
+    if (base::is_mount_point(codec::without_links(root.path).parent_path()) && !was_mounted) {
+      DQLITE_TRY(record(this_bound));
+      DQLITE_TRY(record(any_bound));
+      continue;
+    }
+
+    DQLITE_TRY_VALUE(const bool was_bound, was_mount_point(any_bound));
+    DQLITE_TRY_VALUE(const bool is_bound_directory, was_mount_point(this_bound));
+    if (!was_mounted && (!was_bound || is_bound_directory)) continue;
     return {Code::kRefused, "the directory " + root.path +
                                 " of --files is no longer mounted; mount it or, if that is intended, " +
                                 "stop dqlite-run and delete " + path_};

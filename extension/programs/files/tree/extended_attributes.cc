@@ -155,6 +155,19 @@ LocalAttributes local_form_of(int file, const ExtendedAttributes& wanted, mode_t
   return local;
 }
 
+// A user namespace shows each ID that it does not map as this one, and the kernel refuses to set it.
+bool has_unmapped_id(const std::string& raw_acl) {
+  return std::ranges::contains(decode_acl(raw_acl), std::to_string(kUnknownOwner), &AclEntry::owner);
+}
+
+// Such an ACL could only be rewritten without that entry. The mode still sets its mask.
+void keep_unmapped_acls(const RawAttributes& present, LocalAttributes& local) {
+  for (const char* name : {kAccessAclName, kDefaultAclName}) {
+    const auto acl = present.find(name);
+    if (acl != present.end() && has_unmapped_id(acl->second)) local.raw[name] = acl->second;
+  }
+}
+
 Result<mode_t> mode_of_open_file(int file, const std::string& path) {
   struct stat info {};
   if (::fstat(file, &info) != 0) return failed_to("examine", path);
@@ -279,7 +292,8 @@ Result<bool> has_extended_attributes(int file, const std::string& path, const Ex
                                      mode_t mode) {
   DQLITE_TRY_VALUE(const RawAttributes present, read_raw(file, path));
   DQLITE_TRY_VALUE(const mode_t present_mode, mode_of_open_file(file, path));
-  const LocalAttributes local = local_form_of(file, wanted, mode);
+  LocalAttributes local = local_form_of(file, wanted, mode);
+  keep_unmapped_acls(present, local);
   return present == local.raw && present_mode == local.mode;
 }
 
@@ -287,6 +301,7 @@ Status set_extended_attributes(int file, const std::string& path, const Extended
                                mode_t mode) {
   DQLITE_TRY_VALUE(RawAttributes present, read_raw(file, path));
   LocalAttributes local = local_form_of(file, wanted, mode);
+  keep_unmapped_acls(present, local);
   // If the ACL were simply removed, its mask would become the permissions of the owning group.
   if (present.contains(kAccessAclName)) local.raw.try_emplace(kAccessAclName, acl_of_mode(mode));
 

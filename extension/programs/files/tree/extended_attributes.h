@@ -77,7 +77,8 @@ AttributeSupport attribute_support_at(int file);
 // Takes one system call if the file has none.
 Result<ExtendedAttributes> read_extended_attributes(int file, const std::string& path);
 // These two include the mode, and take the one without the ACL. They leave out what the file system cannot hold, and the users and groups
-// that this machine does not know. No step of the second gives anyone more access than before or afterwards.
+// that this machine does not know. No step of the second gives anyone more access than before or afterwards. An ACL with an ID that
+// this user namespace does not map stays as it is, apart from the mode.
 Result<bool> has_extended_attributes(int file, const std::string& path, const ExtendedAttributes& wanted,
                                      mode_t mode);
 Status set_extended_attributes(int file, const std::string& path, const ExtendedAttributes& wanted,
