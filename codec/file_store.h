@@ -129,7 +129,7 @@ struct FilesAside {
 
 // A path for which the promise of --files does not hold.
 struct UnprotectedPath {
-  // The numbers are stored in LOCK.risks and in the marks of a store. Older versions have used 9, 11 and 13.
+  // The numbers are stored in LOCK.risks and in the marks of a store. Older versions have used 7, 9, 11 and 13.
   enum class Cause : uint8_t {
     kUnreadable,
     kTooLarge,
@@ -138,8 +138,7 @@ struct UnprotectedPath {
     kMapped,
     kLargeOpenFile,
     kLargeOpenDatabase,
-    kHardLink,
-    kLocalDatabase,      // a SQLite file that has come to a waiting machine, and is not stored
+    kLocalDatabase = 8,  // a SQLite file that has come to a waiting machine, and is not stored
     kCopyOfKey = 10,     // a copy of the cluster key, which is not stored
     kSideFile = 12,      // a database, one of whose side files cannot be stored
     kUnstable = 14,      // a large open file that gives no consistent read

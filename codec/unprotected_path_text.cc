@@ -20,7 +20,7 @@ Explanation explain(const UnprotectedPath& path) {
           "make it smaller"};
     case Cause::kOutsideLink:
       return {"it is a link to " + path.detail + ", which is not replicated",
-              "add --files for that directory"};
+              "add --files for a directory that includes that path"};
     case Cause::kNetworkMount:
       return {"it is a network mount (" + path.detail + "), on which changes by other machines are not seen",
               "use a local disk"};
@@ -46,10 +46,6 @@ Explanation explain(const UnprotectedPath& path) {
     case Cause::kUnstable:
       return {"it is an open file above 8 MiB that has changed during every read for two seconds",
               "use PRAGMA journal_mode = WAL if it is a SQLite database"};
-    case Cause::kHardLink:
-      return {
-          "it was changed while it had several hard links, whose other names keep their old stored content",
-          "replace the links with copies"};
     case Cause::kLocalDatabase:
       return {
           "it is a database that the other machines lack",

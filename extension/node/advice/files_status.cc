@@ -85,8 +85,9 @@ void warn_of_watch_limit(const std::string& directory, const std::string& lock,
   if (watches.limit == 0 || 4 * watches.needed < 3 * watches.limit) return;
 
   warnings.push_back(
-      {"the files of the lock '" + lock + "' are in " + std::to_string(watches.needed) +
-       " directories, and the limit of inotify is " + std::to_string(watches.limit) +
+      {"the files of the lock '" + lock + "' need " + std::to_string(watches.needed) +
+       " watches for their directories and hard links, and the limit of inotify is " +
+       std::to_string(watches.limit) +
        "; raise the sysctl fs.inotify.max_user_watches on every machine, because COMMITs and responses fail at that limit"});
 }
 

@@ -5,7 +5,7 @@ import pathlib
 import subprocess
 
 from nodes import NODES
-from replicated_files import FilesTest, write
+from replicated_files import ACCESS_ACL, DEFAULT_ACL, FilesTest, acl, attributes_of, write
 from single import NOT_COMMITTED
 from supervising import until
 
@@ -62,7 +62,7 @@ class FaultTest(FilesTest):
         limit = "/proc/sys/user/max_inotify_watches"
         program = self.start_alone(f"echo 3 >{limit}")
         program.run(write, "n1/a/b/file", "shallow")
-        self.expect_status("n1", "are in 3 directories, and the limit of inotify is 3")
+        self.expect_status("n1", "need 3 watches for their directories and hard links, and the limit of inotify is 3")
         program.run(write, "n1/a/b/c/d/file", "deep")
         self.expect_refused_commit(program, "max_user_watches")
 
@@ -104,7 +104,7 @@ class FaultTest(FilesTest):
         on("n2", "rm dqlite-node.*")
         on("n3", "echo 4 >/proc/sys/user/max_inotify_watches")
         until(lambda: "cannot w" not in self.ctl("n1", "status").stdout, "the warnings to end")
-        self.expect_status("n1", "are in 3 directories, and the limit of inotify is 4")
+        self.expect_status("n1", "need 3 watches for their directories and hard links, and the limit of inotify is 4")
         self.wait_for_waiters("n1", 2)
 
     def test_status_fails_while_the_program_cannot_write_its_files(self):
@@ -143,6 +143,42 @@ class FaultTest(FilesTest):
         self.output(*inside, "mount", "--options-mode", "ignore", "-o", "remount,size=10m", self.directory / "n2")
         root = pathlib.Path(f"/proc/{self.run_number(2).pid}/root{self.directory}")
         self.assertEqual(2000000, (root / "n2/file").stat().st_size)
+
+    def test_a_missing_bind_mount_of_the_same_file_system_is_noticed(self):
+        write(self.directory / "n3/photo", "uploaded")
+        self.start_alone("mount --bind n3 n2", files="n2")
+        self.stop_machines("n1")
+
+        self.launch("n1", "--files", "n2", alone=True, prefix=OWN_MOUNTS)
+        self.expect_error_output("n1", "is no longer mounted")
+        self.assertEqual(([], 1), (os.listdir(self.directory / "n2"), len(self.runs())))
+
+    def test_a_directory_that_a_sandbox_has_mounted_on_itself_is_not_missing_without_it(self):
+        write(self.directory / "n2/photo", "uploaded")
+        for setup in ("mount --bind n2 n2", "true"):
+            self.start_alone(setup, files="n2").insert(len(self.runs()))
+            self.stop_machines("n1")
+
+    def test_a_directory_that_is_mounted_on_itself_does_not_hide_a_missing_disk(self):
+        self.start_alone("mount -t tmpfs none n2", files="n2")
+        self.stop_machines("n1")
+
+        self.launch("n1", "--files", "n2", alone=True, prefix=[*OWN_MOUNTS, "sh", "-ec", 'mount --bind n2 n2; exec "$@"', "sh"])
+        self.expect_error_output("n1", "is no longer mounted")
+
+    def test_an_acl_keeps_the_entry_of_a_user_whom_the_namespace_does_not_map(self):
+        write(self.directory / "n1/album/photo", "content")
+        self.set_attributes("n1/album/photo", {ACCESS_ACL: acl(61001)})
+        self.set_attributes("n1/album", {DEFAULT_ACL: acl(61001)})
+        self.start_alone("true")
+        self.stop_machines("n1")
+
+        # Without the record of its run, the machine undoes this change.
+        os.chmod(self.directory / "n1/album/photo", 0o640)
+        (self.directory / "n1/dqlite-node/files/default.state").unlink()
+        self.start_alone("true")
+        self.assertEqual({ACCESS_ACL: acl(61001)}, attributes_of(self.directory / "n1/album/photo"))
+        self.assertEqual({DEFAULT_ACL: acl(61001)}, attributes_of(self.directory / "n1/album"))
 
     def test_a_bind_mount_within_the_directory(self):
         program = self.start_alone("mkdir n1/uploads")

@@ -226,6 +226,21 @@ class FirstStartTest(MarksTest):
         (self.directory / "n1/uploads").symlink_to(self.directory / "other disk")
         self.check_refusal("n1/uploads: it is a link to", 3)
 
+    def test_a_check_lists_the_links_that_a_write_would_mark(self):
+        write(self.directory / "other disk/settings", "existing")
+        (self.directory / "empty").mkdir()
+        (self.directory / "n1/settings").symlink_to(self.directory / "other disk/settings")
+        (self.directory / "n1/uploads").symlink_to(self.directory / "empty")
+
+        checked = self.attempt("--check")
+        self.assertEqual(0, checked.returncode, checked.stderr)
+        for option in ("--files", "--files-exclude", "--accept-loss"):
+            remedies = re.findall(rf"no failover after the first write .*?({option} (?:'[^']*'|\S+))", checked.stderr)
+            self.assertEqual(2, len(remedies), checked.stderr)
+            done = self.attempt(*shlex.split(" ".join(remedies)), "--check")
+            self.assertEqual(0, done.returncode, done.stderr)
+            self.assertNotIn("no failover", done.stderr)
+
     def test_a_file_that_is_too_large_is_refused(self):
         write(self.directory / "n1/media/video [1]", "")
         os.truncate(self.directory / "n1/media/video [1]", TOO_LARGE_BYTES)
@@ -312,6 +327,25 @@ def map_as_nobody(path, size):
     os.read(reader, 1)
 
 
+class LinkedFileTest(FilesTest):
+    def test_the_commit_after_a_write_stores_a_hard_link_and_marks_a_symbolic_one(self):
+        for name in ("hard", "symbolic"):
+            write(self.directory / "other disk" / name, "old")
+        os.link(self.directory / "other disk/hard", self.directory / "n1/hard")
+        (self.directory / "n1/symbolic").symlink_to(self.directory / "other disk/symbolic")
+        _, program = self.start_machines(["n1"], alone=True)
+
+        program.run(write, "other disk/hard", "answered")
+        program.insert(1)
+        self.assertEqual(0, self.ctl("n1", "files", "extract", "stored").returncode)
+        self.assertEqual("answered", self.content("stored/hard"))
+
+        program.run(write, "n1/symbolic", "answered")
+        program.insert(2)
+        self.assertEqual(3, self.store_format("n1"))
+        self.expect_status("n1", f"has the latest changes of {self.directory}/n1/symbolic")
+
+
 class MappedFileTest(FilesTest):
     def test_a_small_mapped_file_survives_a_killed_machine(self):
         active, program = self.start_machines(NODES, takeover="3s")
@@ -345,6 +379,18 @@ class MappedFileTest(FilesTest):
         until(lambda: self.store_format("n1") == 1, "the mark to be lifted")
         self.assertEqual(0, self.ctl("n1", "files", "extract", "stored").returncode)
         self.assertEqual("answered", self.content("stored/index")[:8])
+
+    def test_a_large_mapped_file_is_marked_only_once_it_is_written_where_the_ctime_shows_that(self):
+        shows_writes = self.output("stat", "--file-system", "--format=%T", "n1").strip() in ("btrfs", "ext2/ext3", "f2fs", "xfs")
+        write(self.directory / "n1/index", " " * (1 << 20))
+        _, program = self.start_machines(["n1"], alone=True)
+        program.run(map_existing_file, "n1/index")
+        program.insert(1)
+        self.assertEqual(1 if shows_writes else 3, self.store_format("n1"))
+
+        program.run(write_mapped, "answered")
+        program.insert(2)
+        self.assertEqual(3, self.store_format("n1"))
 
     def test_root_sees_the_mapping_of_another_user_without_the_capability_to_trace(self):
         without_ptrace = ["setpriv", "--bounding-set=-all,+chown,+setuid,+setgid,+dac_override", "--inh-caps=-all"]  # CAP_PERFMON would do too

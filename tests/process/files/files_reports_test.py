@@ -62,7 +62,7 @@ class PatternTest(FilesTest):
 
 class ReportTest(FilesTest):
     def link_outside(self, program, path):
-        (self.directory / "outside").mkdir(exist_ok=True)
+        write(self.directory / "outside/photo", "not replicated")
         program.run(os.symlink, str(self.directory / "outside"), path)
 
     def listed(self, name, action):

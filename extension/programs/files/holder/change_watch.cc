@@ -14,6 +14,7 @@ namespace {
 constexpr uint32_t kWatchedEvents = IN_MODIFY | IN_ATTRIB | IN_CLOSE_WRITE | IN_MOVED_FROM | IN_MOVED_TO |
                                     IN_CREATE | IN_DELETE | IN_DELETE_SELF | IN_MOVE_SELF | IN_ONLYDIR |
                                     IN_EXCL_UNLINK;
+constexpr uint32_t kFileEvents = IN_MODIFY | IN_ATTRIB | IN_CLOSE_WRITE;
 
 }  // namespace
 
@@ -62,7 +63,74 @@ Status ChangeWatch::watch_first_write(const std::string& key) {
   return Status::ok();
 }
 
+// If the path leads to another file by now, an event is queued that makes the caller watch it again. IN_MASK_ADD keeps the events of a
+// directory that has taken the name.
+Status ChangeWatch::watch_hard_link(const std::string& key, const FileInfo& file) {
+  // A writer may keep a file open while it is made read-only, or while the name that it has opened is deleted.
+  const bool has_other_writer =
+      S_ISREG(file.st_mode) && is_being_written(key) && (file.st_nlink > 1 || linked_keys_.contains(key));
+  forget_hard_link(key);
+  if (!is_writable_hard_link(file) && !has_other_writer) return Status::ok();
+
+  const std::string path = tree_.path_of(key);
+  const int number =
+      ::inotify_add_watch(events_.get(), path.c_str(), kFileEvents | IN_MASK_ADD | IN_DONT_FOLLOW);
+  if (number < 0 && errno == ENOSPC) return watch_limit_reached();
+  if (number < 0 && (errno == EACCES || errno == ENOENT || errno == ENOTDIR || errno == ELOOP))
+    return Status::ok();
+  if (number < 0) return failed_to("watch", path);
+
+  LinkedFile& linked = linked_files_[number];
+  linked.keys.insert(key);
+  linked.inode = file.st_ino;
+  linked.link_count = file.st_nlink;
+  linked_keys_[key] = number;
+  unsettled_.insert(number);
+  return Status::ok();
+}
+
+// The watch stays until `find_other_names`, so that a renamed file causes no search.
+void ChangeWatch::forget_hard_link(const std::string& key) {
+  const auto known = linked_keys_.extract(key);
+  if (known.empty()) return;
+
+  linked_files_.at(known.mapped()).keys.erase(key);
+  unsettled_.insert(known.mapped());
+}
+
+std::set<std::string> ChangeWatch::find_other_names() {
+  std::set<ino_t> inodes;
+  for (const int number : std::exchange(unsettled_, {})) {
+    LinkedFile& linked = linked_files_.at(number);
+    if (std::exchange(linked.is_new, false) && linked.keys.size() < linked.link_count)
+      inodes.insert(linked.inode);
+    if (!linked.keys.empty()) continue;
+
+    if (!prefixes_.contains(number)) ::inotify_rm_watch(events_.get(), number);
+    linked_files_.erase(number);
+  }
+  if (inodes.empty()) return {};
+
+  // A link causes no event for the names that the file has had before. A directory that cannot be listed has moved, or is held back.
+  std::set<std::string> keys;
+  for (const auto& [prefix, watch] : watches_) {
+    const Result<Descriptor> directory = tree_.open_directory(prefix);
+    const Result<std::vector<ListedName>> names =
+        directory.is_ok() ? list_directory(*directory, prefix) : directory.status();
+    if (!names.is_ok()) continue;
+
+    for (const ListedName& each : *names) {
+      if (each.is_directory || !inodes.contains(each.inode)) continue;
+
+      const std::string key = prefix + each.name;
+      if (!linked_keys_.contains(key) && tree_.is_tracked_file(key)) keys.insert(key);
+    }
+  }
+  return keys;
+}
+
 void ChangeWatch::remove_watches(const std::string& prefix) {
+  for (const std::string& key : keys_below(linked_keys_, prefix)) forget_hard_link(key);
   for (auto each = watches_.lower_bound(prefix); each != watches_.end() && each->first.starts_with(prefix);) {
     ::inotify_rm_watch(events_.get(), each->second.number);
     prefixes_.erase(each->second.number);
@@ -84,6 +152,13 @@ void ChangeWatch::drain(Changes& changes, const Divert& divert) {
       if (const auto file = files_.find(event->wd); file != files_.end() && divert)
         divert(file->second, event->mask);
 
+      if (const auto linked = linked_files_.find(event->wd);
+          linked != linked_files_.end() && event->len == 0 && (event->mask & kFileEvents) != 0 &&
+          (event->mask & IN_ISDIR) == 0) {
+        for (const std::string& key : linked->second.keys)
+          handle_event(key, event->mask, divert && divert(key, event->mask), changes);
+      }
+
       const auto prefix = prefixes_.find(event->wd);
       if (prefix == prefixes_.end()) continue;
 
@@ -94,6 +169,7 @@ void ChangeWatch::drain(Changes& changes, const Divert& divert) {
       if (event->len == 0) continue;
 
       const std::string key = prefix->second + event->name;
+      if ((event->mask & kFileEvents) == 0) forget_hard_link(key);
       handle_event(key, event->mask, divert && divert(key, event->mask), changes);
     }
   }

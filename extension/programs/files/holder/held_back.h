@@ -29,11 +29,15 @@ class HeldBack {
   // True for a file of a SQLite database, also of an encrypted one that has a WAL or a journal.
   [[nodiscard]] bool is_database(const std::string& key) const;
 
-  // Large mapped files and links to outside directories are stored, but changes through them are missed. So they are recorded and marked
+  // Large mapped files and links to the outside are stored, but changes through them are missed. So they are recorded and marked
   // too. The setters return true if the set has changed.
   [[nodiscard]] const std::set<std::string>& mapped() const { return mapped_; }
   bool set_mapped(const std::set<std::string>& keys);
   bool set_links(const std::map<std::string, std::string>& targets);
+  // False if the file's ctime proves that it has not been written in this run.
+  [[nodiscard]] bool may_be_written_through_mapping(const Tree::Found& found) const {
+    return ctime_ns_of(found.info) >= began_ns_ || !sets_ctime_for_mappings(found.place.parent);
+  }
 
   // Called before each publication. The RunRecord has the marked files on return, because they identify the marked machine.
   Result<Marks> prepare_marks(const Batch& batch);

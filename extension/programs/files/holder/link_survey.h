@@ -1,4 +1,4 @@
-// The holder's links through which the program can change data that is not stored. One thread; calls block on the disk.
+// Decides which of the holder's symbolic links are marked, because they lead to data that is not stored. One thread; calls block on the disk.
 #pragma once
 
 #include <map>
@@ -13,32 +13,32 @@ class LinkSurvey {
  public:
   explicit LinkSurvey(const Tree& tree) : tree_(tree) {}
 
-  // Takes a link that an earlier run has marked. It stays a data link while its target is missing, as on a disk that is not mounted.
-  void note_marked_link(const std::string& key, const std::string& target) { marked_[key] = target; }
-  void note_symbolic_link(const std::string& key);
+  // Takes a link that an earlier run has marked. It also stays marked while its target is missing, as on a disk that is not mounted.
+  void note_marked_link(const std::string& key, const std::string& target);
+  // `has_replaced_data` is true if the store has a file or directory with this key, which may have been moved behind the link.
+  void note_symbolic_link(const std::string& key, bool has_replaced_data = false);
   void forget_symbolic_link(const std::string& key);
-  // Called for a file that was changed in place. inotify reports that for only one of its hard links.
-  void note_write(const std::string& key, const FileInfo& file);
-  // Notices new targets of dangling links, and files that have lost their other hard links.
+  // Examines the links again that dangle or lead outside.
   void review();
-  // True while a link names a missing path outside the directories. Its creation causes no event, so only `poll` notices it.
-  [[nodiscard]] bool needs_polling() const { return !dangling_outside_.empty(); }
+  // True while a write behind a link would mark it. Such a write causes no event, so only `poll` notices it.
+  [[nodiscard]] bool needs_polling() const { return !polled_.empty(); }
   void poll();
 
-  [[nodiscard]] bool leads_outside(const std::string& key) const { return outside_.contains(key); }
-  // Returns, by key, the targets of the links to outside directories that may have the program's data.
+  [[nodiscard]] bool leads_to_outside_directory(const std::string& key) const;
+  // Returns, by key, the targets of the links that must be marked.
   [[nodiscard]] std::map<std::string, std::string> data_links() const;
-  // Returns all keys of the files that `note_write` has found to have several. Scans the directories if there is such a file.
-  [[nodiscard]] std::set<std::string> other_hard_links() const;
   void add_to(UnprotectedList& list) const;
 
  private:
+  [[nodiscard]] std::string text_of(const std::string& key) const;
+
   const Tree& tree_;
-  std::set<std::string> dangling_;
-  std::set<std::string> dangling_outside_;
-  std::map<std::string, std::string> outside_;  // by key: the target
-  std::map<std::string, std::string> marked_;   // likewise
-  std::set<std::string> hard_linked_;
+  const int64_t began_ns_ = file_clock_ns();
+  std::map<std::string, LinkTarget> links_;  // by key: those that dangle or lead outside
+  std::set<std::string> polled_;  // the keys of those that may lead to data, and are not marked yet
+  // The targets that only this machine has. They are not kept by key, so that a mark follows the rename of its link.
+  std::set<std::string> used_targets_;
+  std::map<std::string, std::string> marked_before_;  // by the text of the link: the target
 };
 
 }  // namespace dqlite::launcher::files

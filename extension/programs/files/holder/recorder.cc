@@ -16,7 +16,7 @@ namespace {
 // The kernel queues an event just after its change is visible. A round without any event is right in spite of that, so the first
 // rounds wait for one. Later rounds accept events of other keys, because a busy program always changes some file.
 constexpr int kSilentRounds = 3;
-// A larger file that is mapped for writing is marked, because comparing it would delay each response.
+// A larger file that is mapped for writing is marked once it is written, because comparing it would delay each response.
 constexpr off_t kMaxPolledBytes = 64 << 10;
 
 using Action = FileStates::Action;
@@ -96,8 +96,13 @@ Status Recorder::begin(const std::set<std::string>& kept, Changes unverified) {
   }
   for (const std::string& key : unverified.keys) {
     if (!tree_.is_tracked(key) && !tree_.is_stored_empty(key)) continue;
+
+    // The watch must precede the comparison, or a write between the two would be missed.
+    if (const std::optional<Tree::Found> found = tree_.is_tracked(key) ? tree_.find(key) : std::nullopt)
+      DQLITE_TRY(watch_.watch_hard_link(key, found->info));
     if (tree_.is_stored_empty(key) || !is_as_compared(key)) changes_.keys.insert(key);
   }
+  changes_.keys.merge(watch_.find_other_names());
 
   // The comparison skips excluded directories, so one may be gone with its parent.
   if (tree_.selection().has_exclusions()) {
@@ -167,7 +172,6 @@ void Recorder::close_files() {
   notice_changes();
   changes_.keys.merge(open_files_.take_unverified(Deadline::max()));
   changes_.keys.merge(watch_.take_written());
-  changes_.keys.merge(links_.other_hard_links());
   set_mapped({});
   review();
 }
@@ -190,6 +194,7 @@ void Recorder::set_other_marks(const Marks& marks) {
 void Recorder::poll() {
   std::set<std::string> large;
   small_mapped_.clear();
+  has_unwritten_mapping_ = false;
   for (const std::string& key : mapped_) {
     if (tree_.is_mounted_file(key)) {
       must_publish_ |= mounted_.note_write(key);
@@ -197,7 +202,15 @@ void Recorder::poll() {
     }
 
     const std::optional<Tree::Found> found = tree_.find(key);
-    if (found) (found->info.st_size > kMaxPolledBytes ? large : small_mapped_).insert(key);
+    if (!found) continue;
+
+    if (found->info.st_size <= kMaxPolledBytes) {
+      small_mapped_.insert(key);
+    } else if (held_.may_be_written_through_mapping(*found)) {
+      large.insert(key);
+    } else {
+      has_unwritten_mapping_ = true;
+    }
   }
   changes_.keys.insert(small_mapped_.begin(), small_mapped_.end());
   must_publish_ |= held_.set_mapped(large);
@@ -338,6 +351,12 @@ Status Recorder::read_changes(Changes& taken) {
     if (!held_.covers(key)) DQLITE_TRY(read_key(key));
     notice_changes();  // so that the kernel's queue does not overflow
   }
+
+  // These names may have changed together with one that was read, so the round must not count.
+  for (const std::string& key : watch_.find_other_names()) {
+    taken.keys.insert(key);
+    changes_.keys.insert(key);
+  }
   return Status::ok();
 }
 
@@ -384,6 +403,7 @@ Status Recorder::read_key(const std::string& key) {
     states_.note_read(key, std::nullopt);
     return Status::ok();
   }
+  if (found) DQLITE_TRY(watch_.watch_hard_link(key, found->info));
   if (found && (is_directory || !databases_.covers(key))) {
     DQLITE_TRY_VALUE(const bool is_held, maybe_hold_back(key, *found));
     if (is_held) return Status::ok();
@@ -429,11 +449,11 @@ Status Recorder::read_excluded_directory(const std::string& key) {
 }
 
 Status Recorder::read_link(const std::string& key, const Tree::Found& found) {
-  links_.note_symbolic_link(key);
+  DQLITE_TRY_VALUE(const std::optional<Entry> stored, store_.find(key));
+  links_.note_symbolic_link(key, /*has_replaced_data=*/stored && !stored->is_link());
 
   // A directory may have been moved to another disk and replaced by a link. Storing that link would delete all its stored files.
-  DQLITE_TRY_VALUE(const std::optional<Entry> stored, store_.find(key));
-  if (stored && stored->is_directory() && links_.leads_outside(key)) {
+  if (stored && stored->is_directory() && links_.leads_to_outside_directory(key)) {
     hold_back(key, Cause::kOutsideLink, Scope::kTree);
     return Status::ok();
   }
@@ -490,11 +510,6 @@ Status Recorder::read_file(const std::string& key, const Place& place) {
   }
   DQLITE_TRY(read);
 
-  // Linking or renaming a file changes only its ctime, and must not count as a write through a hard link.
-  const bool was_rewritten =
-      !likely.empty() && entry.chunks != likely && mtime_ns_of(info) == ctime_ns_of(info);
-  if (was_rewritten || watch_.is_being_written(key)) links_.note_write(key, info);
-
   if (open_files_.end_read(key, *file, last, *read)) read_again(key);
   entry.size = *read;
   note_entry(key, std::move(entry));
@@ -523,6 +538,7 @@ Status Recorder::publish(int64_t flushed_ns) {
   DQLITE_TRY(writer_.write_spooled_pages([this] { notice_changes(); }));
 
   Batch& batch = states_.batch();
+  links_.poll();  // because a write behind a link may have preceded a change that the batch has
   held_.set_links(links_.data_links());
   DQLITE_TRY_VALUE(Marks marks, held_.prepare_marks(batch));
   marks.insert(other_marks_.begin(), other_marks_.end());

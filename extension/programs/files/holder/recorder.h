@@ -66,7 +66,9 @@ class Recorder {
   // Takes the marks of paths that are not tracked.
   void set_other_marks(const Marks& marks);
   // True if some changes cause no event, so that each barrier needs a flush.
-  [[nodiscard]] bool needs_polling() const { return !small_mapped_.empty() || links_.needs_polling(); }
+  [[nodiscard]] bool needs_polling() const {
+    return !small_mapped_.empty() || has_unwritten_mapping_ || links_.needs_polling();
+  }
   // Called every few seconds. Notices the changes of unprotected paths that cause no event.
   void review(Deadline now = Clock::now());
   // Returns the keys of the node's secrets, and of their copies in the store.
@@ -140,6 +142,7 @@ class Recorder {
   const std::set<std::string> remote_mounts_ = remote_mount_keys(tree_);
   std::set<std::string> mapped_;
   std::set<std::string> small_mapped_;  // those that each flush reads
+  bool has_unwritten_mapping_ = false;  // true if a larger one would be marked by its first write
   Marks other_marks_;
   bool has_marks_ = false;
   // True if the store may lack this run or the current marks, even if no file has changed.

@@ -1,12 +1,16 @@
 #include "extension/programs/files/local/unprotected.h"
 
+#include <dirent.h>
 #include <fcntl.h>
 #include <unistd.h>
 
 #include <filesystem>
+#include <memory>
 
+#include "codec/base/io/node_names.h"
 #include "codec/base/io/posix_io.h"
 #include "codec/base/text/quoting.h"
+#include "codec/options/path_values.h"
 #include "codec/unprotected_path_text.h"
 #include "extension/programs/files/store/marks.h"
 #include "extension/programs/files/tree/sqlite_files.h"
@@ -32,10 +36,61 @@ bool is_copy_of_secret(const Tree& tree, const Descriptor& file, const FileInfo&
   });
 }
 
-// `is_exempt` is true for a file that may be a database of the node, which has no limit.
-Result<UnprotectedList> survey(const Tree& tree, const Limits& limits,
-                               const std::function<bool(const std::string& key)>& is_exempt) {
-  UnprotectedList list;
+using Kind = LinkTarget::Kind;
+
+bool may_write(const std::string& path) {
+  return ::faccessat(AT_FDCWD, path.c_str(), W_OK, AT_EACCESS) == 0;
+}
+
+// Packages and administrators write there, and programs only read. Root's permissions do not show that.
+bool is_system_path(const std::string& path) {
+  return is_at_or_below(path, "/usr") || is_at_or_below(path, "/etc");
+}
+
+// The target of /dev/stdout differs from process to process, and may be a regular file.
+bool is_kernel_path(const std::string& path) {
+  const auto is_above = std::bind_front(is_at_or_below, path);
+  return path.starts_with("/dev/std") ||
+         std::ranges::any_of(std::array{"/dev/fd", "/proc", "/sys"}, is_above);
+}
+
+// `path` has no links and no final slash.
+bool is_above_selected_directory(const Tree& tree, const std::string& path) {
+  return std::ranges::any_of(tree.selection().roots(), [&](const Root& root) {
+    return path == "/" || is_at_or_below(codec::without_links(root.path), path);
+  });
+}
+
+bool is_exempt(const Tree& tree, Kind kind, const std::string& path) {
+  if (kind == Kind::kDirectory && is_above_selected_directory(tree, path)) return true;
+  if (::geteuid() == 0 && is_system_path(path)) return true;
+  if (kind == Kind::kFile) return !may_write(path);
+
+  // Elsewhere, a directory that the user cannot write often has a writable one below it.
+  return is_system_path(path) && !may_write(kind == Kind::kMissing ? parent_prefix(path) : path);
+}
+
+// A directory that cannot be listed may have anything. Only one name is needed, however large the directory is.
+bool has_content(const std::string& directory) {
+  const std::unique_ptr<DIR, int (*)(DIR*)> stream(::opendir(directory.c_str()), ::closedir);
+  if (stream == nullptr) return errno != ENOENT;
+
+  while (const dirent* next = ::readdir(stream.get())) {
+    if (is_plain_path(next->d_name) && std::string_view(next->d_name) != "lost+found") return true;
+  }
+  return false;
+}
+
+struct Survey {
+  UnprotectedList unprotected;
+  std::map<std::string, LinkTarget> links;  // by key: those that may lead to data
+  std::set<std::string> losses;             // the keys in `unprotected` that a run would mark
+};
+
+// `is_unlimited` is true for a file that may be a database of the node.
+Result<Survey> survey(const Tree& tree, const Limits& limits,
+                      const std::function<bool(const std::string& key)>& is_unlimited) {
+  Survey surveyed;
   const auto examine = [&](const std::string& key) {
     const std::optional<Tree::Found> found = tree.find(key);
     if (!found) return;
@@ -43,30 +98,57 @@ Result<UnprotectedList> survey(const Tree& tree, const Limits& limits,
     // A WAL is not stored if its database takes the form of pages.
     const std::optional<Cause> cause = why_unstorable(tree, *found, limits);
     const bool is_large_wal = cause == Cause::kTooLarge && main_file_of(key) != key;
-    if (cause && !is_large_wal && !is_exempt(key)) list.add(tree, key, *cause);
+    if (cause && !is_large_wal && !is_unlimited(key)) {
+      surveyed.unprotected.add(tree, key, *cause);
+      if (cause == Cause::kTooLarge) surveyed.losses.insert(key);
+    }
 
     const LinkTarget target = S_ISLNK(found->info.st_mode) ? target_of_link(tree, key) : LinkTarget();
-    if (!target.outside_directory.empty()) list.add(tree, key, Cause::kOutsideLink, target.outside_directory);
+    const bool is_loss = target.may_have_data() && has_data_behind(found->place.path, target, INT64_MAX);
+    if (is_loss) surveyed.losses.insert(key);
+    if (is_loss || (target.is_exempt && target.may_be_directory())) {
+      surveyed.unprotected.add(tree, key, Cause::kOutsideLink, target.path);
+    } else if (target.may_have_data()) {
+      surveyed.links[key] = target;
+    }
   };
   for (const Root& root : tree.selection().roots()) DQLITE_TRY(tree.walk(root.prefix, {.key = examine}));
-  return list;
+  return surveyed;
 }
 
-Status refuse_first_loss(const Tree& tree, const UnprotectedList& list,
-                         const std::vector<std::string>& accepted_paths) {
-  for (const auto& [key, each] : list.by_key()) {
-    const bool is_data_link = each.cause == Cause::kOutsideLink && !is_system_path(each.detail);
-    if (!is_data_link && each.cause != Cause::kTooLarge) continue;
-    if (std::ranges::any_of(accepted_paths, std::bind_front(is_at_or_below, each.path))) continue;
+bool is_accepted(const std::string& path, const std::vector<std::string>& accepted_paths) {
+  return std::ranges::any_of(accepted_paths, std::bind_front(is_at_or_below, path));
+}
 
-    return {Code::kRefused,
-            "a failover would lose the changes of " + each.path + ": " + codec::unprotected_cause_text(each) +
-                (is_data_link ? "; add --files " + base::shell_word(each.detail) + " to replicate it, or "
-                              : "; add ") +
-                exclusion_option(tree, key) + " if each machine may have its own, or --accept-loss " +
-                base::shell_word(each.path)};
+// Returns the options that keep the key from being marked. `directory` is the outside one with its data, if there is one.
+std::string options_against_mark(const Tree& tree, const std::string& key, const std::string& directory) {
+  const std::string replication =
+      directory.empty() ? "" : "--files " + base::shell_word(directory) + " to replicate it, or ";
+  return "add " + replication + exclusion_option(tree, key) +
+         " if each machine may have its own, or --accept-loss " + base::shell_word(tree.path_of(key));
+}
+
+Status refuse_first_loss(const Tree& tree, const Survey& surveyed,
+                         const std::vector<std::string>& accepted_paths) {
+  for (const auto& [key, each] : surveyed.unprotected.by_key()) {
+    if (!surveyed.losses.contains(key) || is_accepted(each.path, accepted_paths)) continue;
+
+    return {Code::kRefused, "a failover would lose the changes of " + each.path + ": " +
+                                codec::unprotected_cause_text(each) + "; " +
+                                options_against_mark(tree, key, each.detail)};
   }
   return Status::ok();
+}
+
+// Selected directories must not overlap, so the directory of a file may be no remedy.
+std::string unwritten_link_text(const Tree& tree, const std::string& key, const LinkTarget& target) {
+  const std::string directory = target.kind == Kind::kDirectory
+                                    ? target.path
+                                    : std::filesystem::path(target.path).parent_path().string();
+  const bool can_be_added = target.kind != Kind::kMissing && !is_above_selected_directory(tree, directory);
+  return "there is no failover after the first write to " + tree.path_of(key) + ": " +
+         codec::unprotected_cause_text({"", Cause::kOutsideLink, target.path}) + "; " +
+         options_against_mark(tree, key, can_be_added ? directory : "");
 }
 
 }  // namespace
@@ -98,25 +180,44 @@ std::optional<Cause> why_unstorable(const Tree& tree, const Tree::Found& found, 
   return std::nullopt;
 }
 
-bool is_system_path(const std::string& path) {
-  return is_at_or_below(path, "/usr") || is_at_or_below(path, "/etc");
-}
-
 LinkTarget target_of_link(const Tree& tree, const std::string& key) {
   std::error_code error;
   const std::filesystem::path link = tree.path_of(key);
-
-  // An unreachable server would block the holder, and with it all COMMITs.
   const std::string named =
       (link.parent_path() / std::filesystem::read_symlink(link, error)).lexically_normal();
-  const bool is_inside =
-      named.starts_with(tree.selection().root_of(key)->path + "/") || tree.key_of(named + "/");
-  if (!is_inside && may_be_remote(named)) return {true, named};
+  if (error || is_kernel_path(named)) return {};
 
-  const std::string target = std::filesystem::canonical(link, error);
-  if (error) return {.is_missing_outside = !is_inside && !is_system_path(named)};
-  if (tree.key_of(target + "/") || !std::filesystem::is_directory(target, error)) return {true};
-  return {true, target};
+  // An unreachable server would block the holder, and with it all COMMITs.
+  const bool is_named_inside =
+      named.starts_with(tree.selection().root_of(key)->path + "/") || tree.key_of(named + "/");
+  if (!is_named_inside && may_be_remote(named)) return {Kind::kRemote, named, is_system_path(named)};
+
+  FileInfo info{};
+  const bool exists = ::stat(link.c_str(), &info) == 0;
+  if (exists && !S_ISREG(info.st_mode) && !S_ISDIR(info.st_mode)) return {};
+
+  std::string path = codec::without_links(link);
+  if (path.size() > 1 && path.ends_with('/')) path.pop_back();
+  if (tree.key_of(path + "/") || base::is_in_node_directory(path) || tree.is_database_of_node(path))
+    return {.is_dangling = !exists};
+
+  if (!exists) return {Kind::kMissing, path, is_exempt(tree, Kind::kMissing, path), /*is_dangling=*/true};
+
+  const Kind kind = S_ISDIR(info.st_mode) ? Kind::kDirectory : Kind::kFile;
+  return {kind, path, is_exempt(tree, kind, path)};
+}
+
+bool has_data_behind(const std::string& link_path, const LinkTarget& target, int64_t since_ns) {
+  if (target.kind == Kind::kRemote) return true;
+
+  // A commit may be in the WAL only, whereas a mere reader creates an empty one. The WAL comes first, because a close moves its commits
+  // to the main file and deletes it.
+  FileInfo info{};
+  const bool has_wal = ::stat((target.path + "-wal").c_str(), &info) == 0 && info.st_size != 0;
+  if (has_wal && ctime_ns_of(info) >= since_ns) return true;
+
+  if (::stat(link_path.c_str(), &info) != 0) return false;
+  return S_ISDIR(info.st_mode) ? has_content(link_path) : ctime_ns_of(info) >= since_ns;
 }
 
 // The part below the selected directory is a pattern.
@@ -132,9 +233,8 @@ std::string exclusion_option(const Tree& tree, const std::string& key) {
 
 Status refuse_known_losses(const Tree& tree, const std::vector<std::string>& accepted_paths,
                            const Limits& limits) {
-  DQLITE_TRY_VALUE(const UnprotectedList list,
-                   survey(tree, limits, [](const std::string&) { return false; }));
-  return refuse_first_loss(tree, list, accepted_paths);
+  DQLITE_TRY_VALUE(const Survey surveyed, survey(tree, limits, [](const std::string&) { return false; }));
+  return refuse_first_loss(tree, surveyed, accepted_paths);
 }
 
 Result<std::vector<std::string>> check_directories(const Selection& selection, const DirectoryCheck& check) {
@@ -147,12 +247,17 @@ Result<std::vector<std::string>> check_directories(const Selection& selection, c
   const auto may_be_nodes = [&](const std::string& key) {
     return key != tree.key_of(check.paged_database) && tree.plain_database_of(key);
   };
-  DQLITE_TRY_VALUE(UnprotectedList list, survey(tree, {}, may_be_nodes));
-  DQLITE_TRY(refuse_first_loss(tree, list, check.accepted_losses));
-  list.add_network_mounts(tree, mounts_of(tree));
+  DQLITE_TRY_VALUE(Survey surveyed, survey(tree, {}, may_be_nodes));
+  DQLITE_TRY(refuse_first_loss(tree, surveyed, check.accepted_losses));
+  surveyed.unprotected.add_network_mounts(tree, mounts_of(tree));
 
   std::vector<std::string> warnings = mount_notes(tree);
-  for (const auto& [key, path] : list.by_key()) warnings.push_back(codec::unprotected_path_text(path));
+  for (const auto& [key, path] : surveyed.unprotected.by_key())
+    warnings.push_back(codec::unprotected_path_text(path));
+  for (const auto& [key, target] : surveyed.links) {
+    if (!is_accepted(tree.path_of(key), check.accepted_losses))
+      warnings.push_back(unwritten_link_text(tree, key, target));
+  }
   return warnings;
 }
 

@@ -29,15 +29,21 @@ class UnprotectedList {
 // Returns why a file or directory cannot be stored, if there is such a cause.
 std::optional<Cause> why_unstorable(const Tree& tree, const Tree::Found& found, const Limits& limits);
 
+// Where a symbolic link leads, if that is outside all selected directories.
 struct LinkTarget {
-  bool exists = false;
-  std::string
-      outside_directory{};  // its path, if it is outside all selected directories, and is a directory or remote
-  bool is_missing_outside = false;  // true if it would be outside, and no system path
+  enum class Kind : uint8_t { kNone, kMissing, kFile, kDirectory, kRemote };
+
+  Kind kind = Kind::kNone;  // kNone also for a device, a socket or a file of the node
+  std::string path{};       // empty with kNone
+  bool is_exempt = false;   // true if the program is not expected to keep data there
+  bool is_dangling = false;
+
+  [[nodiscard]] bool may_be_directory() const { return kind == Kind::kDirectory || kind == Kind::kRemote; }
+  [[nodiscard]] bool may_have_data() const { return kind != Kind::kNone && !is_exempt; }
 };
 LinkTarget target_of_link(const Tree& tree, const std::string& key);
-// True for /usr, /etc and what is below them. Packages and administrators write there, and programs only read.
-bool is_system_path(const std::string& path);
+// True if the link leads to a directory with content, or to a file that has changed at or after `since_ns`. Takes a few system calls.
+bool has_data_behind(const std::string& link_path, const LinkTarget& target, int64_t since_ns);
 
 // Returns the option that excludes the path of this key, and no other.
 std::string exclusion_option(const Tree& tree, const std::string& key);
@@ -51,7 +57,7 @@ struct DirectoryCheck {
   std::string paged_database{};                // the path of --database, if it is stored page by page
   std::vector<std::string> accepted_losses{};  // the absolute paths of --accept-loss
 };
-// Returns the warnings of `dqlite-run --check`. Fails if a selected directory is missing or read-only, and like `refuse_known_losses`.
+// Returns the warnings of `dqlite-run --check`, which include the links that a write would mark. Fails if a selected directory is missing or read-only, and like `refuse_known_losses`.
 Result<std::vector<std::string>> check_directories(const Selection& selection, const DirectoryCheck& check);
 
 }  // namespace dqlite::launcher::files

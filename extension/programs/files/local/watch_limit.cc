@@ -32,8 +32,9 @@ Status watch_limit_reached() {
   const uint64_t limit = watch_limit();
   const std::string number =
       limit == 0 ? "" : ", " + std::to_string(limit) + " for all processes of this user,";
-  return {Code::kFull, "cannot watch all directories: the limit of inotify" + number +
-                           " is reached; raise the sysctl fs.inotify.max_user_watches on every machine"};
+  return {Code::kFull,
+          "cannot watch all directories and files with several hard links: the limit of inotify" + number +
+              " is reached; raise the sysctl fs.inotify.max_user_watches on every machine"};
 }
 
 }  // namespace dqlite::launcher::files

@@ -105,6 +105,10 @@ uint64_t signature_of(const FileInfo& file) {
          1;
 }
 
+bool is_writable_hard_link(const FileInfo& file) {
+  return S_ISREG(file.st_mode) && file.st_nlink > 1 && (file.st_mode & (S_IWUSR | S_IWGRP | S_IWOTH)) != 0;
+}
+
 uint64_t identity_of(const FileInfo& file) {
   return checksum_of_numbers({static_cast<int64_t>(file.st_ino), file.st_size, mtime_ns_of(file)});
 }
@@ -268,7 +272,8 @@ Result<std::vector<ListedName>> list_directory(const Descriptor& directory, cons
     FileInfo file{};
     const bool is_examined =
         next->d_type == DT_UNKNOWN && ::fstatat(copy, next->d_name, &file, AT_SYMLINK_NOFOLLOW) == 0;
-    names.push_back({next->d_name, is_examined ? S_ISDIR(file.st_mode) : next->d_type == DT_DIR});
+    const bool is_directory = is_examined ? S_ISDIR(file.st_mode) : next->d_type == DT_DIR;
+    names.push_back({next->d_name, is_directory, next->d_ino});
   }
 }
 

@@ -27,6 +27,8 @@ int64_t file_clock_ns();
 uint64_t signature_of(const FileInfo& file);
 // Unlike a signature, this survives the deletion of another hard link.
 uint64_t identity_of(const FileInfo& file);
+// True for a regular file that somebody may write through another hard link.
+bool is_writable_hard_link(const FileInfo& file);
 // Returns the entry of a file, but without its content and its extended attributes.
 Entry attributes_of(const FileInfo& file);
 // Includes those of an open file or directory. `path` is for messages.
@@ -97,6 +99,7 @@ Result<Descriptor> open_subdirectory(int parent, const std::string& name, const 
 struct ListedName {
   std::string name;
   bool is_directory = false;
+  ino_t inode = 0;
 };
 Result<std::vector<ListedName>> list_directory(const Descriptor& directory, const std::string& path);
 // Passes all that is below `prefix` to `take`, with its path relative to `prefix`. Skips what is missing, or is removed meanwhile.

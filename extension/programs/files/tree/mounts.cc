@@ -1,5 +1,7 @@
 #include "extension/programs/files/tree/mounts.h"
 
+#include <linux/magic.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -86,6 +88,14 @@ Status sync_file_systems(const Tree& tree) {
 // Other file systems may ignore syncfs().
 bool prefers_one_sync(const Tree& tree, size_t count) {
   return count >= kManyFiles && std::ranges::all_of(mounts_of(tree), &Mount::is_local_disk);
+}
+
+// tmpfs may never set it, and ZFS does so only when it writes the page back. An overlay may be on either.
+bool sets_ctime_for_mappings(const Descriptor& directory) {
+  constexpr uint32_t kTypes[] = {BTRFS_SUPER_MAGIC, EXT4_SUPER_MAGIC, F2FS_SUPER_MAGIC, XFS_SUPER_MAGIC};
+  struct statfs found {};
+  return ::fstatfs(directory.get(), &found) == 0 &&
+         std::ranges::contains(kTypes, static_cast<uint32_t>(found.f_type));
 }
 
 bool may_be_remote(const std::string& path) {

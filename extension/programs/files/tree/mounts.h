@@ -29,6 +29,8 @@ std::vector<Mount> mounts_of(const Tree& tree);
 Status sync_file_systems(const Tree& tree);
 // True if that should replace a sync of each of so many files.
 bool prefers_one_sync(const Tree& tree, size_t count);
+// True if a file in this directory is known to get a new ctime at the first write through a mapping.
+bool sets_ctime_for_mappings(const Descriptor& directory);
 // True if an absolute path is on a network file system, or would be mounted on demand. Only the mount table is read.
 bool may_be_remote(const std::string& path);
 // Returns the keys of such mount points, also of excluded ones. Examining one may block.

@@ -194,6 +194,13 @@ Status Tree::refresh_databases() {
   return Status::ok();
 }
 
+bool Tree::is_database_of_node(const std::string& path) const {
+  if (!path.starts_with(node_directory_)) return false;
+
+  const Result<std::vector<std::string>> names = list_databases_();
+  return names.is_ok() && std::ranges::contains(*names, main_file_of(path).substr(node_directory_.size()));
+}
+
 void Tree::set_secrets(const std::vector<std::string>& paths) {
   secrets_.clear();
   secret_contents_.clear();

@@ -82,6 +82,8 @@ class Tree {
   // A node knows a database before it creates its file. So a file that was seen before this call is judged correctly after it.
   // Also reads which files are the output of a launcher.
   Status refresh_databases();
+  // True if the node has a database at this path without links, which may be outside the selected directories. False after a failure.
+  [[nodiscard]] bool is_database_of_node(const std::string& path) const;
   // Takes codec::FilesDetails::key_paths.
   void set_secrets(const std::vector<std::string>& paths);
   // Returns the keys of those files, as far as they are selected.

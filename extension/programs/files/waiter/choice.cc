@@ -282,8 +282,7 @@ class ChoiceFinder {
       if (!found || !S_ISLNK(found->info.st_mode)) continue;
 
       DQLITE_TRY_VALUE(const uint64_t stored, stored_digest(each));
-      if (stored == directory_digest() && !target_of_link(tree_, each).outside_directory.empty())
-        return false;
+      if (stored == directory_digest() && target_of_link(tree_, each).may_be_directory()) return false;
     }
 
     return std::ranges::none_of(database_files_of(key), [this](const std::string& member) {

@@ -77,7 +77,7 @@ bool is_behind_outside_link(const Plan& plan, const Tree& tree, std::string key)
   while (!(key = tree.selection().parent_of(key)).empty()) {
     const auto parent = plan.items.find(key);
     if (parent != plan.items.end() && parent->second.is_file_or_link())
-      return !target_of_link(tree, key).outside_directory.empty();
+      return target_of_link(tree, key).may_be_directory();
   }
   return false;
 }
@@ -224,8 +224,7 @@ bool has_marked_file(const Tree& tree, const std::string& key, const codec::Unpr
   if (is_recorded_file(tree.find(key), recorded->second)) return true;
 
   // A start script may create the link anew.
-  if (mark.cause == Cause::kOutsideLink && target_of_link(tree, key).outside_directory == mark.detail)
-    return true;
+  if (mark.cause == Cause::kOutsideLink && target_of_link(tree, key).path == mark.detail) return true;
   return stop && stop->has_changed(tree, key) && !is_empty(tree, *tree.selection().root_of(key));
 }
 

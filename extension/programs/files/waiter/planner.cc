@@ -334,7 +334,8 @@ Status Planner::walk_directories() {
     if (info && (!may_differ || S_ISDIR(info->st_mode))) take_if_as_applied(*info, item);
     if (may_differ && item.is_as_applied) changed_directories.insert(key + "/");
     if (info && S_ISREG(info->st_mode) && item.stored && !has_applied_signature(*info, item)) files_to_read++;
-    if (!info || !item.is_as_applied || S_ISLNK(info->st_mode)) note_unverified(key);
+    if (!info || !item.is_as_applied || S_ISLNK(info->st_mode) || is_writable_hard_link(*info))
+      note_unverified(key);
   };
   visitor.unreadable = [this](const std::string& key) {
     plan_.items[key].is_as_applied = false;

@@ -74,6 +74,8 @@ class DatabaseFailoverRun {
       if (!one_in(5)) process.run("PRAGMA journal_mode = WAL");
       process.run(transaction(++numbers_, is_large ? kAddBallast : ""));
       if (one_in(2)) process.run(SqliteProcess::kClose);
+      // Such a file has a watch of its own, which repeats each event.
+      if (seed_ % 3 == 2) fs::create_hard_link(directory / name, scratch_.path() / fs::path(name).filename());
     }
 
     program_.emplace(directory, state_of(files_in(directory), "the first content"), random_, numbers_,

@@ -17,13 +17,19 @@ namespace {
 
 class RandomProgram {
  public:
-  RandomProgram(fs::path directory, std::mt19937& random, GrowingFiles* growing)
-      : directory_(std::move(directory)), random_(random), growing_(growing) {
+  // `outside` has further hard links of the files.
+  RandomProgram(fs::path directory, fs::path outside, std::mt19937& random, GrowingFiles* growing)
+      : directory_(std::move(directory)), outside_(std::move(outside)), random_(random), growing_(growing) {
     history_.push_back(snapshot_of(directory_));
   }
 
   // All states that the directory has had.
   [[nodiscard]] const std::vector<Snapshot>& history() const { return history_; }
+
+  // Takes the index of the state at which a barrier has begun that is now passed.
+  void note_barrier(size_t state) {
+    std::erase_if(new_links_, [state](const auto& each) { return each.second <= state; });
+  }
 
   // Most changes fail, because their paths are random.
   void change() {
@@ -78,23 +84,43 @@ class RandomProgram {
     }
   }
 
+  static ino_t inode_of(const fs::path& path) { return birth_of(AT_FDCWD, path).inode; }
+
+  void create_hard_link(const fs::path& file, const fs::path& name) {
+    if (::link(file.c_str(), name.c_str()) == 0) new_links_[inode_of(name)] = history_.size();
+  }
+
+  void link_outside_file(const fs::path& name) {
+    const fs::path file = outside_ / std::to_string(random_());
+    write_file(file, random_content());
+    create_hard_link(file, name);
+  }
+
+  fs::path any_name_of(const fs::path& file) {
+    for (const fs::directory_entry& each : fs::directory_iterator(outside_)) {
+      if (inode_of(each.path()) == inode_of(file) && random_() % 2 == 0) return each.path();
+    }
+    return file;
+  }
+
   void attempt(const fs::path& path, const fs::path& other) {
     std::error_code ignored;
     const fs::file_status status = fs::symlink_status(path, ignored);
-    // A change through a second hard link is outside the promise.
-    const bool is_sole_name = fs::is_regular_file(status) && fs::hard_link_count(path) == 1;
-    const bool may_write = is_sole_name || !fs::exists(status);
+    // Until the holder has seen a new hard link, a change through it is outside the promise.
+    const bool is_watched = fs::is_regular_file(status) && !new_links_.contains(inode_of(path));
+    const bool may_write = is_watched || !fs::exists(status);
+    const fs::path name = is_watched ? any_name_of(path) : path;
 
     switch (random_() % 14) {
       case 0:
       case 1:
-        if (may_write) write_file(path, random_content());
+        if (may_write) write_file(name, random_content());
         break;
       case 2:
-        if (may_write) std::ofstream(path, std::ios::app) << random_content();
+        if (may_write) std::ofstream(name, std::ios::app) << random_content();
         break;
       case 3:
-        if (is_sole_name) std::fstream(path, std::ios::in | std::ios::out) << random_() % 10;
+        if (is_watched) std::fstream(name, std::ios::in | std::ios::out) << random_() % 10;
         break;
       case 4:
         fs::create_directory(path, ignored);
@@ -104,20 +130,21 @@ class RandomProgram {
         fs::rename(path, other, ignored);
         break;
       case 7:
-        if (fs::is_regular_file(status)) fs::create_hard_link(path, other, ignored);
+        if (fs::is_regular_file(status)) create_hard_link(path, other);
+        if (!fs::exists(status)) link_outside_file(path);
         break;
       case 8:
         fs::create_symlink("/nonexistent/" + std::to_string(random_()), path, ignored);
         break;
       case 9:
-        if (is_sole_name || fs::is_directory(status)) ::chmod(path.c_str(), 0700 | (random_() & 077));
+        if (is_watched || fs::is_directory(status)) ::chmod(name.c_str(), 0700 | (random_() & 077));
         break;
       case 10:
-        if (is_sole_name) fs::last_write_time(path, fs::last_write_time(path) - std::chrono::hours(1));
+        if (is_watched) fs::last_write_time(name, fs::last_write_time(path) - std::chrono::hours(1));
         break;
       case 11:
       case 12:
-        if (is_sole_name || fs::is_directory(status)) change_attribute(path);
+        if (is_watched || fs::is_directory(status)) change_attribute(name);
         break;
       default:
         if (random_() % 2 == 0) fs::remove(path, ignored);
@@ -125,9 +152,11 @@ class RandomProgram {
   }
 
   const fs::path directory_;
+  const fs::path outside_;
   std::mt19937& random_;
   GrowingFiles* const growing_;
   std::vector<Snapshot> history_;
+  std::map<ino_t, size_t> new_links_;  // by inode: the index of the first state with the link
 };
 
 class FailoverRun {
@@ -219,7 +248,9 @@ class FailoverRun {
 
     std::optional<GrowingFiles> growing;
     if (has_growing_files_) growing.emplace(machine.files, random_, machine.pages->whole_read_spacing == 0);
-    RandomProgram program(machine.files, random_, growing ? &*growing : nullptr);
+    const fs::path outside = machine.files.string() + "-outside";
+    fs::create_directory(outside);
+    RandomProgram program(machine.files, outside, random_, growing ? &*growing : nullptr);
     size_t oldest = 0;  // the state at the last barrier
     try {
       for (unsigned steps_left = random_() % (growing ? 1000 : 400);;) {
@@ -236,6 +267,7 @@ class FailoverRun {
         };
         must_work(process.flush());
         oldest = at_barrier;
+        program.note_barrier(at_barrier);
         if (random_() % 2 == 0) must_work(process.recorder->do_background_work().status());
 
         note_stored();

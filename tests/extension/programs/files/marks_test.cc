@@ -154,7 +154,7 @@ TEST(FilesMarks, the_marked_machine_starts_after_a_publication_of_unknown_outcom
   for (const bool is_first_content : {true, false}) {
     holder.reset();
     if (is_first_content) {
-      fs::create_directory(scratch.path() / "disk");
+      fs::create_directories(scratch.path() / "disk/content");
       fs::create_symlink("../disk", first.files / "uploads");
       const FailingCommit failure(3, true);
       CHECK_FALSE(holder.emplace(first).try_to_hold().is_ok());
@@ -182,11 +182,10 @@ TEST(FilesMarks, a_mark_is_not_published_if_its_record_cannot_be_saved) {
   CHECK(first.marks().empty());
 }
 
-TEST(FilesMarks, an_open_upload_and_links_to_a_file_or_to_the_system_are_not_marked) {
+TEST(FilesMarks, an_open_upload_and_a_link_to_the_system_are_not_marked) {
   first.limits = {};
   start();
   fs::create_symlink("/usr/share", first.files / "assets");
-  fs::create_symlink(first.store, first.files / "file");
   std::ofstream upload(first.files / "upload");
   upload << std::string(kLargeFileBytes + 1, 'u') << std::flush;
   must_work(holder->flush());
@@ -199,7 +198,7 @@ TEST(FilesMarks, a_link_is_marked_by_the_first_flush_after_its_outside_directory
   start();
   CHECK(holder->recorder->needs_polling());
 
-  fs::create_directory(scratch.path() / "disk");
+  fs::create_directories(scratch.path() / "disk/content");
   must_work(holder->flush());
   CHECK(first.marks() == MarkCauses({{"uploads", Cause::kOutsideLink}}));
   CHECK_FALSE(holder->recorder->needs_polling());
@@ -210,7 +209,7 @@ TEST(FilesMarks, a_link_is_marked_by_the_first_flush_after_its_outside_directory
 }
 
 TEST(FilesMarks, a_link_stays_marked_without_its_disk_and_may_be_created_anew) {
-  fs::create_directory(scratch.path() / "disk");
+  fs::create_directories(scratch.path() / "disk/content");
   fs::create_symlink("../disk", first.files / "uploads");
   start();
   fs::rename(scratch.path() / "disk", scratch.path() / "unmounted");
@@ -239,7 +238,7 @@ TEST(FilesMarks, a_mark_of_an_earlier_run_follows_the_rename_of_its_directory) {
 }
 
 TEST(FilesMarks, a_first_start_refuses_what_would_be_marked_and_names_the_options) {
-  fs::create_directory(scratch.path() / "disk");
+  fs::create_directories(scratch.path() / "disk/content");
   fs::create_symlink("../disk", first.files / "uploads");
   fs::create_symlink("/usr/share", first.files / "assets");
   write_file(first.files / "big", too_large);

@@ -189,24 +189,20 @@ TEST(FilesUnprotected, a_large_mapped_file_is_named_and_is_not_rolled_back) {
 }
 
 TEST(FilesUnprotected, links_to_data_that_is_not_stored_are_named) {
-  write_file(first.files / "file", "old");
-  fs::create_hard_link(first.files / "file", first.files / "other name");
   fs::create_symlink(".", first.files / "inside");
   fs::create_symlink("../disk", first.files / "uploads");
   holder->hold();
   CHECK(holder->unprotected().empty());
 
-  fs::create_directory(scratch.path() / "disk");
-  write_file(first.files / "file", "new");
+  fs::create_directories(scratch.path() / "disk/content");
   holder->recorder->review();
   must_work(holder->flush());
-  CHECK(holder->unprotected() == Causes({{"file", Cause::kHardLink}, {"uploads", Cause::kOutsideLink}}));
+  CHECK(holder->unprotected() == Causes({{"uploads", Cause::kOutsideLink}}));
 
   holder->stop();
   second.accept_loss_of("uploads");
   Process successor(second);
   successor.hold();
-  CHECK(content_at(second.files / "other name") == "new");
   CHECK(successor.unprotected() == Causes({{"uploads", Cause::kOutsideLink}}));
 }
 
