@@ -25,6 +25,11 @@ const char* examples_of(Measure measure) {
 
 std::string mistake_in_number(const Declaration& declared, const std::string& typed) {
   const std::optional<int> amount = declared_amount(declared, typed);
+  if (lacks_unit(declared, typed)) {
+    const std::string in_seconds = "the unit is missing; write " + typed + "s for seconds";
+    return amount ? in_seconds + ", or " + typed + "ms for milliseconds" : in_seconds;
+  }
+
   const bool needs_page_size = declared.type == parameter::Type::kPageSize;
   if (amount && (!needs_page_size || is_page_size(static_cast<uint32_t>(*amount)))) return "";
 
@@ -72,6 +77,11 @@ std::string mistake_by_type(const Declaration& declared, const std::string& type
 }
 
 }  // namespace
+
+bool lacks_unit(const Declaration& declared, const std::string& typed) {
+  if (declared.measure != Measure::kMilliseconds) return false;
+  return amount_of(typed, 1, parameter::kLowestWithoutUnitMs - 1, Measure::kCount).has_value();
+}
 
 std::string mistake_in_value(const Declaration& declared, const std::string& typed) {
   std::string mistake = mistake_by_type(declared, typed);

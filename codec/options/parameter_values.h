@@ -15,6 +15,8 @@ namespace dqlite::codec {
 // Ends the refusal of a value in a URI or a variable, where a name such as `role` may be meant for the application.
 constexpr const char* kRenameAdvice = "; if the name belongs to the application, rename it there";
 
+// True if `typed` is a duration without a unit that is too small to count as milliseconds.
+bool lacks_unit(const parameter::Declaration& declared, const std::string& typed);
 // Returns what is expected instead of `typed`, which is a clean_value() and not empty. Returns an empty text if the value is valid.
 std::string mistake_in_value(const parameter::Declaration& declared, const std::string& typed);
 // Returns a value that is a path as an absolute one, and an empty text if it is `off`. Returns any other value as it is.

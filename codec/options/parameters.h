@@ -68,6 +68,8 @@ struct Declaration {
   [[nodiscard]] constexpr bool is_remembered() const { return storage != Storage::kNone; }
 };
 
+// A smaller number without a unit is probably meant as seconds.
+constexpr int kLowestWithoutUnitMs = 1000;
 constexpr int kHourMs = 3'600'000;
 constexpr int kDayMs = 24 * kHourMs;
 
@@ -97,10 +99,10 @@ inline constexpr Declaration kLog{
     .scope = Scope::kProcess, .may_be_empty = true, .most_typos = 0};
 inline constexpr Declaration kTimeout{
     .name = "timeout", .type = Type::kNumber, .measure = Measure::kMilliseconds, .lowest = 1, .highest = kHourMs,
-    .default_amount = 5000, .scope = Scope::kConnection, .storage = Storage::kCustom};
+    .default_amount = 5000, .scope = Scope::kConnection};
 inline constexpr Declaration kCommitTimeout{
     .name = "commit_timeout", .type = Type::kNumber, .measure = Measure::kMilliseconds, .lowest = 1, .highest = kTimeout.highest,
-    .default_amount = kTimeout.default_amount, .scope = Scope::kConnection, .storage = Storage::kCustom};
+    .default_amount = kTimeout.default_amount, .scope = Scope::kConnection};
 inline constexpr Declaration kRead{
     .name = "read", .type = Type::kChoice, .forms = "fresh|local|linearizable", .default_word = "fresh", .scope = Scope::kConnection};
 inline constexpr Declaration kVoters{

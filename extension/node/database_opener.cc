@@ -56,8 +56,7 @@ void DatabaseOpener::stop() {
 }
 
 Deadline DatabaseOpener::deadline_for(const vfs::OpenParameters& parameters) const {
-  const int timeout_ms =
-      std::min(parameters.timeout_ms.value_or(node_.settings().timeout_ms), node_.settings().timeout_ms);
+  const int timeout_ms = std::min(node_.settings().timeout_ms_of(parameters), node_.settings().timeout_ms);
   return Clock::now() + std::chrono::milliseconds(timeout_ms);
 }
 
@@ -74,7 +73,7 @@ Status DatabaseOpener::open(const vfs::OpenRequest& request, bool create) {
 }
 
 Status DatabaseOpener::prepare_and_open(const vfs::OpenRequest& request, bool create) {
-  const int timeout_ms = request.parameters.timeout_ms.value_or(node_.settings().timeout_ms);
+  const int timeout_ms = node_.settings().timeout_ms_of(request.parameters);
   const auto prepare = [&](vfs::Database& database) { return database_opened(database, request.parameters); };
   DQLITE_TRY(node_.file_survey().before_open(request.path.name));
   if (consensus_.node_state() <= raft::NodeState::kJoining) DQLITE_TRY(prepare_new_node(request));
@@ -243,7 +242,7 @@ Status DatabaseOpener::database_opened(vfs::Database& database, const vfs::OpenP
        database.is_quarantined() && repairer_.fetches_first_copy(database) && backoff.pause(end);) {
   }
 
-  const int timeout_ms = parameters.timeout_ms.value_or(node_.settings().timeout_ms);
+  const int timeout_ms = node_.settings().timeout_ms_of(parameters);
   // After the timeout, statements wait in their busy handler.
   const Deadline limit = Clock::now() + std::chrono::milliseconds(timeout_ms);
   for (Backoff backoff; !warning_about(database.name()).empty() && backoff.pause(limit);) {

@@ -140,6 +140,7 @@ Result<SqlRows> rows_of_status(sqlite3*, const ConnectionNode& node) {
 
   SqlValue& process = status_value(*rows, "process");
   if (!node.is_stopped()) process = node.local() != nullptr ? "host" : "guest";
+  status_value(*rows, "timeout_ms") = int64_t{node.connection->options().timeout_ms};
   status_value(*rows, "host_changes") =
       static_cast<int64_t>(watcher == nullptr ? 0 : watcher->host_changes());
   return rows;

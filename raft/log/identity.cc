@@ -52,7 +52,7 @@ int remembered_timeout_ms(Disk& disk, const std::string& directory) {
   const Result<std::optional<Identity>> identity =
       read_node_file<Identity>(disk, directory, node_files::kIdentity);
   if (!identity) return Identity().timeout_ms;
-  return identity->value_or(Identity()).timeout_ms;
+  return identity->value_or(Identity()).default_timeout_ms();
 }
 
 bool was_run_by_older_version(Disk& disk, const std::string& directory) {

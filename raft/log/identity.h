@@ -34,7 +34,7 @@ struct Identity {
   uint64_t boot_nonce = 0;    // drawn at each start, not stored
   std::string listen;         // the user's address, or empty
   std::string join_target;    // address of a join that has begun and not ended; forbids bootstrap
-  int timeout_ms = parameter::kTimeout.default_amount;
+  int timeout_ms = parameter::kTimeout.default_amount;  // only earlier versions store another value
   // Options of the user; see raft::NodeOptions.
   uint32_t voters = parameter::kVoters.default_amount;
   uint32_t standbys = kNoLimit;
@@ -56,13 +56,17 @@ struct Identity {
   uint64_t device = 0;
   uint64_t inode = 0;
 
+  // Returns the timeout of a connection that gives none. A short stored value was probably meant as seconds.
+  [[nodiscard]] int default_timeout_ms() const {
+    return timeout_ms >= parameter::kLowestWithoutUnitMs ? timeout_ms : parameter::kTimeout.default_amount;
+  }
   // True if the node is neither a member nor about to join a cluster: no other node counts on it.
   [[nodiscard]] bool belongs_to_nothing() const {
     return node_id == 0 && !cluster_id.is_set() && join_target.empty();
   }
 };
 
-// Returns the time-out that the node of `directory` was last given, even while another process uses the
+// Returns Identity::default_timeout_ms for the node of `directory`, even while another process uses the
 // directory; the default if it cannot be read.
 int remembered_timeout_ms(Disk& disk, const std::string& directory);
 

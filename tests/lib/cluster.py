@@ -9,6 +9,7 @@ import functools
 import os
 import pathlib
 import random
+import re
 import resource
 import socket
 import time
@@ -86,6 +87,7 @@ class Cluster:
         self.shells = {}      # by name: the shells that run
         self.addresses = {}   # by name: host:port
         self._openings = {}   # by name: the parameters of the last open()
+        self._timeouts = {}   # by name: the last `timeout=` that open() was given
 
     def address(self, name):
         if name not in self.addresses:
@@ -103,8 +105,14 @@ class Cluster:
         return shell.run(f".load '{extension.with_suffix('')}'") if with_extension else []
 
     def open(self, name, parameters=""):
-        """Creates the directory if necessary, starts a shell and opens the node. Returns the shell's output."""
+        """Creates the directory if necessary, starts a shell and opens the node. Returns the shell's output.
+        A node keeps its `timeout` until it is given another."""
         self._openings[name] = parameters
+        if given := re.search(r"(?:^|&)(timeout=\d+[a-z]*)(?:&|$)", parameters):
+            self._timeouts[name] = given[1]
+        elif "timeout=" not in parameters and name in self._timeouts:
+            parameters = "&".join(filter(None, (parameters, self._timeouts[name])))
+
         (self.root / name).mkdir(exist_ok=True)
         said = self.start_shell(name)
         return said + self.shells[name].run(f".open 'file:{name}/app.db?vfs=dqlite{parameters and '&' + parameters}'")

@@ -25,7 +25,7 @@ class DatabasesTest(ScratchTest):
         self.assertEqual([], self.cluster.open(name, f"timeout=20s&voters={self.voters}&listen={self.cluster.address(name)}{join}"))
 
     def run_in(self, name, database, sql):
-        return self.cluster.run(name, f".connection 1\n.open 'file:{name}/{database}?vfs=dqlite'\n{sql}\n.connection 0\n.connection close 1")
+        return self.cluster.run(name, f".connection 1\n.open 'file:{name}/{database}?vfs=dqlite&timeout=60s'\n{sql}\n.connection 0\n.connection close 1")
 
     def number(self, name, row):
         return int(self.cluster.run(name, f"SELECT value FROM dqlite_status WHERE name = '{row}';")[0])

@@ -40,7 +40,7 @@ class FoundingTest(ExistingDataTest):
             self.launch_older(name)
         self.expect_rows([], ["n2", "n3"])
 
-        reader = self.programs["n2"].enter("file:n2/users.db?vfs=dqlite&timeout=100", 0)
+        reader = self.programs["n2"].enter("file:n2/users.db?vfs=dqlite&timeout=100ms", 0)
         self.assertIn(RESERVED, reader.fails("SELECT * FROM t")[1])
 
 

@@ -37,7 +37,7 @@ class MixedTest(ScratchTest):
             self.assertEqual(["1"], run(other, f"SELECT dqlite_exec('INSERT INTO t(x) VALUES(''from {other}'')');"))
         expected = run(leader, "SELECT count(*), max(id) FROM t;")
         for other in others:
-            said = run(other, f".open 'file:{other}/app.db?vfs=dqlite&read=linearizable'\nSELECT count(*), max(id) FROM t;")
+            said = run(other, f".open 'file:{other}/app.db?vfs=dqlite&timeout=60s&read=linearizable'\nSELECT count(*), max(id) FROM t;")
             self.assertEqual(expected, said, other)
 
     def test_the_previous_release_joins_and_continues_a_cluster_that_was_restored_from_an_archive(self):

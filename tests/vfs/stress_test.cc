@@ -84,7 +84,7 @@ class Writer {
         number_(number),
         random_(static_cast<uint64_t>(number)),
         // Two writers have a short time-out, so that some outcomes stay unknown.
-        sql_(bank.node, "app.db", number < 2 ? "&timeout=15" : "") {
+        sql_(bank.node, "app.db", number < 2 ? "&timeout=15ms" : "") {
     if (number % 3 == 0) sql_.run("PRAGMA cache_size = 4");
   }
 

@@ -58,7 +58,7 @@ std::string mixed_transaction(int way, int id) {
 
 void write_on(MixedWork& shared, int writer) {
   std::mt19937_64 random(static_cast<uint64_t>(writer));
-  Sql sql(shared.node, "app.db", writer == 0 ? "&timeout=15" : "");
+  Sql sql(shared.node, "app.db", writer == 0 ? "&timeout=15ms" : "");
   sql.run(attach_two(shared.node));
   for (int i = 0; i < kOfEachWriter; i++) {
     const int id = writer * 1000 + i + 1;

@@ -104,13 +104,19 @@ Status check_name(const std::string& name) {
               (is_side_file ? "SQLite reserves the endings -journal and -wal" : codec::kDatabaseNameRule)};
 }
 
+// Another `timeout` is the driver's or the application's, whose URI an operator may be unable to change.
+bool has_valid_timeout(const UriParameters& uri) {
+  const std::optional<std::string> typed = uri.find(parameter::kTimeout.name);
+  return typed && codec::mistake_in_value(parameter::kTimeout, *typed).empty();
+}
+
 void add_environment(const base::Path& path, bool node_runs, UriParameters& uri) {
   codec::Settings variables = environment_of(path.directory);
   std::erase_if(variables, [&](const auto& variable) {
     // A node that runs may have these from the URI of an earlier open, which comes first.
     const std::string& name = variable.first;
     if (name == "listen" || name == "tls") return node_runs;
-    return name == "commit_timeout" && uri.find("timeout").has_value();
+    return name == parameter::kCommitTimeout.name && has_valid_timeout(uri);
   });
   uri.add(variables);
 }

@@ -17,6 +17,10 @@ constexpr std::string_view kEssentialNames[] = {"listen", "join", "tls"};
 constexpr std::string_view kWordsNearEssential[] = {"coin",   "loin",   "john",   "joint",
                                                     "listed", "lister", "glisten"};
 
+constexpr const char* kCommitTimeoutAdvice =
+    "; if the value is meant for the driver or the application, add commit_timeout=5s, or set "
+    "DQLITE_COMMIT_TIMEOUT=5s";
+
 bool is_essential_parameter(std::string_view name) {
   return std::ranges::contains(kEssentialNames, name);
 }
@@ -124,7 +128,9 @@ Status UriParameters::check_value(const parameter::Declaration& declared, const 
   if (mistake.empty()) return Status::ok();
 
   const bool is_too_long_to_show = declared.type == parameter::Type::kLine;
-  return invalid(name, is_too_long_to_show ? "" : value, ": " + mistake + codec::kRenameAdvice);
+  const bool may_be_drivers = &declared == &parameter::kTimeout && codec::lacks_unit(declared, value);
+  const char* advice = may_be_drivers ? kCommitTimeoutAdvice : codec::kRenameAdvice;
+  return invalid(name, is_too_long_to_show ? "" : value, ": " + mistake + advice);
 }
 
 // With only a warning, nothing would be archived. A word without a slash may be the application's, as in `archived=1`.

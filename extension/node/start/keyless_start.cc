@@ -96,7 +96,8 @@ Result<std::string> why_on_network(const StartInspection& inspection, const vfs:
     peers.insert(peers.end(), members.begin(), members.end());
   }
 
-  const std::chrono::milliseconds timeout(parameters.timeout_ms.value_or(inspection.identity.timeout_ms));
+  const std::chrono::milliseconds timeout(
+      parameters.timeout_ms.value_or(inspection.identity.default_timeout_ms()));
   return peer_on_network(peers, Clock::now() + timeout / 2);
 }
 

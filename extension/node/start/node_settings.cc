@@ -7,6 +7,16 @@
 #include "codec/key_choice.h"
 
 namespace dqlite::extension {
+namespace {
+
+// Earlier versions stored the timeout of a start, on which other programs may rely until a start gives another.
+int default_timeout_of(const raft::Identity& stored, const vfs::OpenParameters& parameters) {
+  const int stored_ms = stored.default_timeout_ms();
+  const bool is_replaced = parameters.timeout_ms.value_or(stored_ms) != stored_ms;
+  return is_replaced ? parameter::kTimeout.default_amount : stored_ms;
+}
+
+}  // namespace
 
 NodeSettings choose_settings(const vfs::OpenParameters& parameters, const StartPlan& plan,
                              const raft::Identity& stored, NodeAddresses addresses, NodeSecurity security,
@@ -14,6 +24,11 @@ NodeSettings choose_settings(const vfs::OpenParameters& parameters, const StartP
   remembered.remember(parameters.values);
   if (security.is_confined() && !addresses.listen.empty())
     remembered.set(codec::kWithoutKey, codec::kWithoutKeyOnLoopback);
+
+  // A connection that asks to fail fast must not make the node's clients fail.
+  const int default_timeout_ms = default_timeout_of(stored, parameters);
+  const int given_ms = parameters.timeout_ms.value_or(0);
+  const int timeout_ms = given_ms >= parameter::kLowestWithoutUnitMs ? given_ms : default_timeout_ms;
 
   const codec::ParameterValues kept = remembered.values();
   return {
@@ -23,7 +38,8 @@ NodeSettings choose_settings(const vfs::OpenParameters& parameters, const StartP
                   .remove_after_ms = static_cast<uint32_t>(kept.amount_or_default(parameter::kRemoveAfter))},
       .client_limits = {.clients = parameters.values.amount_or_default(parameter::kClients),
                         .idle_ms = parameters.values.amount_or_default(parameter::kIdle)},
-      .timeout_ms = parameters.timeout_ms.value_or(stored.timeout_ms),
+      .timeout_ms = timeout_ms,
+      .default_timeout_ms = default_timeout_ms,
       .file_delay_ms = kept.amount_or_default(parameter::kFileDelay),
       .drops_deleted = kept.text(parameter::kOnDelete) == "drop",
       .is_meant_to_join = parameters.join.has_value(),
@@ -33,7 +49,7 @@ NodeSettings choose_settings(const vfs::OpenParameters& parameters, const StartP
 raft::Identity with_parameters(raft::Identity stored, const NodeSettings& settings,
                                const vfs::OpenParameters& parameters) {
   stored.listen = settings.addresses.listen;
-  stored.timeout_ms = settings.timeout_ms;
+  stored.timeout_ms = settings.default_timeout_ms;
 
   const auto take = [&parameters](uint32_t& kept, const parameter::Declaration& declared) {
     if (const std::optional<int> given = parameters.values.amount(declared))

@@ -26,7 +26,8 @@ struct NodeSettings {
   NodeSecurity security{};
   raft::ReplicaSettings replica{};
   ClientLimits client_limits{};
-  int timeout_ms = 0;
+  int timeout_ms = 0;          // of clients, and of the node's own requests
+  int default_timeout_ms = 0;  // of a connection that gives none
   int file_delay_ms = 0;
   bool drops_deleted = false;     // true with on_delete=drop
   bool is_meant_to_join = false;  // true if the URI of this start has join=
@@ -35,6 +36,9 @@ struct NodeSettings {
   // True if only processes of this machine can notice whether the node runs: it has no address and no archive.
   [[nodiscard]] bool is_private() const {
     return addresses.listen.empty() && addresses.http_port.empty() && !has_archive;
+  }
+  [[nodiscard]] int timeout_ms_of(const vfs::OpenParameters& connection) const {
+    return connection.timeout_ms.value_or(default_timeout_ms);
   }
   // Returns the end of the node's time-out, counted from now.
   [[nodiscard]] Deadline deadline() const { return Clock::now() + std::chrono::milliseconds(timeout_ms); }

@@ -120,7 +120,8 @@ Result<StartInspection> inspect_and_plan(const vfs::NodePaths& paths, const vfs:
   DQLITE_TRY_VALUE(start.plan, complete_plan(inspection, parameters));
   DQLITE_TRY(check_archive_settings(inspection.facts, start.plan));
   if (start.plan.begins_join()) {
-    const std::chrono::milliseconds timeout(parameters.timeout_ms.value_or(inspection.identity.timeout_ms));
+    const std::chrono::milliseconds timeout(
+        parameters.timeout_ms.value_or(inspection.identity.default_timeout_ms()));
     DQLITE_TRY(check_reachable(*start.plan.join_target, listen_address(parameters, inspection.facts.listen),
                                Clock::now() + timeout));
   }

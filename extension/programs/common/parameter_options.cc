@@ -9,13 +9,6 @@
 namespace dqlite::launcher {
 namespace {
 
-// A number alone counts milliseconds, as in a URI. On a command line, a small one is more likely meant as seconds.
-bool is_ambiguous_duration(const parameter::Declaration& declared, const std::string& typed) {
-  constexpr int kLowestWithoutUnitMs = 1000;
-  if (declared.measure != codec::Measure::kMilliseconds) return false;
-  return codec::amount_of(typed, 1, kLowestWithoutUnitMs - 1, codec::Measure::kCount).has_value();
-}
-
 std::string valid_values_of(const parameter::Declaration& declared) {
   if (declared.type == parameter::Type::kBoolean) return "0|1";
   if (declared.type == parameter::Type::kLine) return "up to " + std::to_string(declared.highest) + " bytes";
@@ -42,12 +35,6 @@ Status check_parameter_option(const std::string& name, const std::string& typed)
     return {Code::kInvalid, "invalid " + option + ": the value is empty; give a value, or omit the option"};
 
   const std::string invalid = "invalid " + option + " '" + typed + "': ";
-  if (is_ambiguous_duration(*declared, typed)) {
-    const bool allows_milliseconds = codec::mistake_in_value(*declared, typed).empty();
-    return {Code::kInvalid, invalid + "the unit is missing; write " + typed + "s for seconds" +
-                                (allows_milliseconds ? ", or " + typed + "ms for milliseconds" : "")};
-  }
-
   const std::string mistake = codec::mistake_in_value(*declared, typed);
   return mistake.empty() ? Status::ok() : Status(Code::kInvalid, invalid + mistake);
 }

@@ -168,8 +168,12 @@ Status check_variable(const std::string& name, const std::string& value) {
 
   const std::string mistake = codec::mistake_in_value(*declared, value);
   if (mistake.empty()) return Status::ok();
-  return {Code::kInvalid,
-          "invalid " + codec::variable_of(name) + " '" + value + "': " + mistake + codec::kRenameAdvice};
+
+  const bool is_timeout = declared == &parameter::kTimeout;
+  const char* advice = is_timeout
+                           ? "; if the variable belongs to the application, set DQLITE_COMMIT_TIMEOUT=5s"
+                           : codec::kRenameAdvice;
+  return {Code::kInvalid, "invalid " + codec::variable_of(name) + " '" + value + "': " + mistake + advice};
 }
 
 // The program may not open its database for a long time, or may hide the error, so it is not started with an invalid value.
@@ -178,8 +182,12 @@ Status check_values(const CommandLine& line, const codec::Settings& inherited) {
     DQLITE_TRY(check_parameter_option(name, value));
     DQLITE_TRY(check_address_option(name, value));
   }
+
+  const bool has_commit_timeout =
+      line.values.contains("commit_timeout") || inherited.contains("commit_timeout");
   for (const auto& [name, value] : inherited) {
-    if (!line.values.contains(name)) DQLITE_TRY(check_variable(name, value));
+    const bool is_ignored = line.values.contains(name) || (name == "timeout" && has_commit_timeout);
+    if (!is_ignored) DQLITE_TRY(check_variable(name, value));
   }
 
   const codec::Settings& source = line.values.contains("archive") ? line.values : inherited;

@@ -85,7 +85,6 @@ Status HostWatcher::attach(const vfs::OpenRequest& request, bool create) {
 void HostWatcher::attach_former_host(LocalNode& node, HostWatcher* earlier) {
   const MutexLock lock(mutex_);
   host_ = settings_of(node);
-  timeout_ms_ = static_cast<int>(host_.timeout_ms);
   first_generation_ = dialer_.peer();
   guest_.inherit_names(node.access());
   if (earlier != nullptr) {
@@ -120,10 +119,10 @@ Result<vfs::OpenedNode> HostWatcher::open(const vfs::OpenRequest& request, bool 
   return vfs::OpenedNode{&guest_, request.parameters.timeout_ms.value_or(timeout_ms_)};
 }
 
-// The host waits for a join as long as its own time-out says.
+// The host's wait for a join may take a whole timeout.
 Deadline HostWatcher::open_deadline(const vfs::OpenParameters& parameters) const {
   const std::chrono::milliseconds own(parameters.timeout_ms.value_or(timeout_ms_));
-  const std::chrono::milliseconds join(parameters.join ? timeout_ms_.load() : 0);
+  const std::chrono::milliseconds join(parameters.join ? own.count() : 0);
   return Clock::now() + own + join + kOpenMargin;
 }
 
@@ -167,7 +166,6 @@ Status HostWatcher::ask_host(const vfs::OpenRequest& request, bool create, Deadl
   {
     const MutexLock lock(mutex_);
     host_ = *host;
-    timeout_ms_ = static_cast<int>(host_.timeout_ms);
     if (!is_new) return Status::ok();
     note_accepted(request.parameters);
   }
@@ -180,6 +178,7 @@ Status HostWatcher::ask_host(const vfs::OpenRequest& request, bool create, Deadl
 void HostWatcher::note_accepted(const vfs::OpenParameters& parameters) {
   if (accepted_.empty()) {
     pending_.note_first_open(parameters);
+    own_parameters_.timeout_ms = parameters.timeout_ms;
     if (const std::optional<int> idle_ms = parameters.values.amount(parameter::kIdle))
       own_parameters_.values.set(parameter::kIdle, *idle_ms);
   } else {
@@ -400,6 +399,7 @@ vfs::OpenParameters HostWatcher::unchanged_parameters() {
   codec::ParameterValues& values = parameters.values;
   values.set(parameter::kClients, static_cast<int>(host_.clients));
   values.set(parameter::kPlaintext, host_.plaintext != 0 ? "1" : "0");
+  if (!parameters.timeout_ms) parameters.timeout_ms = static_cast<int>(host_.timeout_ms);
   if (!values.amount(parameter::kIdle)) values.set(parameter::kIdle, static_cast<int>(host_.idle_ms));
   return parameters;
 }

@@ -38,8 +38,8 @@ class HostWatcher {
   // Starts the node in this process. Null: another process has the lock.
   using StartNode = std::function<Result<NodeServer*>(const vfs::OpenParameters&)>;
 
-  // `directory`: a canonical path. `socket`: from GuestListener::connect_to_host, if any. `timeout_ms`: the node's,
-  // as far as it is known.
+  // `directory`: a canonical path. `socket`: from GuestListener::connect_to_host, if any. `timeout_ms`: that of
+  // a connection which gives none.
   HostWatcher(const std::string& directory, std::optional<vfs::HeldDescriptor> socket, int timeout_ms,
               StartNode start_node);
 
@@ -109,7 +109,7 @@ class HostWatcher {
   HostDialer dialer_;
   vfs::GuestNode guest_;
   uint64_t first_generation_ = 0;
-  std::atomic<int> timeout_ms_;
+  const int timeout_ms_;
   std::atomic<uint64_t> informed_generation_{0};  // the newest host that knows the differences
   std::atomic<LocalNode*> own_node_{nullptr};
   std::atomic<int> serving_{0};

@@ -268,9 +268,8 @@ Result<vfs::OpenedNode> NodeRegistry::open_once(const vfs::OpenRequest& request,
 
   if (const std::string warning = node.opener().warning_about(request.path.name); !warning.empty())
     vfs::report_warning_to_launcher(warning);
-  return vfs::OpenedNode{.node = &node.access(),
-                         .timeout_ms = request.parameters.timeout_ms.value_or(node.settings().timeout_ms),
-                         .owner = use};
+  return vfs::OpenedNode{
+      .node = &node.access(), .timeout_ms = node.settings().timeout_ms_of(request.parameters), .owner = use};
 }
 
 std::shared_ptr<NodeEntry> NodeRegistry::current(const std::string& canonical_directory) {
@@ -396,7 +395,7 @@ Result<NodeServer*> NodeRegistry::start(NodeEntry& entry, const vfs::OpenParamet
     return watcher == nullptr || watcher->backoff().allows(cause, Clock::now());
   };
 
-  // A node remembers its parameters, and the timeout of dqlite-ctl is not meant for the application.
+  // The timeout of dqlite-ctl is not meant for the application's clients, and must not replace a stored one.
   vfs::OpenParameters of_node = parameters;
   if (codec::kCtlTimeout) of_node.timeout_ms.reset();
   DQLITE_TRY_VALUE(

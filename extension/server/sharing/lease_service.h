@@ -32,7 +32,7 @@ Status check_guest_version(const codec::sharing::Hello& hello, const std::string
 // The first byte of the request (vfs::GuestNode::call).
 constexpr uint8_t kOpenCall = 1;
 
-// The host's answer: what holds for the guest where its own URI says nothing.
+// The host's answer: what holds after a takeover by the guest, where its own URI says nothing.
 struct HostSettings {
   uint32_t timeout_ms = 0;
   uint32_t clients = 0;

@@ -34,7 +34,8 @@ TEST(Parameters, a_number_is_valid_exactly_within_its_range) {
     if (!declared->is_number()) continue;
 
     const auto is_valid = [declared](int amount) {
-      return codec::mistake_in_value(*declared, std::to_string(amount)).empty();
+      const char* unit = declared->measure == Measure::kMilliseconds ? "ms" : "";
+      return codec::mistake_in_value(*declared, std::to_string(amount) + unit).empty();
     };
     CHECK(is_valid(declared->lowest) && is_valid(declared->highest));
     CHECK(!is_valid(declared->lowest - 1) && !is_valid(declared->highest + 1));
@@ -48,6 +49,9 @@ TEST(Parameters, a_refusal_says_what_is_expected) {
       {"may_host", "x", "expected 1 or 0"},
       {"page_size", "1000", "expected a power of two from 512 to 65536"},
       {"voters", "3s", "expected an integer from 1 to 99"},
+      {"timeout", "999", "the unit is missing; write 999s for seconds, or 999ms for milliseconds"},
+      {"timeout", "1000", ""},
+      {"grace", "30", "the unit is missing; write 30s for seconds"},
       {"url", "a\nb", "expected one line of at most 1000 bytes"},
       {"join", "off", "expected an address, such as 10.0.0.1:9001; give one, or omit it"},
       {"http", "off", ""}};

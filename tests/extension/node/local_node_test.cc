@@ -83,25 +83,25 @@ TEST(LocalNode, only_a_stopped_member_reports_a_shutdown) {
 }
 
 TEST(LocalNode, parameters_are_remembered_and_can_be_restored) {
-  parameters.timeout_ms = 1234;
+  parameters.values.set(parameter::kWeight, 1234);
   started();
-  parameters.timeout_ms = 4321;
+  parameters.values.set(parameter::kWeight, 4321);
   const raft::Identity before = started()->previous_identity().value_or(raft::Identity());
-  parameters.timeout_ms.reset();
-  LONGS_EQUAL(4321, started()->settings().timeout_ms);
+  parameters = {};
+  CHECK_HAS("4321", started()->values().at("weight"));
   CHECK_FALSE(started()->previous_identity().has_value());
   restore_parameters(directory.path() + "/dqlite-node", before);
-  LONGS_EQUAL(1234, started()->settings().timeout_ms);
+  CHECK_HAS("1234", started()->values().at("weight"));
 }
 
 TEST(LocalNode, nothing_is_stored_if_the_http_port_cannot_be_opened) {
   parameters.http = "127.0.0.1:8008";  // only the hook gets this address
-  parameters.timeout_ms = 1234;
+  parameters.values.set(parameter::kWeight, 1234);
   http_outcome = {Code::kBusy, "in use"};
   CHECK(make()->start(parameters, {StartCaller::Kind::kOpenOrCreate}).status().code() == Code::kBusy);
   parameters = {};
   const std::unique_ptr<LocalNode> node = started();
-  CHECK(node->settings().timeout_ms != 1234);
+  CHECK(node->values().at("weight") == "0");
   CHECK(node->settings().addresses.http_port.empty());
 }
 

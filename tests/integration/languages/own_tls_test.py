@@ -83,7 +83,7 @@ class OwnTlsTest(ClusterTest):
         (self.directory / "hosts").write_text("".join(f"db{number}.test 127.0.0.1\n" for number in range(5)))
         members = ",".join(f"db{number}.test:{free_port()}" for number in range(5))
         program = JAVASCRIPT + f"""
-new DatabaseSync('file:n1/app.db?vfs=dqlite&tls=n1.key&timeout=500&listen=127.0.0.1:{free_port()}&join={members}');
+new DatabaseSync('file:n1/app.db?vfs=dqlite&tls=n1.key&timeout=500ms&listen=127.0.0.1:{free_port()}&join={members}');
 const fs = require('node:fs');
 const nameOf = task => {{ try {{ return fs.readFileSync(`/proc/self/task/${{task}}/comm`, 'utf8'); }} catch {{ return ''; }} }};
 fs.renameSync('silent', 'hosts');

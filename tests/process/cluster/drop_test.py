@@ -134,6 +134,6 @@ class DropInClusterTest(SharingTest):
         leader, others = self.cluster.roles()
         for name in others:
             self.cluster.node(name).kill()
-        hasty = self.enter(f"file:{leader}/app.db?vfs=dqlite&timeout=300&read=local")
+        hasty = self.enter(f"file:{leader}/app.db?vfs=dqlite&timeout=300ms&read=local")
         self.assertIn("cannot drop app.db", hasty.attempt("SELECT dqlite_drop('app.db')")[1])
         self.assertEqual([], hasty.rows())

@@ -36,7 +36,7 @@ class ErrorsTest(ScratchTest):
 
         def program(uri):
             connect(uri + "&timeout=60s").execute("CREATE TABLE t(x)")
-            node = connect(uri + "&timeout=300&read=local")
+            node = connect(uri + "&timeout=300ms&read=local")
             print("up")
             sys.stdin.readline()
             node.execute("PRAGMA busy_timeout = 100")

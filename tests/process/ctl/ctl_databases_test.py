@@ -332,7 +332,7 @@ class ClusterTest(TenantsTest):
             self.catch_up(name)
         workers = [self.worker("n1/b.db"), self.worker("n2/b.db"), self.worker("n3/app.db")]
         for name, worker in zip(("n1", "n2"), workers):
-            worker.sql(f"ATTACH 'file:{name}/z.db?vfs=dqlite' AS z")
+            worker.sql(f"ATTACH 'file:{name}/z.db?vfs=dqlite&timeout=60s' AS z")
             worker.run(in_background, lambda _: transaction("UPDATE main.t SET x = x + 1; UPDATE z.t SET x = x + 1"))
         workers[2].run(in_background, lambda number: replace_tenant("n3", number))
         states = []

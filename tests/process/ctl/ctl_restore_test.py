@@ -97,7 +97,7 @@ class RestoreTest(LaunchingTest):
         self.output(CTL, "restore", "backup.db", "--database", "n1", "--yes", "--timeout", "50s")
         self.output(CTL, "restore", "--archive", "store", "--at", "latest", "--to", "latest.db")
         self.assertEqual(["7"], self.stock("latest.db", "SELECT x FROM t"))
-        self.assertEqual(60000, self.idle().enter("file:n1/app.db?vfs=dqlite").status("timeout_ms"))
+        self.assertEqual(5000, self.idle().enter("file:n1/app.db?vfs=dqlite").status("timeout_ms"))
 
     def test_stopped_member_needs_a_majority(self):
         self.cluster.form()

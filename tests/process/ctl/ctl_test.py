@@ -201,7 +201,7 @@ class HealthyTest(ControllingTest):
         self.ctl("key", "web.pem", "--client", "web", *self.here("n1"))
         self.ctl("key", "report.pem", "--client", "report", "--read-only", *self.here("n1"))
         for name in ("a.db", "b.db"):
-            self.nodes["n1"].run(lambda: connect(f"file:n1/{name}?vfs=dqlite").execute("CREATE TABLE t(x)").fetchall())
+            self.nodes["n1"].run(lambda: connect(f"file:n1/{name}?vfs=dqlite&timeout=60s").execute("CREATE TABLE t(x)").fetchall())
         remote = ("--node", self.addresses["n2"], "--yes", "--tls")
         self.assertIn("add --yes", self.ctl("drop", "a.db", *self.here("n2"), code=2))
         self.assertIn("not authorized", self.ctl("drop", "a.db", *remote, "report.pem", code=1))
@@ -402,7 +402,7 @@ class DegradedTest(ControllingTest):
         self.assertRegex(self.ctl("recover", *self.here("n1"), code=2), r"Nothing was changed(.|\n)*add --yes")
         self.assertIn("is now a single-node cluster", json.loads(self.ctl("recover", "--json", *quickly))["result"])
         node = self.enter("file:n1/app.db?vfs=dqlite")
-        self.assertEqual(60000, node.status("timeout_ms"))  # dqlite-ctl has left the node's settings alone
+        self.assertEqual(5000, node.status("timeout_ms"))  # dqlite-ctl has left the node's settings alone
         node.insert(2)
         self.assertEqual([1, 2], node.rows())
         self.ctl("status", *self.there("n1"))

@@ -182,4 +182,4 @@ class CtlTimeoutTest(ExistingDataTest):
         self.cluster.node("n1").sql("CREATE TABLE t(x)")
         self.cluster.node("n1").end()
         self.assertEqual(0, self.ctl("n1", *RESTORE.split(), "--timeout", "99s")[0])
-        self.assertEqual(60000, self.idle().enter("file:n1/app.db?vfs=dqlite").status("timeout_ms"))
+        self.assertEqual(5000, self.idle().enter("file:n1/app.db?vfs=dqlite").status("timeout_ms"))

@@ -24,7 +24,7 @@ class ContestedNamesTest(ExistingDataTest):
 
     def expect_busy(self, name, file, text):
         def message():
-            code, message = self.programs[name].fails(read_without_waiting, f"file:{name}/{file}?timeout=100")
+            code, message = self.programs[name].fails(read_without_waiting, f"file:{name}/{file}?timeout=100ms")
             self.assertEqual(sqlite3.SQLITE_BUSY, code & 0xff)
             return text in message and message
         return wait_until(message, text)

@@ -120,7 +120,7 @@ class FoundingTest(ScratchTest):
             self.assertEqual([[[60000]], [], [[3]]], [machine.answer().get("rows") for _ in range(3)])
 
     def test_timeout_of_dqlite_found_does_not_ask_for_the_missing_nodes(self):
-        first = self.machines(extra="timeout=100")[0]
+        first = self.machines(extra="timeout=100ms")[0]
         first.start(["env", f"LD_PRELOAD={compiled(C_SOURCES / 'slow_disk.c')}"])
         first.wait_open()
         wait_until(lambda: "start the missing nodes" in (first.status("warning") or ""), "the warning")
@@ -129,7 +129,7 @@ class FoundingTest(ScratchTest):
 
     def adopted(self):
         """Returns three machines with a list. The first one has adopted a file, and runs."""
-        machines = self.machines(extra="timeout=300")
+        machines = self.machines(extra="timeout=300ms")
         (self.directory / "n1").mkdir()
         self.stock("n1/app.db", "CREATE TABLE t(x)")
         self.program(connect, f"file:n1/app.db?vfs=dqlite&listen={machines[0].address}")
@@ -149,7 +149,7 @@ class FoundingTest(ScratchTest):
         self.check_waits_for_voters(first)
         wait_until(lambda: "dqlite-ctl found --database" in first.status("warning"), "the advice")
         first.kill()
-        first.parameters = "timeout=300"  # the list is remembered
+        first.parameters = "timeout=300ms"  # the list is remembered
         guest = Machine(self, first.name, first.address, first.parameters)
         for machine in (first, guest, second):
             self.start_all([machine])
@@ -184,7 +184,7 @@ class FoundingTest(ScratchTest):
 
     def test_members_join_a_founder_whose_raft_log_begins_after_its_last_checkpoint(self):
         """The founder checkpoints nothing before the others vote, so it must send them the file that it has."""
-        first, *others = machines = self.machines(extra="timeout=300")
+        first, *others = machines = self.machines(extra="timeout=300ms")
         alone = Machine(self, first.name, first.address, "timeout=60s")
         self.start_all([alone])
         self.write([alone], "CREATE TABLE t(x)")

@@ -275,7 +275,7 @@ class SeveralServersTest(ExistingDataTest):
         self.make("n1/users.db", "")
         self.make("n2/users.db", "x" * 9000)
         self.cluster.form()
-        third = self.cluster.guest("n3").enter("file:n3/users.db?vfs=dqlite&timeout=300", 0)
+        third = self.cluster.guest("n3").enter("file:n3/users.db?vfs=dqlite&timeout=300ms", 0)
         wait_until(lambda: "existing databases differ" in third.fails("SELECT * FROM t")[1], "the conflict")
 
         self.cluster.node("n1").sql("SELECT dqlite_found()")
@@ -321,6 +321,6 @@ class UnopenedFilesTest(ExistingDataTest):
         self.cluster.node("n2")
 
         guest = self.cluster.guest("n2")
-        self.assertEqual(["acme"], guest.enter("file:n2/acme.db?vfs=dqlite").rows())
-        guest.enter("file:n2/corrupt.db?vfs=dqlite&timeout=300", 0)
+        self.assertEqual(["acme"], guest.enter("file:n2/acme.db?vfs=dqlite&timeout=60s").rows())
+        guest.enter("file:n2/corrupt.db?vfs=dqlite&timeout=300ms", 0)
         wait_until(lambda: "truncated" in guest.fails("CREATE TABLE t(x)")[1], "the cause")

@@ -73,7 +73,7 @@ class RunningClusterTest(ExistingDataTest):
     def check_reserved(self, name):
         self.nodes[name].insist("DELETE FROM t")
         wait_until(lambda: self.is_reserved_on(name), "the reservation")
-        program = self.idle().enter(f"file:{name}/tenant.db?vfs=dqlite&timeout=500", 0)
+        program = self.idle().enter(f"file:{name}/tenant.db?vfs=dqlite&timeout=500ms", 0)
         wait_until(lambda: "still a plain file" in program.fails("CREATE TABLE t(x)")[1], "the cause")
         self.assertIn("still a plain file", program.fails("SELECT * FROM sqlite_master")[1])
 
@@ -132,5 +132,5 @@ class RunningClusterTest(ExistingDataTest):
         self.announce_tenant("n2", "n3")
         self.nodes["n1"].kill()
         self.make("n2/tenant.db", "other")
-        self.assertIn("still a plain file", self.idle().fails(child.enter, "file:n2/tenant.db?vfs=dqlite&timeout=500")[1])
+        self.assertIn("still a plain file", self.idle().fails(child.enter, "file:n2/tenant.db?vfs=dqlite&timeout=500ms")[1])
         self.assertEqual([], self.files_aside())

@@ -73,7 +73,7 @@ class GuessedDirectoryTest(ScratchTest):
         for directory in ("n1/acme", "n2/acme", "n2/zenith"):
             (self.directory / directory).mkdir(parents=True)
         for name in ("acme/main.db", "acme/app.db"):
-            first.enter(f"file:n1/{name}?vfs=dqlite").sql("CREATE TABLE t AS SELECT 'acme' AS x")
+            first.enter(f"file:n1/{name}?vfs=dqlite&timeout=60s").sql("CREATE TABLE t AS SELECT 'acme' AS x")
 
         member, own = self.cluster.addresses["n1"], self.cluster.addresses["n2"]
         second = self.idle()
@@ -88,7 +88,7 @@ class GuessedDirectoryTest(ScratchTest):
         self.assertEqual([1], first.sql("SELECT count(*) FROM dqlite_cluster"))
 
         second.enter(self.cluster.uri("n2", f"join={member}&subdirectories=1"))
-        self.assertEqual(["acme"], second.enter("file:n2/acme/main.db?vfs=dqlite").rows())
+        self.assertEqual(["acme"], second.enter("file:n2/acme/main.db?vfs=dqlite&timeout=60s").rows())
 
     def test_refusal_keeps_an_older_node_directory(self):
         self.cluster.node("n1", "subdirectories=1").sql("CREATE TABLE t(x)")
@@ -107,7 +107,7 @@ class GuessedDirectoryTest(ScratchTest):
 class LinearizableTest(ScratchTest):
     def test_a_joining_node_opens_and_is_busy_as_with_local_reads(self):
         (self.directory / "n2").mkdir()
-        uri = self.cluster.uri("n2", f"join={self.cluster.addresses['n1']}&read=linearizable", timeout="500")
+        uri = self.cluster.uri("n2", f"join={self.cluster.addresses['n1']}&read=linearizable", timeout="500ms")
         host_and_guest = [self.idle().enter(uri, 0) for _ in range(2)]
         for node in host_and_guest:
             self.assertEqual("joining", node.status("state"))

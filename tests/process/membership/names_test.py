@@ -53,7 +53,7 @@ class NamesTest(ScratchTest):
         hosts.unlink()
         os.mkfifo(hosts)  # a lookup waits for a writer, and none comes
         (self.directory / "n2").mkdir()
-        self.assertEqual([], node.run(f".open 'file:n2/app.db?vfs=dqlite&timeout=200&listen=127.0.0.1:{free_port()}&join=one.test'"))
+        self.assertEqual([], node.run(f".open 'file:n2/app.db?vfs=dqlite&timeout=200ms&listen=127.0.0.1:{free_port()}&join=one.test'"))
 
     def test_join_peers_and_clients_try_each_address(self):
         one, two = free_port(), free_port()

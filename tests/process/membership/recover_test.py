@@ -65,7 +65,7 @@ class RecoverTest(ScratchTest):
         cluster.run("n1", "INSERT INTO t VALUES('last');")
         cluster.kill("n1")
         self.assertIn("is now a single-node cluster", cluster.run("n2", "SELECT dqlite_recover('force');")[0])
-        cluster.open("n1", "timeout=200&read=local")
+        cluster.open("n1", "timeout=200ms&read=local")
         for name, words in (("n1", "accepts no writes"), ("n2", "former cluster is still running")):
             cluster.wait_answer(name, f"SELECT value LIKE '%{words}%' FROM dqlite_status WHERE name = 'warning';", ["1"])
         cluster.wait_answer("n1", "SELECT state, is_ready FROM dqlite_health WHERE is_self;", ["leaderless|0"])
@@ -82,7 +82,7 @@ class RecoverTest(ScratchTest):
         cluster.kill("n1")
         cluster.wait_answer("n2", "SELECT value FROM dqlite_status WHERE name = 'state';", ["leaderless"])
         cluster.kill("n2")
-        cluster.open("n2", f"listen={cluster.address('n2')}&join={cluster.address('n1')}&timeout=500")
+        cluster.open("n2", f"listen={cluster.address('n2')}&join={cluster.address('n1')}&timeout=500ms")
         self.assertEqual(["0"], cluster.run("n2", "SELECT count(*) FROM t;"))
 
     def test_a_survivor_killed_right_after_the_decision_is_the_new_cluster(self):

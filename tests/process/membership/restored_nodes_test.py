@@ -52,7 +52,7 @@ class RestoredNodesTest(WritersTest):
         shutil.copytree(self.directory / f"backup-{name}", self.directory / name, dirs_exist_ok=True)
 
     def open(self, name):
-        return self.cluster.open(name, f"listen={self.address(name)}&timeout=500")
+        return self.cluster.open(name, f"listen={self.address(name)}&timeout=500ms")
 
     def leader_with_long_timeout(self, names):
         """Waits for a leader, and returns its name. Its shell gets a connection whose time-out suffices for a commit."""

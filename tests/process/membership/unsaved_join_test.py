@@ -24,7 +24,7 @@ class UnsavedJoinTest(ScratchTest):
         (self.directory / name).mkdir()
         join = ",".join(f"127.0.0.1:{free_port()}" for _ in range(addresses))
         node = self.idle(["env", f"LD_PRELOAD={compiled(C_SOURCES / source)}", *variables])
-        return node.run(read_schema, f"file:{name}/app.db?vfs=dqlite&listen=127.0.0.1:{free_port()}&join={join}&timeout=50")
+        return node.run(read_schema, f"file:{name}/app.db?vfs=dqlite&listen=127.0.0.1:{free_port()}&join={join}&timeout=50ms")
 
     def test_slow_disk(self):
         for count in (1, 2):

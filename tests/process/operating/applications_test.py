@@ -162,7 +162,7 @@ class ApplicationsTest(ScratchTest):
 
     def test_an_idle_worker_needs_no_write_lock_and_a_job_is_taken_once(self):
         def take_job(name):
-            return self.program(lambda: print(run_blocks(TAKE_JOB).take_job(connect(f"file:{name}/app.db?vfs=dqlite"))))
+            return self.program(lambda: print(run_blocks(TAKE_JOB).take_job(connect(f"file:{name}/app.db?vfs=dqlite&timeout=60s"))))
 
         def wait_for_jobs(count):
             for name in self.followers:
@@ -179,7 +179,7 @@ class ApplicationsTest(ScratchTest):
     def test_a_consumer_gets_each_change_once_and_in_order(self):
         def consumer(name, last_id):
             def program():
-                for row in run_blocks(COMMITS + CHANGES).changes(connect(f"file:{name}/app.db?vfs=dqlite"), last_id):
+                for row in run_blocks(COMMITS + CHANGES).changes(connect(f"file:{name}/app.db?vfs=dqlite&timeout=60s"), last_id):
                     print(*row)
 
             return self.start(program)

@@ -93,7 +93,7 @@ class ConfinedGuestTest(SharingTest):
         self.assertEqual([1, 2], guest.rows())
 
     def test_a_guest_in_a_jail_says_why_it_does_not_take_over(self):
-        host, guest = self.confined_guest(enter_jail, uri=URI.replace("60000", "200"))
+        host, guest = self.confined_guest(enter_jail, uri=URI.replace("60000", "200ms"))
         guest.sql("PRAGMA busy_timeout = 200")
         host.end()
         wait_until(lambda: "changed its root directory" in guest.fails("INSERT INTO t VALUES(2)")[1], "the cause", TIMEOUT_S)

@@ -67,7 +67,7 @@ class GuestCallsTest(Guests):
     def test_a_stopped_host_is_named_and_later_runs_nothing_that_was_given_up(self):
         self.add_member()
         guest = self.enter("guest")
-        self.assertEqual([], guest.run(".open 'file:n1/app.db?vfs=dqlite&timeout=100'"))
+        self.assertEqual([], guest.run(".open 'file:n1/app.db?vfs=dqlite&timeout=100ms'"))
         names = set(self.status(self.host))
         self.host.hold()
         status = self.status(guest)

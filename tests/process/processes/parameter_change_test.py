@@ -6,6 +6,7 @@ from processes import free_port, wait_until
 from sharing import TIMEOUT_S, URI, SharingTest
 
 WEIGHT = "SELECT weight FROM dqlite_cluster"
+CONNECTION_TIMEOUT = "SELECT value FROM dqlite_status WHERE name = 'timeout_ms'"
 
 
 class ParameterChange(SharingTest):
@@ -96,3 +97,9 @@ class ParameterChange(SharingTest):
                 host = self.replace(host, self.enter(f"{URI}&{change}&weight=2"))
                 self.assertIn(f"cannot apply {change}, weight=2: ", self.warnings(host))
                 self.assertEqual([0], host.sql(WEIGHT))
+
+    def test_the_timeout_of_a_connection_reaches_no_other_connection(self):
+        plain = "file:n1/app.db?vfs=dqlite"
+        host = self.found()
+        for process in host, self.idle():
+            self.assertEqual([5000], process.enter(plain).sql(CONNECTION_TIMEOUT))

@@ -112,7 +112,7 @@ class ResignationTest(SharingTest):
 
     def test_a_process_with_may_host_0_waits_for_a_host_and_never_takes_over(self):
         never = self.idle()
-        code, message = never.fails(child.enter, "file:n1/app.db?vfs=dqlite&may_host=0&timeout=50")
+        code, message = never.fails(child.enter, "file:n1/app.db?vfs=dqlite&may_host=0&timeout=50ms")
         self.assertEqual(CANTOPEN, code)
         self.assertIn("may_host=0", message)
         self.assertFalse(self.node_directory.exists())

@@ -12,7 +12,7 @@ import child
 from processes import AS_NOBODY, IS_LONG, NOBODY, free_port, wait_until
 from sharing import NOT_COMMITTED, URI, SharingTest, begin_writing, end_writing
 
-HASTY = URI.replace("60000", "200")
+HASTY = URI.replace("60000", "200ms")
 
 
 class ComingIn(SharingTest):

@@ -147,7 +147,7 @@ class TakingOver(SharingTest):
 
     def test_G39_a_guest_gets_the_data_of_a_join_that_the_last_host_began(self):
         target = f"127.0.0.1:{free_port()}"
-        host = self.enter(f"{URI.replace('60000', '200')}&listen=127.0.0.1:{free_port()}&join={target}")
+        host = self.enter(f"{URI.replace('60000', '200ms')}&listen=127.0.0.1:{free_port()}&join={target}")
         wait_until(lambda: target.encode() in (self.node_directory / "identity").read_bytes(), "the join to be stored")
         guests = [self.enter(), self.enter()]
         host.kill()

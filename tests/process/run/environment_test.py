@@ -95,8 +95,8 @@ class EnvironmentTest(LaunchingTest):
         self.assertEqual([], self.stock("n1/app.db", "INSERT INTO t VALUES(7)"))
         self.assertEqual("7\n", self.shell(".open n1/app.db", "SELECT * FROM t"))
 
-    def test_the_uri_counts_first_then_the_environment_then_what_the_node_remembers(self):
-        for query, variable, expected in (("&timeout=70s", "80s", 70000), ("", "", 70000), ("", "80s", 80000)):
+    def test_the_uri_counts_first_then_the_environment_and_the_node_stores_no_timeout(self):
+        for query, variable, expected in (("&timeout=70s", "80s", 70000), ("", "", 5000), ("", "80s", 80000)):
             said = self.shell(f".open file:n1/app.db?vfs=dqlite{query}", "CREATE TABLE IF NOT EXISTS t(x); PRAGMA busy_timeout",
                               database="", DQLITE_TIMEOUT=variable, DQLITE_COMMIT_TIMEOUT=variable)
             self.assertEqual(f"{expected}\n", said)

@@ -6,7 +6,7 @@ from controlling import CTL
 from launching import RUN, LaunchingTest
 from processes import EXTENSION
 
-TIMEOUT = "SELECT value FROM dqlite_status WHERE name = 'timeout_ms'"
+TIMEOUT = "PRAGMA busy_timeout"
 INVALID = ("role=stanby", "on_delete=cascade", "may_host=x", "plaintext=utf8", "subdirectories=a,b", "remove_after=30", "file_delay=1h",
            "commit_timeout=never", "advertise=true", "log=debug", "http=keepalive", "restore=yesterday", "archive=sotre", "archive=1")
 
@@ -72,9 +72,15 @@ class InvalidValuesTest(LaunchingTest):
         for typed, milliseconds in ("1000", 1000), ("30s", 30000), ("900ms", 900):
             self.assertEqual(f"{milliseconds}\n", self.launched("sqlite3", "n1/app.db", TIMEOUT, options=["--timeout", typed]))
 
-        done = self.execute(RUN, "--database", "n1/app.db", "--", "sqlite3", "n1/app.db", TIMEOUT, DQLITE_TIMEOUT="950")
-        self.assertEqual("950\n", done.stdout)
-        self.assertIn("DQLITE_TIMEOUT=950 means 950 milliseconds", done.stderr)
+    def test_a_short_duration_in_a_uri_or_a_variable_needs_a_unit(self) -> None:
+        for name in "timeout", "commit_timeout", "idle":
+            for query, variables in (f"?{name}=30", {}), ("", {f"DQLITE_{name.upper()}": "30"}):
+                done = self.execute(RUN, "--database", "n1/app.db", "--", "sqlite3", f"file:n1/app.db{query}", "CREATE TABLE t(x)", **variables)
+                self.assertNotEqual(0, done.returncode, (query, variables))
+                self.assertIn("the unit is missing; write 30s for seconds, or 30ms for milliseconds", done.stderr)
+        self.assertFalse(self.has_node("n1"))
 
-        self.assertEqual("950\n", self.launched("sqlite3", "n1/app.db", TIMEOUT, DQLITE_TIMEOUT=""))  # the stored value
-        self.assertEqual("800\n", self.launched("sqlite3", "file:n1/app.db?timeout=800", TIMEOUT))
+    def test_an_application_keeps_its_own_timeout_beside_commit_timeout(self) -> None:
+        for query, variables in (("?timeout=30&commit_timeout=8s", {}), ("?timeout=30", {"DQLITE_COMMIT_TIMEOUT": "8s"}),
+                                 ("", {"DQLITE_TIMEOUT": "30", "DQLITE_COMMIT_TIMEOUT": "8s"})):
+            self.assertEqual("8000\n", self.launched("sqlite3", f"file:n1/app.db{query}", TIMEOUT, **variables))

@@ -16,7 +16,7 @@ SERVER, DEPLOY, GROUP = 61001, 61002, 61000
 
 
 def attach(node, machine, name=STORE):
-    node.sql(f"ATTACH 'file:{machine}/{name}?vfs=dqlite' AS store")
+    node.sql(f"ATTACH 'file:{machine}/{name}?vfs=dqlite&timeout=60s' AS store")
 
 
 def create_store(node, machine, name=STORE):

@@ -183,7 +183,7 @@ class Copies(SharingTest):
         self.assertEqual([0o644] * 3, self.modes("app.db", *members))
         for name, writer, mode in (("n1", leader, 0o600), ("n2", members[1], 0o600), ("n3", members[2], 0o640)):
             create(self.directory / name / f"{name}.db", mode)
-            writer.sql(f"ATTACH 'file:{name}/{name}.db?vfs=dqlite' AS other")
+            writer.sql(f"ATTACH 'file:{name}/{name}.db?vfs=dqlite&timeout=60s' AS other")
             writer.sql("CREATE TABLE other.u(x)")
             self.assertEqual([mode] * 3, self.modes(f"{name}.db", *members))
 

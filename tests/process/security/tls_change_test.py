@@ -20,7 +20,7 @@ class ChangeTest(ClusterTest):
         self.acknowledged, self.errors = [], []
 
     def begin_writing(self, name, *pause_s):
-        self.nodes[name].run(begin_writing, f"file:{name}/app.db?vfs=dqlite", *pause_s)
+        self.nodes[name].run(begin_writing, f"file:{name}/app.db?vfs=dqlite&timeout=60s", *pause_s)
 
     def end_writing(self, name):
         acknowledged, errors = self.nodes[name].run(end_writing)

@@ -107,11 +107,11 @@ class NodesTest(ClusterTest):
             wait_until(lambda: why in program.fails(statement)[1], f"the cause in the error of {statement}")
         host, guest = self.idle(), self.idle()
         for program in (host, guest):
-            program.enter("file:n3/app.db?vfs=dqlite&timeout=200&tls=other.key", busy_s=0)
+            program.enter("file:n3/app.db?vfs=dqlite&timeout=200ms&tls=other.key", busy_s=0)
             for statement in ("INSERT INTO t VALUES(1)", "SELECT dqlite_exec('DELETE FROM t')", "SELECT dqlite_checkpoint()",
                               "SELECT dqlite_remove(2)"):
                 is_told(program, statement)
-        guest.enter("file:n3/app.db?vfs=dqlite&timeout=200&read=linearizable", busy_s=0)
+        guest.enter("file:n3/app.db?vfs=dqlite&timeout=200ms&read=linearizable", busy_s=0)
         is_told(guest, "SELECT x FROM t")
 
     def test_k14_a_key_that_cannot_be_used_leaves_no_node_behind(self):
@@ -184,7 +184,7 @@ class NodesTest(ClusterTest):
         expiry = time.time()
         wait_until(lambda: time.time() > expiry + 1.1, "the certificate to expire")
         first.insert(2)
-        third = self.enter("file:n3/app.db?vfs=dqlite&timeout=500&read=local")
+        third = self.enter("file:n3/app.db?vfs=dqlite&timeout=500ms&read=local")
         ended = r" expired on \d{4}-\d\d-\d\d \d\d:\d\d UTC; replace it with a new certificate \(no restart is needed\)$"
         self.assertRegex(third.status("warning"), f"^the certificate {self.directory}/n3-tls/tls.crt{ended}")
         self.assertEqual([1], third.rows())
@@ -198,7 +198,7 @@ class NodesTest(ClusterTest):
 
     def test_guests_use_the_key_of_their_host_and_keep_it_after_a_takeover(self):
         _, second, _ = self.form()
-        guest = self.enter("file:n2/app.db?vfs=dqlite")
+        guest = self.enter("file:n2/app.db?vfs=dqlite&timeout=60s")
         guest.insert(1)
         self.assertEqual([1], guest.sql("SELECT dqlite_exec('INSERT INTO t VALUES(2)')"))
         self.assertEqual([fingerprint(self.key)], guest.sql("SELECT dqlite_client_key('web1.pem', 'web1')"))

@@ -28,7 +28,8 @@ class Program(Node):
         self.directory.mkdir(exist_ok=True)
 
     def uri(self, name, more=""):
-        return f"file:{self.directory}/{name}?vfs=dqlite{more}"
+        timeout = "" if "timeout=" in more else "&timeout=60s"
+        return f"file:{self.directory}/{name}?vfs=dqlite{timeout}{more}"
 
     def write(self, name, script):
         """Runs a script, which must succeed, on a new connection."""
@@ -158,7 +159,7 @@ class AdoptionTest(ScratchTest):
         check("read.db", sound, "&mode=ro", "this open is read-only")
         leader.kill()
         other.kill()
-        check("alone.db", sound, "&timeout=300", "cannot import")
+        check("alone.db", sound, "&timeout=300ms", "cannot import")
 
     def test_a_corrupt_first_file_of_a_single_node_opens_with_a_warning(self):
         program = Program(self, "n1")
@@ -178,7 +179,7 @@ class AdoptionTest(ScratchTest):
         wait_until(lambda: (other.directory / "large.db").exists(), "the CREATE")
         follower.kill()
         whole = "SELECT count(*) FROM t"
-        self.assertRegex(str(other.value("large.db", whole, "&timeout=300")), f"^{LARGE_ROWS}$|database is locked")
+        self.assertRegex(str(other.value("large.db", whole, "&timeout=300ms")), f"^{LARGE_ROWS}$|database is locked")
         follower = Program(self, follower.directory.name)
         self.open_node(follower)
         follower.answer()
@@ -195,7 +196,7 @@ class AdoptionTest(ScratchTest):
         leader.kill()
         for program in others:
             program.insist("DELETE FROM t")
-            program.run(child.enter, program.uri("large.db", "&timeout=300"), 1)
+            program.run(child.enter, program.uri("large.db", "&timeout=300ms"), 1)
             self.assertRegex(program.fails("CREATE TABLE t(x)")[1], "not replicated yet|already exists")
 
         leader = Program(self, leader.directory.name)

@@ -81,7 +81,7 @@ class ChangedMemberTest(ScratchTest):
             plain = sqlite3.connect(self.directory / name / "app.db")
             self.addCleanup(plain.close)
             plain.executescript("PRAGMA journal_mode = wal; SELECT count(*) FROM t")
-            self.assertEqual([], self.cluster.open(name, "timeout=100"))
+            self.assertEqual([], self.cluster.open(name, "timeout=100ms"))
         for name in NAMES:
             self.assertEqual([], self.cluster.run(name, f".open 'file:{name}/app.db?vfs=dqlite&timeout=20s'"))
         self.cluster.write(NAMES, "REPLACE INTO t VALUES(1, 'later');")
@@ -93,7 +93,7 @@ class ChangedMemberTest(ScratchTest):
         self.stop_all()
         self.stock("n1/app.db", "DELETE FROM t")
         for _ in range(2):
-            cluster.open("n1", "timeout=100&read=local")
+            cluster.open("n1", "timeout=100ms&read=local")
             report, error = cluster.run("n1", "SELECT count(*) FROM t;")
             self.assertIn("a read failed", report)
             self.assertIn("disk I/O error", error)

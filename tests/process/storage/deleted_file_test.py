@@ -217,7 +217,7 @@ class DeletedFileTest(ClusterTest):
         self.open("n1").sql("CREATE TABLE t(x)")
         self.once(self.nodes["n1"], "n1/tenant.db", "CREATE TABLE old(x)")
         self.open("n2", joins=True).end()
-        follower = self.enter("file:n2/app.db?vfs=dqlite&on_delete=drop&timeout=200")
+        follower = self.enter("file:n2/app.db?vfs=dqlite&on_delete=drop&timeout=200ms")
         wait_until(lambda: "tenant.db" in follower.sql(DATABASES), "the database")
         self.nodes["n1"].kill()
         follower.run(lambda: os.remove("n2/tenant.db") or connect("file:n2/tenant.db?vfs=dqlite&timeout=60s").close())

@@ -33,7 +33,7 @@ LAGGARDS = ("n4", "n5", "n6")  # stopped spares with old data; each can receive 
 CLUSTERS = 4  # run in parallel, because a case mostly waits
 TIMEOUT_S = 30
 QUIET = "tenants/acme/quiet.db"
-PARAMETERS = "timeout=1s&grace=1h&subdirectories=1"
+PARAMETERS = "grace=1h&subdirectories=1"
 BODY = "printf('%s %d %.1000c', '{database}', id, 'x')"
 ROWS = f"SELECT count(*), max(id), sum(body = {BODY}) FROM t;"
 
@@ -133,7 +133,7 @@ class FaultCluster(Cluster):
     def uri(self, name, database):
         """The cases rely on the parameters that each node remembers."""
         # The test judges each member's own copy, also on a spare that has not heard of its promotion yet.
-        uri = f"file:{name}/{database}?vfs=dqlite&read=local&log={name}.log"
+        uri = f"file:{name}/{database}?vfs=dqlite&timeout=1s&read=local&log={name}.log"
         join = "" if name == "n1" else f"&join={self.address('n1')}"
         return uri if self.saved_rows else f"{uri}&listen={self.address(name)}{join}&tls=cluster.key&archive={name}.conf&{PARAMETERS}"
 

@@ -11,7 +11,7 @@ BOTH = "SELECT x FROM main.t UNION ALL SELECT x FROM other"
 
 class TwoDatabasesTest(ScratchTest):
     def attach(self, name):
-        self.cluster.node(name).insist(f"ATTACH 'file:{name}/second.db?vfs=dqlite&read=local' AS second")
+        self.cluster.node(name).insist(f"ATTACH 'file:{name}/second.db?vfs=dqlite&timeout=60s&read=local' AS second")
 
     def crash_between_the_files(self, name):
         node = self.cluster.node(name)

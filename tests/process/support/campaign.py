@@ -124,7 +124,7 @@ class CampaignTest(ScratchTest):
         # With a short time-out of COMMIT some outcomes remain unknown. n1 keeps a long one for the final questions.
         timeout = 5000 if name == "n1" or self.generation <= len(NAMES) else self.dice.choice((self.SHORT_TIMEOUT_MS, 5000))
         self.timeouts_ns[f"{name}-{self.generation}"] = timeout * 10**6
-        parameters = f"listen=127.0.0.1:{self.ports[name]}{advertise}&timeout={timeout}{join}{self.parameters.format(name=name)}"
+        parameters = f"listen=127.0.0.1:{self.ports[name]}{advertise}&timeout={timeout}ms{join}{self.parameters.format(name=name)}"
         self.nodes[name] = self.NODE(self.directory, name, self.generation, parameters, self.LOAD, extension)
         self.all_processes.append(self.nodes[name])
         return self.nodes[name]

@@ -123,7 +123,7 @@ TEST(Parts, A11_only_the_closing_entry_can_be_of_unknown_outcome) {
   auto node = node_in(directory);
   Sql long_waiter(*node);
   long_waiter.run(kSchema);
-  Sql sql(*node, "app.db", "&timeout=50");
+  Sql sql(*node, "app.db", "&timeout=50ms");
   std::future<int> code = commit_while_paused(*node, sql);
   check_code(codec::kNotCommitted, code);
   STRCMP_CONTAINS("timed out waiting for a majority to confirm one of its parts", sql.message().c_str());

@@ -209,7 +209,7 @@ TEST(Pipeline, a_refused_proposal_takes_only_what_depends_on_it) {
 }
 
 TEST(Pipeline, a_create_that_was_not_confirmed_in_time_may_be_tried_again) {
-  Sql sql(*node, "new.db", "&timeout=50");
+  Sql sql(*node, "new.db", "&timeout=50ms");
   node->cluster().pause();
   CHECK_EQUAL(codec::kNotCommitted, sql.attempt("CREATE TABLE n(x)"));
   CHECK_EQUAL(codec::kNotCommitted, sql.attempt("CREATE TABLE n(x)"));

@@ -245,7 +245,7 @@ TEST(SnapshotPoint, V_D11_the_checkpoint_lock_is_never_shared) {
 TEST(SnapshotPoint, A2_after_a_restart_a_read_waits_for_a_leader_and_then_shows_what_is_known) {
   Sql long_waiter(*node);
   fill(long_waiter, 3);
-  Sql sql(*node, "app.db", "&timeout=20");
+  Sql sql(*node, "app.db", "&timeout=20ms");
   node->cluster().set_caught_up(false);
   STRCMP_EQUAL("3", sql.value("SELECT count(*) FROM t").c_str());
   std::thread later([&] { node->cluster().set_caught_up(true); });
@@ -256,7 +256,7 @@ TEST(SnapshotPoint, A2_after_a_restart_a_read_waits_for_a_leader_and_then_shows_
 TEST(SnapshotPoint, A2_without_a_leader_a_node_waits_once_and_not_at_every_attempt_of_a_refused_write) {
   Sql long_waiter(*node);
   fill(long_waiter, 1);
-  Sql sql(*node, "app.db", "&timeout=40");
+  Sql sql(*node, "app.db", "&timeout=40ms");
   STRCMP_EQUAL("1", sql.value("SELECT count(*) FROM t").c_str());  // reads the schema as well
   node->cluster().set_caught_up(false);
   node->cluster().lose_leadership(false);
@@ -270,7 +270,7 @@ TEST(SnapshotPoint, A2_without_a_leader_a_node_waits_once_and_not_at_every_attem
 TEST(SnapshotPoint, A2_with_a_leader_each_read_waits_until_the_node_knows_what_it_knew) {
   Sql long_waiter(*node);
   fill(long_waiter, 1);
-  Sql sql(*node, "app.db", "&timeout=20");
+  Sql sql(*node, "app.db", "&timeout=20ms");
   STRCMP_EQUAL("1", sql.value("SELECT count(*) FROM t").c_str());  // reads the schema as well
   node->cluster().set_caught_up(false);
   node->cluster().lose_leadership(false);

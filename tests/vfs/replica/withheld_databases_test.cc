@@ -44,8 +44,8 @@ TEST_GROUP_BASE(Withheld, HostAndGuest) {
 TEST(Withheld, C5_a_file_with_part_of_a_transaction_is_not_read_before_the_log_has_the_rest) {
   raise_both();
   restart_with_one_newer_file();
-  LONGS_EQUAL(1, Session(follower, "&timeout=10").number(kCounter));
-  Session second(follower, "&timeout=10", "second.db");
+  LONGS_EQUAL(1, Session(follower, "&timeout=10ms").number(kCounter));
+  Session second(follower, "&timeout=10ms", "second.db");
   second.busy_timeout(0);
   LONGS_EQUAL(codec::kNoQuorum, second.attempt(kOther));
   STRCMP_CONTAINS("second.db is ahead", second.message().c_str());
@@ -84,7 +84,7 @@ TEST(Withheld, a_newer_file_is_read_if_its_newer_transactions_changed_no_other_d
   follower.checkpoint();
   writer.run(kRaiseOther);
   restart_with_one_newer_file();
-  LONGS_EQUAL(3, Session(follower, "&timeout=10", "second.db").number(kOther));
+  LONGS_EQUAL(3, Session(follower, "&timeout=10ms", "second.db").number(kOther));
 }
 
 TEST(Withheld, the_node_that_proposed_a_shared_entry_records_it_too) {
@@ -97,7 +97,7 @@ TEST(Withheld, the_node_that_proposed_a_shared_entry_records_it_too) {
 
 TEST(Withheld, C5_open_connections_wait_for_the_entries_after_a_snapshot_of_unequal_files) {
   Guest there(follower);
-  Session in_host(follower, "&timeout=10", "second.db");
+  Session in_host(follower, "&timeout=10ms", "second.db");
   Session in_guest(there, "", "second.db");
   LONGS_EQUAL(1, in_host.number(kOther));
   LONGS_EQUAL(1, in_guest.number(kOther));

@@ -81,7 +81,7 @@ TEST(EncodedPages, a_retry_whose_base_is_gone_learns_that_it_was_committed) {
 
 TEST(EncodedPages, differences_from_a_base_that_the_leader_has_left_are_not_committed) {
   make_noise();
-  Session sql(follower, "&idle=1");
+  Session sql(follower, "&idle=1ms");
   sql.run("BEGIN; UPDATE noise SET v = v + 1");
   follower.fall_behind();
   own.run("UPDATE noise SET x = randomblob(3000)");

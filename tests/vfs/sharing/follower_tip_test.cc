@@ -328,7 +328,7 @@ TEST(FollowerTip, a_checksum_may_occur_twice_in_the_list_W11) {
 }
 
 TEST(FollowerTip, a_commit_that_times_out_takes_its_proposal_off_the_tip_W12) {
-  Session sql(follower, "&timeout=50");
+  Session sql(follower, "&timeout=50ms");
   sql.run("BEGIN;" + append_digit(1));
   follower.route.freeze();
   LONGS_EQUAL(codec::kLeadershipLost, sql.attempt("COMMIT"));

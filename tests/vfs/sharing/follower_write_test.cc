@@ -82,7 +82,7 @@ TEST(FollowerWrite, A6_a_leader_whose_copy_is_quarantined_commits_no_pages_of_a_
 
 // The follower does not know that the proposal was refused until a leader has looked its name up.
 TEST(FollowerWrite, A6_a_leader_whose_copy_is_quarantined_commits_no_proposal_of_a_follower) {
-  Session sql(follower, "&timeout=100");
+  Session sql(follower, "&timeout=100ms");
   sql.run("BEGIN; UPDATE counter SET v = v + 1");
   const size_t before = host.replicator().proposals();
   host.node().database().quarantine("its file is lost");
@@ -158,7 +158,7 @@ TEST(FollowerWrite, G66_a_guest_whose_host_is_deposed_commits_through_the_next_l
 TEST(FollowerWrite, G47_a_commit_that_the_follower_cannot_apply_is_no_error) {
   // A machine that pauses may need more time for the COMMIT itself.
   for (int timeout_ms = 50; timeout_ms < kLongMs; timeout_ms *= 4) {
-    Session sql(follower, "&timeout=" + std::to_string(timeout_ms));
+    Session sql(follower, "&timeout=" + std::to_string(timeout_ms) + "ms");
     sql.run("BEGIN; UPDATE counter SET v = " + std::to_string(timeout_ms));
     follower.fall_behind();
     const int code = sql.attempt("COMMIT");

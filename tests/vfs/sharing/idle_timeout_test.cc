@@ -81,7 +81,7 @@ TEST(IdleTimeout, a_connection_can_have_a_shorter_timeout_than_its_host) {
   cluster.idle = Clock::duration::max();
   follower.restart();
   for (Process* process : std::array<Process*, 2>{&follower, &far_guest}) {
-    Session sql(*process, "&idle=1");
+    Session sql(*process, "&idle=1ms");
     sql.run(std::string("BEGIN;") + kRaise);
     own.run(kRaise);
     LONGS_EQUAL(codec::kNotCommitted, sql.attempt("COMMIT"));
@@ -121,7 +121,7 @@ TEST(IdleTimeout, B14_a_transaction_that_lost_its_locks_commits_if_no_database_h
 
 TEST(IdleTimeout, a_guest_of_the_leader_has_no_timeout) {
   Guest guest(host);
-  Session sql(guest, "&idle=1");
+  Session sql(guest, "&idle=1ms");
   sql.run(std::string("BEGIN;") + kRaise);
   eventually(
       [&] { return guest.route.count(Kind::kHeartbeat) >= 3 || guest.route.count(Kind::kRelease) != 0; });

@@ -30,7 +30,7 @@ TEST_GROUP(CommitBesideStock) {
       sql->run("ATTACH '" + plain.path() + "/" + name + ".db' AS " + name);
       sql->run("CREATE TABLE " + name + ".m(x)");
     }
-    sql->run("ATTACH 'file:" + directory.path() + "/app.db?vfs=dqlite&timeout=" + timeout_ms +
+    sql->run("ATTACH 'file:" + directory.path() + "/app.db?vfs=dqlite&timeout=" + timeout_ms + "ms" +
              "' AS replicated");
   }
   // Opens a replicated main database and attaches `others`, which are replicated, too. Two plain files make

@@ -57,7 +57,7 @@ TEST(Commit, a_deleted_file_that_takes_long_to_write_anew_keeps_no_commit_beyond
     Sql long_timeout(slow);
     long_timeout.run("CREATE TABLE t(x); INSERT INTO t VALUES('old')");
     slow.checkpoint();
-    Sql sql(slow, "app.db", "&timeout=50");
+    Sql sql(slow, "app.db", "&timeout=50ms");
     std::filesystem::remove(elsewhere.path() + "/app.db");
     const auto is_told = [&sql] { return sql.message().find("is being recreated") != std::string::npos; };
     while (sql.attempt("INSERT INTO t VALUES('early')") == SQLITE_OK || !is_told()) std::this_thread::yield();
@@ -162,7 +162,7 @@ TEST(Commit, A11_a_commit_of_unknown_outcome_ends_the_transaction_and_a_second_o
   TestNode node(directory.path());
   Sql long_timeout(node);
   long_timeout.run(kSchema);
-  Sql sql(node, "app.db", "&timeout=50");
+  Sql sql(node, "app.db", "&timeout=50ms");
   sql.run("BEGIN IMMEDIATE; INSERT INTO t(x) VALUES('maybe')");
   node.cluster().pause();
   CHECK_EQUAL(codec::kLeadershipLost, sql.attempt("COMMIT"));
@@ -196,7 +196,7 @@ TEST(Commit, A11_every_failure_at_commit_is_of_the_families_that_end_a_transacti
   TestNode node(directory.path());
   Sql long_timeout(node);
   long_timeout.run(kSchema);
-  Sql sql(node, "app.db", "&timeout=50");
+  Sql sql(node, "app.db", "&timeout=50ms");
   for (int way = 0; way < 4; way++) {
     sql.run("BEGIN IMMEDIATE");
     if (way != 3) sql.run("INSERT INTO t(x) VALUES('vanished')");
@@ -481,7 +481,7 @@ TEST(CommitOfSeveral, an_entry_of_two_databases_reaches_a_restarted_node_whole) 
 TEST(Commit, a_write_on_a_follower_fails_at_once_and_changes_nothing) {
   TestNode node(directory.path());
   Sql(node).run(kSchema);
-  Sql sql(node, "app.db", "&timeout=100");  // how long a write waits for a leader
+  Sql sql(node, "app.db", "&timeout=100ms");  // how long a write waits for a leader
   node.cluster().lose_leadership(false);
   node.cluster().wait_idle();
   CHECK_EQUAL(codec::kNotLeader, sql.attempt("INSERT INTO t(x) VALUES(1)"));

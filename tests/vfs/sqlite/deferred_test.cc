@@ -77,7 +77,7 @@ TEST(Deferred, P4_without_a_majority_the_committed_state_is_read_after_a_while) 
 
 TEST(Deferred, P2_what_the_cache_has_of_a_transaction_that_could_see_it_is_not_shown_either) {
   Sql one(*node);
-  Sql other(*node, "app.db", "&timeout=50");
+  Sql other(*node, "app.db", "&timeout=50ms");
   node->cluster().pause();
   std::future<int> first = propose(one, "UPDATE t SET x = 'soon'");
   other.run("BEGIN IMMEDIATE");
@@ -124,7 +124,7 @@ TEST(Deferred, P14_who_thinks_long_may_write_where_others_wrote_elsewhere_meanwh
 
 TEST(Deferred, P18_the_frames_of_a_tip_that_was_shown_before_are_not_taken_for_its_own) {
   Sql one(*node);
-  Sql other(*node, "app.db", "&timeout=50");
+  Sql other(*node, "app.db", "&timeout=50ms");
   node->cluster().pause();
   std::future<int> first = propose(one, "UPDATE t SET x = 'new'");
   LONGS_EQUAL(SQLITE_NOMEM, other.attempt("BEGIN IMMEDIATE; SELECT x FROM t; ROLLBACK"));  // it has timed out

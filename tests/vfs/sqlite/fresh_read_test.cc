@@ -57,7 +57,7 @@ TEST(FreshRead, a_read_fails_on_a_node_that_is_cut_off_unless_it_is_local) {
 
 TEST(FreshRead, a_read_waits_beyond_its_timeout_until_the_node_has_been_ready) {
   follower.read_lease().was_ready = false;
-  Session reader(follower, "&timeout=1");
+  Session reader(follower, "&timeout=1ms");
   cut_off(follower);
 
   const size_t before = follower.replicator().barriers();
@@ -94,7 +94,7 @@ TEST(FreshRead, an_immediate_transaction_on_a_read_only_connection_needs_the_lea
 TEST(FreshRead, a_writer_waits_for_its_confirmation_as_long_as_its_busy_handler) {
   Guest guest(follower);
   for (const Process* process : std::initializer_list<const Process*>{&follower, &guest}) {
-    Session writer(*process, "&timeout=1");
+    Session writer(*process, "&timeout=1ms");
     eventually([&] { return writer.attempt("SELECT * FROM t") == SQLITE_OK; });
     follower.replicator().barriers_time_out = true;
 
@@ -195,7 +195,7 @@ TEST(FreshRead, a_refused_writer_that_is_not_reset_exempts_no_read) {
 }
 
 TEST(FreshRead, G46_a_leader_without_a_lease_grants_a_follower_no_write_lock) {
-  Session writer(follower, "&timeout=100");
+  Session writer(follower, "&timeout=100ms");
   writer.busy_timeout(0);
   cut_off(leader);
   CHECK(writer.attempt("BEGIN IMMEDIATE") != SQLITE_OK);
@@ -225,7 +225,7 @@ TEST(FreshRead, each_commit_waits_for_the_readers_on_its_own_machine) {
 TEST(FreshRead, a_guest_does_not_use_the_lease_of_an_earlier_host) {
   cluster.timings->reply_margin = std::chrono::milliseconds(20);
   Guest guest(leader);
-  Session reader(guest, "&timeout=100");
+  Session reader(guest, "&timeout=100ms");
   eventually([&] { return reader.attempt("SELECT * FROM t") == SQLITE_OK; });
 
   guest.route.close();

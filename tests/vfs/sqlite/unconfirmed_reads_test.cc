@@ -88,7 +88,7 @@ TEST(UnconfirmedReads, B15_a_constraint_error_beside_an_open_select_becomes_anot
 }
 
 TEST(UnconfirmedReads, B15_a_constraint_error_fails_differently_if_the_row_is_not_committed_in_time) {
-  second = std::make_unique<Sql>(*node, "app.db", "&timeout=50");
+  second = std::make_unique<Sql>(*node, "app.db", "&timeout=50ms");
   second->busy_timeout(60000);
   node->cluster().pause();
   std::future<int> late = propose(*first, insert);

@@ -600,7 +600,7 @@ TEST(Waiting, a_write_that_keeps_another_node_s_writers_waiting_does_not_wait_fo
 }
 
 TEST(Waiting, a_write_learns_at_once_that_another_node_leads_or_that_nobody_has_for_long) {
-  Sql sql(*node, "app.db", "&timeout=300");
+  Sql sql(*node, "app.db", "&timeout=300ms");
   node->cluster().lose_leadership(true);
   node->cluster().wait_idle();
   CHECK_EQUAL(codec::kNotLeader, sql.attempt("INSERT INTO t(x) VALUES(1)"));
@@ -637,7 +637,7 @@ TEST(Waiting, a_second_election_does_not_extend_the_timeout_of_a_write) {
 }
 
 TEST(Waiting, the_log_has_one_line_for_each_write_that_waits) {
-  Sql sql(*node, "app.db", "&timeout=1");
+  Sql sql(*node, "app.db", "&timeout=1ms");
   int calls = 0;
   const auto until_twenty = [](void* count, int) { return ++*static_cast<int*>(count) % 20 != 0 ? 1 : 0; };
   sqlite3_busy_handler(sql.handle(), until_twenty, &calls);

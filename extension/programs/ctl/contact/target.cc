@@ -400,7 +400,7 @@ Status Target::open_chosen(bool is_new) {
   DQLITE_TRY(attach_to_node());
 
   std::string uri = file_uri(location_.directory / location_.database) + "?vfs=dqlite";
-  uri += "&read=" + read_mode_ + "&timeout=" + std::to_string(wait_ms());
+  uri += "&read=" + read_mode_ + "&timeout=" + std::to_string(wait_ms()) + "ms";
   if (!limits_transactions_) uri += "&max_transaction=" + std::to_string(parameter::kMaxTransaction.highest);
 
   DQLITE_TRY_VALUE(SqlConnection opened, SqlConnection::open(uri, is_new));

@@ -31,7 +31,7 @@ TEST(NodeSettings, a_later_start_keeps_the_remembered_settings_and_forgets_the_o
   stored = with_parameters(stored, first, parameters);
   parameters = {};
   const NodeSettings second = chosen();
-  LONGS_EQUAL(1234, second.timeout_ms);
+  LONGS_EQUAL(5000, second.timeout_ms);
   LONGS_EQUAL(7700, second.file_delay_ms);
   CHECK(second.drops_deleted);
   CHECK(second.replica.is_standby);
@@ -40,6 +40,31 @@ TEST(NodeSettings, a_later_start_keeps_the_remembered_settings_and_forgets_the_o
 
   parameters.values.set(parameter::kOnDelete, "restore");
   CHECK_FALSE(chosen().drops_deleted);
+}
+
+TEST(NodeSettings, the_timeout_of_a_start_holds_for_clients_unless_it_is_short_and_never_for_connections) {
+  parameters.timeout_ms = 60'000;
+  LONGS_EQUAL(60'000, chosen().timeout_ms);
+  LONGS_EQUAL(5000, chosen().timeout_ms_of({}));
+
+  parameters.timeout_ms = 30;
+  LONGS_EQUAL(5000, chosen().timeout_ms);
+  LONGS_EQUAL(30, chosen().timeout_ms_of(parameters));
+}
+
+TEST(NodeSettings, a_timeout_that_an_earlier_version_has_stored_stays_until_another_is_given) {
+  const auto stored_after = [&](int before_ms, std::optional<int> given_ms) {
+    stored.timeout_ms = before_ms;
+    parameters.timeout_ms = given_ms;
+    const int after_ms = with_parameters(stored, chosen(), parameters).timeout_ms;
+    LONGS_EQUAL(after_ms, chosen().timeout_ms_of({}));
+    return after_ms;
+  };
+  LONGS_EQUAL(1000, stored_after(1000, std::nullopt));
+  LONGS_EQUAL(30'000, stored_after(30'000, 30'000));
+  LONGS_EQUAL(5000, stored_after(30'000, 40'000));
+  LONGS_EQUAL(5000, stored_after(999, std::nullopt));
+  LONGS_EQUAL(5000, stored_after(30, 30));
 }
 
 TEST(NodeSettings, values_are_remembered_in_the_form_that_the_previous_release_reads) {

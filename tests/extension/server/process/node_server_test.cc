@@ -131,16 +131,18 @@ TEST(NodeServer, a_node_without_guests_starts_without_their_socket_and_warns) {
 }
 
 TEST(NodeServer, a_node_that_cannot_serve_its_guests_fails_and_keeps_its_old_parameters) {
-  parameters.timeout_ms = 1234;
+  parameters.values.set(parameter::kWeight, 1234);
   start();
   server->stop(test_deadline());
   std::filesystem::create_directory(node_directory + "/door");
   Presence guest(node_directory);
   guest.announce(Rank::kOrdinary);
-  parameters.timeout_ms = 4321;
+  parameters.values.set(parameter::kWeight, 4321);
   CHECK_HAS("other processes cannot use this node", open().status().message());
   CHECK_FALSE(raft::DirectoryLock::holder(node_directory).has_value());
-  LONGS_EQUAL(1234, raft::remembered_timeout_ms(raft::posix_disk(), node_directory));
+  const auto stored = raft::IdentityFile::inspect(raft::posix_disk(), node_directory);
+  CHECK_SUCCEEDS(stored.status());
+  LONGS_EQUAL(1234, (*stored)->identity().weight);
 }
 
 TEST(NodeServer, node_with_join_is_joining_before_its_first_open) {

@@ -42,8 +42,6 @@ bool has_scope(const std::string& name, parameter::Scope scope) {
 std::optional<std::string> value_to_unset(const std::string& name) {
   const parameter::Declaration* declared = parameter::find(name);
   if (declared == nullptr || !declared->is_remembered()) return std::nullopt;
-  // A default in the units would override the timeout in the service's own URI, or under the parameter's other name.
-  if (declared->scope == parameter::Scope::kConnection) return std::nullopt;
   if (declared->may_be_empty) return "";
 
   std::string default_value = codec::default_text(*declared);
