@@ -73,6 +73,8 @@ class StateMachine {
   // the start of a node means that the state machine cannot tell: it gets the whole log again, and skips what
   // it holds.
   virtual EntryId durable_point() = 0;
+  // Asks to move the durable point to `index`, as far as that is applied. Never waits. Any thread.
+  virtual void request_checkpoint(Index /*index*/) {}
 
   // Newest entry of which anything is durable outside the log. It is committed, and a start replays the log up to
   // it. An entry that is new to the state machine must come above it. Any thread.

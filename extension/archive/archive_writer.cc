@@ -15,6 +15,7 @@ constexpr auto kFollowerDelay = 50s;           // beyond `every`
 constexpr auto kDelayPerRank = 10s;
 constexpr size_t kHighestRank = 9;
 constexpr auto kFollowerBaseDelay = 1h;
+constexpr auto kLongestFollowerHold = 1h;  // must be well below the period of the erasure of the Raft log
 constexpr auto kLongestBaseStall = 10min;  // checkpoints keep old pages for a base that is being written
 constexpr int kMostInterruptedDrills = 7;  // the backoffs between them take two minutes
 
@@ -193,12 +194,23 @@ Status ArchiveWriter::write_links(bool chooses) {
   return chooses || branch_.links().must_make_fork() ? branch_.choose(chooses, source_.now()) : Status::ok();
 }
 
+// Entries that change no database never count as lag. But while one is held, its whole segment of the Raft log stays, with any
+// deleted rows.
+bool ArchiveWriter::holds_entries_too_long() {
+  if (branch_.status().hold_after >= held_entry_) {
+    held_entry_ = branch_.facts().applied;
+    held_since_ = source_.now();
+  }
+  return branch_.age_of(held_since_) >= kLongestFollowerHold;
+}
+
 Status ArchiveWriter::copy_log(const std::optional<ArchiveMonitor::Request>& request) {
   if (is_inspection_due()) DQLITE_TRY(branch_.inspect());
   DQLITE_TRY(write_links(request && request->chooses));
   if (branch_.links().is_dormant()) return Status::ok();
   const auto is_overdue = [this] {
-    return branch_.is_behind() &&
+    if (!branch_.is_behind()) return false;
+    return holds_entries_too_long() ||
            monitor_.sample(source_.newest_change(), source_.now()).lag >= follower_delay(branch_);
   };
   // Only the founder knows the origin, so it writes that even if it does not lead.

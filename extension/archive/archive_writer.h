@@ -98,6 +98,7 @@ class ArchiveWriter {
     return piece_retry_.failure().is_ok() ? bases_.failure() : piece_retry_.failure();
   }
   [[nodiscard]] bool is_inspection_due() const;
+  bool holds_entries_too_long();
   Status copy_log(const std::optional<ArchiveMonitor::Request>& request);
   Status write_links(bool chooses);
 
@@ -106,6 +107,8 @@ class ArchiveWriter {
   BranchWriter branch_;
   uint64_t inspected_request_ = 0;
   uint64_t base_request_ = 0;
+  raft::Index held_entry_ = 0;  // an applied entry that the store was not known to have at `held_since_`
+  UtcTime held_since_;
   Retry piece_retry_{source_};
   BaseSchedule bases_{source_, branch_};
 };

@@ -1,8 +1,11 @@
 #include "extension/node/replicated_databases.h"
 
+#include <algorithm>
+
 #include "codec/base/log/log_queue.h"
 #include "codec/command.h"
 #include "extension/node/import/reserved_files.h"
+#include "vfs/replica/checkpointer.h"
 #include "vfs/replica/responder.h"
 #include "vfs/replica/snapshot.h"
 #include "vfs/replica/snapshot_fetcher.h"
@@ -77,6 +80,11 @@ void ReplicatedDatabases::poisoned(const Status& reason) {
 raft::EntryId ReplicatedDatabases::durable_point() {
   vfs::LogPoint point = storage_.applier().durable_point();
   return {point.index, point.term};
+}
+
+// The checkpointer takes a requested entry for applied.
+void ReplicatedDatabases::request_checkpoint(raft::Index index) {
+  storage_.checkpointer().request(std::min(index, storage_.applier().applied_point().index));
 }
 
 raft::EntryId ReplicatedDatabases::newest_held() {

@@ -37,6 +37,7 @@ class ReplicatedDatabases : public raft::StateMachine {
   void proposal_dropped(raft::ProposalId id, const Status& reason) override;
   void poisoned(const Status& reason) override;
   raft::EntryId durable_point() override;
+  void request_checkpoint(raft::Index index) override;
   raft::EntryId newest_held() override;
   raft::Index partly_held() override { return storage_.database_set().withheld().awaited_entry(); }
   Result<std::unique_ptr<raft::SnapshotSource>> open_snapshot(raft::EntryId log_start) override;

@@ -297,46 +297,49 @@ Status Log::State::remove(const std::deque<std::shared_ptr<Segment>>& dropped) {
 }
 
 Status Log::compact(const LogStart& start) {
-  State& state = *state_;
+  return state_->drop_prefix(start);
+}
+
+Status Log::State::drop_prefix(const std::optional<LogStart>& new_start) {
   std::deque<std::shared_ptr<Segment>> dropped;
   {
-    MutexLock state_lock(state.state);
-    DurableState next = state.state_file.current();
-    next.start = start;
+    MutexLock state_lock(state);
+    DurableState next = state_file.current();
+    if (new_start) next.start = *new_start;
+    const EntryId last = next.start.last;
     {
-      MutexLock lock(state.mutex);
-      if (state.fault) return *state.fault;
-      if (start.last.index <= state.start.last.index) return Status::ok();
-      if (state.index.term_at(start.last.index) != start.last.term) {
-        return {Code::kInvalid,
-                "cannot compact the Raft log up to entry " + std::to_string(start.last.index) + " of term " +
-                    std::to_string(start.last.term) + ": the entry is not in the log (which ends at entry " +
-                    std::to_string(state.index.last_index()) + ")"};
+      MutexLock lock(mutex);
+      if (fault) return *fault;
+      if (new_start && last.index <= start.last.index) return Status::ok();
+      if (index.term_at(last.index) != last.term) {
+        return {Code::kInvalid, "cannot compact the Raft log up to entry " + std::to_string(last.index) +
+                                    " of term " + std::to_string(last.term) +
+                                    ": the entry is not in the log (which ends at entry " +
+                                    std::to_string(index.last_index()) + ")"};
       }
       // If no entry is left, the log begins with the segment that takes the next batch, never with one that
       // an append under way has made live.
-      uint64_t first = static_cast<uint32_t>(state.active->sequence);
-      if (state.index.contains(start.last.index + 1))
-        first = state.index.extent(start.last.index + 1).segment;
-      const Segment& segment =
-          *state.segments[static_cast<uint32_t>(first - state.segments.front()->sequence)];
+      uint64_t first = static_cast<uint32_t>(active->sequence);
+      if (index.contains(last.index + 1)) first = index.extent(last.index + 1).segment;
+      const Segment& segment = *segments[static_cast<uint32_t>(first - segments.front()->sequence)];
+      if (!new_start && segment.sequence == next.first_segment) return Status::ok();
       next.first_segment = segment.sequence;
       next.first_batch = segment.first_batch;
     }
-    if (Status status = state.state_file.save(next); !status) {
-      return status.code() == Code::kFull ? status : state.poison(status);
+    if (Status status = state_file.save(next); !status) {
+      return status.code() == Code::kFull ? status : poison(status);
     }
-    MutexLock lock(state.mutex);
-    const uint64_t before = state.index.size_bytes();
-    state.index.drop_prefix(start.last);
-    state.dropped_bytes += before - state.index.size_bytes();
-    state.start = start;
-    while (state.segments.front()->sequence < next.first_segment) {
-      dropped.push_back(std::move(state.segments.front()));
-      state.segments.pop_front();
+    MutexLock lock(mutex);
+    const uint64_t before = index.size_bytes();
+    if (new_start) index.drop_prefix(last);
+    dropped_bytes += before - index.size_bytes();
+    start = next.start;
+    while (segments.front()->sequence < next.first_segment) {
+      dropped.push_back(std::move(segments.front()));
+      segments.pop_front();
     }
   }
-  return state.remove(dropped);
+  return remove(dropped);
 }
 
 Status Log::reset(const LogStart& start) {
@@ -420,6 +423,21 @@ uint64_t Log::bytes_between(Index from, Index to) const {
 
 std::string Log::shortage() const {
   return state_->spares.shortage();
+}
+
+// Each segment has a random salt, which tells it from another node's segment of the same name.
+bool Log::is_in_place() const {
+  std::shared_ptr<Segment> active;
+  {
+    MutexLock lock(state_->mutex);
+    active = state_->active;
+  }
+  if (active == nullptr) return false;
+
+  const Result<std::unique_ptr<File>> file = state_->disk.open(active->path, false);
+  if (!file) return false;
+  const Result<SegmentHeader> header = read_segment_header(**file, active->path);
+  return header && header->salt == active->header.salt;
 }
 
 bool Log::is_short_of_space() const {

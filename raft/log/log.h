@@ -11,7 +11,7 @@
 // syncs it before `open` returns, since what survived `kill -9` in the page cache is not durable yet [A12].
 // Its rules are in raft/log/recovery.h.
 //
-// Threads: `append` and `append_commit` are called by the log-writer thread; `read`, `term_at` and the sizes
+// Threads: `append`, `append_commit` and `close_segment` are called by the log-writer thread; `read`, `term_at` and the sizes
 // by any thread; `compact` and `reset` by any one thread at a time, also during an append. `compact` waits
 // only while a hard state is being saved, `reset` for the whole append.
 //
@@ -26,6 +26,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -98,6 +99,10 @@ class Log {
   // Makes the exact commit index durable for an orderly stop, unless it is already [A2]. Nothing above the
   // last durable entry is recorded.
   Status append_commit(Index commit);
+  // Continues the log in a new segment unless the active one has no records, so that `compact` can remove all that was
+  // written so far. Also removes the segments whose entries were all dropped. Returns the last entry, or nothing if no
+  // segment is available; the log is unchanged then. After kFull, the next call that writes must be this one again.
+  Result<std::optional<Index>> close_segment();
 
   // Returns the entries from `from` to `to` inclusive, or until `max_bytes` is passed, but at least one.
   // kNotFound: `from` is not in the log. kCorrupt: the disk gives bytes that are not the entry's.
@@ -126,6 +131,8 @@ class Log {
   [[nodiscard]] Index tail_begin(uint64_t bytes) const;
   // Size of the records after `from` up to `to`, as far as they are in the log.
   [[nodiscard]] uint64_t bytes_between(Index from, Index to) const;
+  // False if the directory was moved or replaced, so that its paths may name the files of another node. Reads the disk.
+  [[nodiscard]] bool is_in_place() const;
   // True if there is no space for another segment.
   [[nodiscard]] bool is_short_of_space() const;
   [[nodiscard]] std::string shortage() const;  // the reason

@@ -152,6 +152,55 @@ Status Log::append_commit(Index commit) {
   return state_->write(std::move(work), {});
 }
 
+Result<std::optional<Index>> Log::close_segment() {
+  MutexLock writer_lock(state_->writer);
+  DQLITE_TRY(state_->fault_status());
+  const std::optional<Index> skipped;
+
+  if (!state_->unfinished) {
+    if (!is_in_place()) return skipped;
+    const bool has_records = state_->tail().second > kSegmentHeaderBytes + kBeginBytes;
+    DQLITE_TRY_VALUE(const bool may_continue, has_records ? state_->begin_close() : true);
+    if (!may_continue) return skipped;
+  }
+  if (state_->unfinished) DQLITE_TRY(state_->write_unfinished({}));
+
+  // `compact` would do nothing if the log has no entry left.
+  if (!state_->drop_prefix(std::nullopt)) {
+    DQLITE_TRY(state_->fault_status());
+    return skipped;
+  }
+  return std::optional(last_index());
+}
+
+// Plans the footer and the begin record that an append writes when a segment is full, so recovery meets no new state. Returns
+// false if there is no space, because the active segment can then still take appends.
+Result<bool> Log::State::begin_close() {
+  if (spares.is_short_of_space()) return false;
+  Result<std::unique_ptr<Segment>> taken = spares.take(kMinSegmentBytes);
+  if (!taken) return false;
+
+  Index next = 0;
+  {
+    MutexLock lock(mutex);
+    next = index.last_index() + 1;
+  }
+  Batch batch;
+  batch.parts = {{.seals = true, .next = next, .next_after = next},
+                 {.segment_bytes = kMinSegmentBytes, .begins = true, .next = next, .next_after = next}};
+  batch.fresh.push_back(std::move(*taken));
+
+  const Status named = make_live(batch);
+  if (named.code() == Code::kFull) {
+    spares.give_back(std::move(batch.fresh.front()));
+    return false;
+  }
+  if (!named) return poison(named.in("writing the Raft log"));
+
+  unfinished = std::move(batch);
+  return true;
+}
+
 // Turns Persists into records, and refuses what would break the log. The core must never ask for that.
 Result<Log::State::Work> Log::State::collect(const std::vector<Persist>& persists) const {
   Work work;

@@ -61,6 +61,7 @@ struct Log::State {
   };
   Status write(Work work, const Call& call) DQLITE_REQUIRES(writer);
   Status write_unfinished(const Call& call) DQLITE_REQUIRES(writer);
+  Result<bool> begin_close() DQLITE_REQUIRES(writer);
   Result<std::vector<std::unique_ptr<Segment>>> reserve(const std::vector<BatchPart>& parts);
   Status make_live(Batch& batch) DQLITE_REQUIRES(writer);
   Status write_part(const BatchPart& part, const std::shared_ptr<Segment>& segment,
@@ -68,6 +69,10 @@ struct Log::State {
   [[nodiscard]] Index durable_commit(std::span<const NewRecord> to_come) const DQLITE_REQUIRES(writer);
   Status save_hard_state(const HardState& wanted);
   Status rename_live(Segment& segment, uint64_t sequence, Index first);
+
+  // --- dropping ---
+  // Drops the entries up to `new_start`, if that is set, and then the segments before the first remaining entry.
+  Status drop_prefix(const std::optional<LogStart>& new_start);
   Status remove(const std::deque<std::shared_ptr<Segment>>& dropped);
 
   // Returns `active` and `end`. They change only with `writer` held, too, so they stay valid for its holder.

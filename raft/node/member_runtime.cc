@@ -62,9 +62,8 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
                 services.state_machine, services.disk, files.log, services.options.directory,
                 {[this](const LogStart& start) { installed(start); }, services.poison, services.raise_level}),
       compactor_(
-          core_, services.loop, services.reader, services.state_machine, files.log,
-          services.options.log_tail_bytes, [this] { return sender_.pinned(); },
-          [this] { return has_followers(); }, services.options.log_hold),
+          core_, services.loop, services.reader, services.writer, services.state_machine, files.log,
+          services.options, [this] { return sender_.pinned(); }, [this] { return has_followers(); }),
       replacement_(core_, services.handshake,
                    {services.identify, [this](NodeId id) { return role_manager_.silent_ms(id); },
                     [this](NodeId id) { return membership_handler_.check_majority_without(id); },

@@ -7,19 +7,22 @@
 
 namespace dqlite::raft {
 
-Compactor::Compactor(Core& core, EventLoop& loop, JobQueue& reader, StateMachine& state_machine,
-                     std::shared_ptr<Log> log, uint64_t tail_bytes,
-                     std::function<std::optional<Index>()> pinned, std::function<bool()> has_followers,
-                     std::function<LogHold()> hold)
+Compactor::Compactor(Core& core, EventLoop& loop, JobQueue& reader, LogWriter& writer,
+                     StateMachine& state_machine, std::shared_ptr<Log> log, const NodeOptions& options,
+                     std::function<std::optional<Index>()> pinned, std::function<bool()> has_followers)
     : core_(core),
       loop_(loop),
       reader_(reader),
+      writer_(writer),
       state_machine_(state_machine),
       log_(std::move(log)),
-      tail_bytes_(tail_bytes),
+      tail_bytes_(options.log_tail_bytes),
       pinned_(std::move(pinned)),
       has_followers_(std::move(has_followers)),
-      hold_(std::move(hold)) {}
+      hold_(options.log_hold),
+      erasure_({.delay = std::chrono::milliseconds(options.erasure_delay_ms),
+                .period = std::chrono::milliseconds(options.erasure_period_ms)},
+               loop.now()) {}
 
 void Compactor::ask(BytesCompletion completion) {
   waiting_.push_back(std::move(completion));
@@ -50,13 +53,24 @@ Index Compactor::hold_point(uint64_t disk_share_bytes) const {
   return bytes <= std::min(hold.limit_bytes, disk_share_bytes) ? hold.after : last;
 }
 
+// Returns the last entry that the tail must not keep. Reader thread.
+Index Compactor::prepare_erasure(Index erasable, Index durable) {
+  // No write has caused this compaction, so nothing else has checked that the directory is still this node's.
+  if (erasable <= log_->start().last.index || !log_->is_in_place()) return 0;
+
+  // One entry above the durable point would keep its whole segment.
+  if (durable < erasable) state_machine_.request_checkpoint(erasable);
+  return erasable;
+}
+
 void Compactor::maybe_begin() {
   if (!asked_ || busy_) return;
   asked_ = false;
   busy_ = true;
   served_.swap(waiting_);
   served_with_room_.swap(waiting_for_room_);
-  reader_.post([this, is_wanted = has_followers_(), held = held_by_all(),
+  const Index held = held_by_all();
+  reader_.post([this, is_wanted = has_followers_(), held, erasable = erasure_.erasable(held, loop_.now()),
                 is_room_wanted = !served_with_room_.empty()] {
     constexpr uint64_t kShortTailShare = 16;
     if (is_room_wanted) log_->wait_for_spare();
@@ -66,7 +80,8 @@ void Compactor::maybe_begin() {
     const bool has_room = is_wanted && !log_->is_short_of_space();
     const uint64_t tail_bytes = has_room ? std::min(tail_bytes_, disk_share_bytes) : 0;
     const Index short_tail = std::min(held, log_->tail_begin(tail_bytes_ / kShortTailShare));
-    const Index tail = std::max(log_->tail_begin(tail_bytes), short_tail);
+    const Index tail =
+        std::max({log_->tail_begin(tail_bytes), short_tail, prepare_erasure(erasable, durable)});
     const Index target = std::min({durable, tail, hold_point(disk_share_bytes)});
     loop_.post([this, target, durable] { found_target(target, durable); });
   });
@@ -74,6 +89,13 @@ void Compactor::maybe_begin() {
 
 void Compactor::tick() {
   if (was_pinned_ && !pinned_()) asked_ = true;
+
+  const Deadline now = loop_.now();
+  if (erasure_.is_closing() && !writer_.is_closing_segment()) erasure_.end_close(writer_.last_closed());
+  if (erasure_.begin_close(now)) writer_.close_segment();
+
+  const Index erasable = erasure_.erasable(held_by_all(), now);
+  if (erasure_.begin_compaction(erasable, core_.log_start().index, now)) asked_ = true;
 }
 
 void Compactor::found_target(Index target, Index durable) {

@@ -3,6 +3,7 @@
 // as is free on the disk. There is no tail while the disk has no space for the log's next segment, or while
 // no other member gets the log. Of entries that all members have, only a sixteenth of the tail stays: the
 // node's next process reads the whole log before it serves. A hold (raft/node.h) keeps more, also on a node that is alone.
+// The tail does not keep entries that are due for erasure (erasure_schedule.h), but a hold and a snapshot do.
 //
 // The reader asks for the durable point and removes the files, as both may block [C7]; the core is told when
 // that is done. Loop thread.
@@ -18,6 +19,8 @@
 #include "raft/loop/event_loop.h"
 #include "raft/loop/job_queue.h"
 #include "raft/node.h"
+#include "raft/pipeline/erasure_schedule.h"
+#include "raft/pipeline/log_writer.h"
 #include "raft/state_machine.h"
 
 namespace dqlite::raft {
@@ -26,9 +29,9 @@ using BytesCompletion = std::shared_ptr<Completion<Result<uint64_t>>>;
 
 class Compactor {
  public:
-  Compactor(Core& core, EventLoop& loop, JobQueue& reader, StateMachine& state_machine,
-            std::shared_ptr<Log> log, uint64_t tail_bytes, std::function<std::optional<Index>()> pinned,
-            std::function<bool()> has_followers, std::function<LogHold()> hold);
+  Compactor(Core& core, EventLoop& loop, JobQueue& reader, LogWriter& writer, StateMachine& state_machine,
+            std::shared_ptr<Log> log, const NodeOptions& options,
+            std::function<std::optional<Index>()> pinned, std::function<bool()> has_followers);
 
   // Called when the durable point has risen.
   void ask() { asked_ = true; }
@@ -45,6 +48,7 @@ class Compactor {
  private:
   [[nodiscard]] Index held_by_all() const;
   [[nodiscard]] Index hold_point(uint64_t disk_share_bytes) const;
+  [[nodiscard]] Index prepare_erasure(Index erasable, Index durable);
   void found_target(Index target, Index durable);
   void compacted(const LogStart& start);
   void finish();
@@ -52,12 +56,14 @@ class Compactor {
   Core& core_;
   EventLoop& loop_;
   JobQueue& reader_;
+  LogWriter& writer_;
   StateMachine& state_machine_;
   const std::shared_ptr<Log> log_;
   const uint64_t tail_bytes_;
   const std::function<std::optional<Index>()> pinned_;
   const std::function<bool()> has_followers_;
   const std::function<LogHold()> hold_;  // may be unset
+  ErasureSchedule erasure_;
   bool asked_ = false;
   bool busy_ = false;
   std::vector<BytesCompletion> waiting_;  // answered by the next pass

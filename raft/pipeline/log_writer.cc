@@ -43,17 +43,36 @@ void LogWriter::work() {
   std::vector<Persist> persists;
   mailbox_.take_all(persists);
   for (Persist& persist : persists) taken_.push_back(std::move(persist));
-  for (fill_batch(); !batch_.empty(); fill_batch()) {
-    const Status written = write_batch();
-    if (written) continue;
-    if (written.code() == Code::kFull && !closing_.load()) {
-      if (!is_full_.exchange(true)) events_.full(written);
-      return executor_->rest(kFullRetryInterval);
-    }
-    has_failed_ = true;
-    events_.failed(written);
-    return executor_->close();
+
+  const Status written = write_all();
+  if (written) return;
+  if (written.code() == Code::kFull && !closing_.load()) {
+    if (!is_full_.exchange(true)) events_.full(written);
+    return executor_->rest(kFullRetryInterval);
   }
+  has_failed_ = true;
+  events_.failed(written);
+  executor_->close();
+}
+
+// A call that found no space must be repeated before any other.
+Status LogWriter::write_all() {
+  if (!batch_.empty()) DQLITE_TRY(write_batch());
+  if (is_closing_segment_.load()) DQLITE_TRY(close_active_segment());
+  for (fill_batch(); !batch_.empty(); fill_batch()) DQLITE_TRY(write_batch());
+  return Status::ok();
+}
+
+void LogWriter::close_segment() {
+  is_closing_segment_.store(true);
+  executor_->wake();
+}
+
+Status LogWriter::close_active_segment() {
+  DQLITE_TRY_VALUE(last_closed_, log_->close_segment());
+  if (is_full_.exchange(false)) events_.full(Status::ok());
+  is_closing_segment_.store(false);
+  return Status::ok();
 }
 
 void LogWriter::put(Persist persist) {
@@ -61,9 +80,7 @@ void LogWriter::put(Persist persist) {
   mailbox_.put_quietly(std::move(persist));
 }
 
-// Fills the next batch. A batch that found no space stays, and is tried again as it is.
 void LogWriter::fill_batch() {
-  if (!batch_.empty()) return;
   while (!taken_.empty()) {
     const size_t size = size_of(taken_.front());
     if (!batch_.empty() && batch_bytes_ + size > kMaxBatchBytes) return;

@@ -1,6 +1,6 @@
 // Writes the core's persists to the log, on an executor of its own: many of them with one write and one sync.
 //
-// The loop thread calls `begin`, `put`, `wake` and `close`; any thread calls `durable_token`. A batch has at
+// The loop thread calls `begin`, `put`, `wake`, `close_segment` and `close`; any thread calls `durable_token`. A batch has at
 // most a megabyte (a single larger persist goes alone), since a vote may be queued behind it [C7]. If the disk
 // is full, and the log says that nothing was written, the writer tries again until there is space. To the
 // core this looks like a disk that hangs, and a leader with such a disk gives up its leadership. Any other
@@ -11,6 +11,7 @@
 #include <deque>
 #include <functional>
 #include <memory>
+#include <optional>
 
 #include "codec/base/clock.h"
 #include "raft/log/log.h"
@@ -44,6 +45,11 @@ class LogWriter {
   void put(Persist persist);
   void wake() { mailbox_.wake(); }
   void wake_by(EventLoop& loop) { mailbox_.wake_by(loop); }
+  // Has Log::close_segment called between two batches. Called again only after `is_closing_segment` has returned false.
+  void close_segment();
+  [[nodiscard]] bool is_closing_segment() const { return is_closing_segment_.load(); }
+  // Returns the result of that call, after `is_closing_segment` has returned false.
+  [[nodiscard]] std::optional<Index> last_closed() const { return last_closed_; }
   // Ends the writer. It still writes what was put before, and then the exact commit index [A2]. Only the
   // first call counts.
   void close(Index commit);
@@ -61,6 +67,8 @@ class LogWriter {
  private:
   void work();
   void end();
+  Status write_all();
+  Status close_active_segment();
   void fill_batch();
   Status raise_level_for_batch();
   Status write_batch();
@@ -75,6 +83,8 @@ class LogWriter {
   std::atomic<uint64_t> durable_token_{0};
   std::atomic<size_t> waiting_bytes_{0};
   std::atomic<bool> is_full_{false};
+  std::atomic<bool> is_closing_segment_{false};
+  std::optional<Index> last_closed_;  // belongs to the executor while `is_closing_segment_` is set
 
   // Members below are used by the executor alone.
   std::deque<Persist> taken_;

@@ -412,8 +412,8 @@ mutation("the log writer tells that it is done before it is", "raft/pipeline/log
          "  durable_token_.store(batch_.back().token, std::memory_order_release);\n  events_.progressed();\n"
          "  Status written = log_->append(batch_);")
 mutation("the log writer goes on after a failure", "raft/pipeline/log_writer.cc",
-         "    has_failed_ = true;\n    events_.failed(written);\n    return executor_->close();",
-         "    events_.failed(written);\n    batch_.clear();\n    continue;")
+         "  has_failed_ = true;\n  events_.failed(written);\n  executor_->close();",
+         "  events_.failed(written);\n  batch_.clear();")
 mutation("a full disk is taken for a failure", "raft/pipeline/log_writer.cc", "written.code() == Code::kFull && !closing_.load()", "false")
 mutation("another leader's entry is taken for the own proposal", "raft/pipeline/applier.cc",
          "    const bool is_it = id == entry.id();", "    const bool is_it = id.index == entry.index;")

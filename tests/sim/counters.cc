@@ -22,6 +22,7 @@ const char* Counters::name(Count count) {
       "checkpoints",
       "starts with a file beyond the stored commit",
       "compactions",
+      "checkpoints asked for an erasure",
       "snapshots installed",
       "restarts",
       "orderly stops",

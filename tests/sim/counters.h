@@ -26,6 +26,7 @@ enum class Count : uint8_t {
   kCheckpoints,
   kStartsWithNewerFile,
   kCompactions,
+  kErasureCheckpoints,
   kSnapshotsInstalled,
   kRestarts,
   kOrderlyStops,

@@ -51,6 +51,7 @@ constexpr std::array<const char*, kFaults> kNames{
     "single",
     "fresh-read",
     "slow-member",
+    "erasure",
 };
 
 // Range of the mean time between two events of a class, and how many seeds of a thousand have that class.
@@ -171,6 +172,10 @@ FaultPlan::FaultPlan(uint64_t seed, const std::set<Fault>& without) {
   if (const uint64_t slow = rate(Fault::kSlowDisk, 200); slow > 0) host.disk = slow * kMillisecond;
   drift = rate(Fault::kClockDrift, 150);
   host.full_installs = rate(Fault::kFullInstall, 500);
+  if (const uint64_t extra_ms = rate(Fault::kErasure, 5000); extra_ms > 0) {
+    options.erasure_period_ms = static_cast<int>(1000 + extra_ms);
+    options.erasure_delay_ms = options.erasure_period_ms / 8;
+  }
   is_early = rate(Fault::kEarly, 1000) > 0;
   // A leader that joined while a member was away dials it at its old address, and that member does not
   // know the leader. So no member joins in a seed with moves.

@@ -62,6 +62,7 @@ enum class Fault : uint8_t {
   kSingle,  // the hosts have launchers; one is paused, killed, stopped, cut off or switched over, or its program exits or hangs
   kFreshRead,   // a host reads once or for some seconds, and commits a transaction without changes
   kSlowMember,  // a host that is being read has a slow disk, applier or link, or is often paused
+  kErasure,     // drawn once for the whole seed: the period of the erasure is a few seconds
   kEnd,
 };
 

@@ -62,7 +62,11 @@ SimProcess::SimProcess(SimHost& host)
              check_directory_level(state_machine_.state().feature_level);
              database_.installed();
            },
-           [this] { handle_leadership(); }}),
+           [this] { handle_leadership(); },
+           [this] {
+             host_.world.counters[Count::kErasureCheckpoints]++;
+             schedule(host_.apply_latency(), [this] { make_checkpoint(); });
+           }}),
       reader_(executor(reader_executor_, [this] { return host_.latency(host_.plan.read); })),
       writer_(executor(writer_executor_, [this] { return host_.disk_latency(); }),
               {[this] { log_progressed(); },

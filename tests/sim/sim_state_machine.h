@@ -42,6 +42,7 @@ class SimStateMachine final : public StateMachine {
     std::function<void(uint64_t write, const Status&)> dropped;
     std::function<void()> installed;
     std::function<void()> leadership_changed;
+    std::function<void()> checkpoint_requested;
   };
 
   // `snapshot_bytes`: the size of every snapshot, whatever it holds.
@@ -61,6 +62,7 @@ class SimStateMachine final : public StateMachine {
   void proposal_dropped(ProposalId id, const Status& reason) override { events_.dropped(id, reason); }
   void poisoned(const Status&) override { lead(0); }
   EntryId durable_point() override { return storage_.checkpoint.last; }
+  void request_checkpoint(Index) override { events_.checkpoint_requested(); }
   EntryId newest_held() override;
   Result<std::unique_ptr<SnapshotSource>> open_snapshot(EntryId log_start) override;
   Result<std::unique_ptr<SnapshotSink>> begin_install(EntryId last, uint64_t size_bytes) override;

@@ -16,8 +16,10 @@ uint64_t seed_count() {
   return given != nullptr ? std::strtoull(given, nullptr, 10) : 120;
 }
 
-std::string violation_of_seed(uint64_t seed) {
+// The seeds with a name have failed without the erasure, which would give them another run.
+std::string violation_of_seed(uint64_t seed, std::set<Fault> without = {Fault::kErasure}) {
   SimulationOptions options;
+  options.without = std::move(without);
   options.seed = seed;
   return Simulation(options).run();
 }
@@ -28,7 +30,7 @@ TEST_GROUP(SimSeeds){};
 
 TEST(SimSeeds, every_seed_is_safe_and_then_live) {
   for (uint64_t seed = 1; seed <= seed_count(); seed++) {
-    const std::string violation = violation_of_seed(seed);
+    const std::string violation = violation_of_seed(seed, {});
     if (!violation.empty()) {
       FAIL(("seed " + std::to_string(seed) + ": " + violation + "\nreplay it: tests/sim/run --seed " +
             std::to_string(seed) + " --trace")

@@ -55,6 +55,19 @@ TEST_GROUP(ArchiveWriter) {
   }
 };
 
+TEST(ArchiveWriter, a_follower_stops_holding_entries_that_change_no_database) {
+  for (const bool leader_archives : {true, false}) {
+    cluster.leader().has_archive = leader_archives;
+    cluster.checkpoint();
+    cluster.run(1min);
+    CHECK(cluster.member(1).monitor->hold_after() < cluster.last());
+
+    cluster.run(2h, 1min);
+    CHECK_EQUAL(cluster.last(), cluster.member(1).monitor->hold_after());
+    CHECK_EQUAL(cluster.last(), cluster.member(2).monitor->hold_after());
+  }
+}
+
 TEST(ArchiveWriter, a_new_cluster_writes_one_base_drills_it_and_then_sends_nothing_while_it_is_idle) {
   CHECK_EQUAL(1, count("base"));
   CHECK_EQUAL(1, count("drill"));

@@ -91,7 +91,7 @@ class Workload {
     for (size_t& size : sizes) size = random() % 8 == 0 ? random() % 20000 : random() % 600;
     Index stable = std::max(commit_told_, model_.start.index);  // may not be truncated
     Index commit = random() % 2 == 0 ? stable + random() % (model_.last() - stable + 1) : 0;
-    switch (random() % 10) {
+    switch (random() % 11) {
       case 0:
         return vote(model_.hard_state.term + 1, random() % 3);
       case 1:
@@ -105,6 +105,8 @@ class Workload {
                compact(model_.start.index + 1 + random() % (model_.last() - model_.start.index));
       case 4:
         return random() % 3 != 0 || reset({model_.last() + random() % 5, term_});
+      case 5:
+        return close_segment();
       default:
         return append(term_, sizes, commit);
     }
@@ -119,7 +121,14 @@ class Workload {
            replace(12, 6, Sizes{9000, 9000, 9000}, 13) && replace(14, 6, Sizes{}) &&
            append(6, Sizes{2000, 1}, 14) && commit(15) && append(6, Sizes(20, 300)) && compact(15) &&
            compact(log_->last_index()) && reset({40, 5}) && append(6, Sizes{200, 9000}) &&
-           append(6, Sizes{6000}) && vote(7, 1) && reset({42, 6}) && append(7, Sizes{10});
+           append(6, Sizes{6000}) && vote(7, 1) && reset({42, 6}) && append(7, Sizes{10}) && closing_steps();
+  }
+
+  // Segments are closed with entries that stay, with entries that are then truncated, and with entries that were dropped.
+  bool closing_steps() {
+    using Sizes = std::vector<size_t>;
+    return close_segment() && close_segment() && compact(43) && append(7, Sizes{10, 10}) && close_segment() &&
+           replace(45, 8, Sizes{20}) && compact(44) && compact(45) && close_segment() && append(8, Sizes{30});
   }
 
   // Calls `action`. `steps`: the states that may be found while it runs, besides the state before it.
@@ -172,6 +181,17 @@ class Workload {
     if (!call({}, [&] { return log_->append_commit(index); })) return false;
     commit_recorded_ = std::min(commit_told_, model_.last());
     return true;
+  }
+
+  // The log has the same content after each step of this. A close is skipped after any harmless
+  // failure, so only the first skip can stand for a lack of space.
+  bool close_segment() {
+    int skips = 0;
+    return call({}, [&] {
+      const Result<std::optional<Index>> last = log_->close_segment();
+      if (last && !*last) return Status(skips++ == 0 ? Code::kFull : Code::kIo, "skipped");
+      return last.status();
+    });
   }
 
   bool compact(Index index) {

@@ -426,3 +426,52 @@ TEST(Log, a_node_with_a_full_disk_starts) {
   OPENS(node.reopen_after_kill());
   LOG_IS("start 0/0 | vote 1/1 | 1@1#100 2@1#100");
 }
+
+TEST(Log, a_closed_segment_keeps_its_entries_and_is_removed_with_the_last_of_them) {
+  OK(node.write(2));
+  const std::string first = node.segments().front();
+  CHECK(*node.log->close_segment() == 2);
+  CHECK(*node.log->close_segment() == 2);
+  LONGS_EQUAL(2, node.segments().size());
+
+  OPENS(node.reopen_after_power_loss());
+  LOG_IS("start 0/0 | vote 0/0 | 1@1#100 2@1#100");
+  OK(node.compact_to(1));
+  CHECK(node.segments().front() == first);
+  OK(node.compact_to(2));
+  CHECK(node.segments().front() != first);
+}
+
+TEST(Log, a_close_removes_the_segment_of_entries_that_were_dropped) {
+  OK(node.write(2));
+  OK(node.compact_to(2));
+  const std::string first = node.segments().front();
+  CHECK(*node.log->close_segment() == 2);
+  LONGS_EQUAL(1, node.segments().size());
+  CHECK(node.segments().front() != first);
+
+  OK(node.write(1));
+  OPENS(node.reopen_after_power_loss());
+  LOG_IS("start 2/1 | vote 0/0 | 3@1#100");
+}
+
+TEST(Log, a_close_without_space_is_skipped_and_appends_continue) {
+  OK(node.write(1));
+  node.disk.set_space(0);
+  CHECK(*node.log->close_segment() == std::nullopt);
+  OK(node.write(1));
+  LONGS_EQUAL(1, node.segments().size());
+}
+
+TEST(Log, a_close_leaves_the_files_of_another_node_at_its_path_alone) {
+  OK(node.write(1));
+  LogFixture other;
+  other.options.salt_seed = 2;
+  CHECK(other.open());
+  const std::string path = node.segments().front();
+  node.disk.put(path, other.disk.content(path));
+
+  const std::vector<std::string> files = node.disk.files();
+  CHECK(*node.log->close_segment() == std::nullopt);
+  CHECK(files == node.disk.files());
+}

@@ -177,3 +177,16 @@ TEST(LogWriter, B5_a_full_disk_is_asked_again_after_a_rest_and_given_up_at_the_c
   LONGS_EQUAL(1, failed);
   LONGS_EQUAL(0, by_hand.durable_token());
 }
+
+TEST(LogWriter, a_segment_is_closed_between_two_batches_unless_there_is_no_space) {
+  for (Index index = 1; index <= 4; index++) {
+    put(index, 100);
+    CHECK(eventually([&] { return writer.durable_token() == index; }));
+
+    disk.set_space(index % 2 == 0 ? 0 : UINT64_MAX);
+    writer.close_segment();
+    CHECK(eventually([this] { return !writer.is_closing_segment(); }));
+    CHECK(writer.last_closed() == (index % 2 == 0 ? std::nullopt : std::optional(index)));
+  }
+  CHECK(failures.empty());
+}
