@@ -87,6 +87,19 @@ class MixedTest(ScratchTest):
             host = guest
         self.assertEqual(["new guest", "new host", "old guest", "old host"], run(host, "SELECT x FROM t;"))
 
+    def test_a_guest_warns_an_older_host_of_its_parameters_and_applies_them_and_keeps_the_stored_timeout(self):
+        cluster, run = self.cluster, self.cluster.run
+        status = "SELECT value FROM dqlite_status WHERE name = '{}';".format
+        self.open("n1", self.old)
+        run("n1", "CREATE TABLE t(x);")
+        cluster.start_shell("new")
+        self.assertEqual([], run("new", ".open 'file:n1/app.db?vfs=dqlite&weight=2'"))
+        self.assertIn("weight=2 has no effect", str(run("n1", status("warning"))))
+
+        cluster.kill("n1")
+        self.assertEqual(["2"], run("new", "INSERT INTO t VALUES(1); SELECT weight FROM dqlite_cluster;"))
+        self.assertEqual(["20000"], run("new", ".open 'file:n1/app.db?vfs=dqlite'\n" + status("timeout_ms")))
+
     def test_an_older_leader_takes_a_file_that_a_follower_adopts(self):
         self.open("n1", self.old)
         self.cluster.run("n1", "CREATE TABLE t(x);")
