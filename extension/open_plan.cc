@@ -38,6 +38,7 @@
 #include "vfs/os/sqlite_api.h"
 #include "vfs/replica/node_permissions.h"
 #include "vfs/sqlite/adopter.h"
+#include "vfs/sqlite/diverging_files.h"
 #include "vfs/sqlite/unreplicated_files.h"
 
 namespace dqlite::launcher {
@@ -90,6 +91,7 @@ class OpenPlan {
 
   bool run() {
     describe_files();
+    describe_diverging_files();
     Status planned = plan();
     if (planned.is_ok()) planned = try_mounts();
     if (!planned) say("An open would be refused: " + vfs::naming_variable(planned, request_).message());
@@ -156,6 +158,15 @@ class OpenPlan {
       say("The databases directly in " + named_.string() +
           " would be replicated. Databases elsewhere stay plain, also in its subdirectories.");
     }
+  }
+
+  void describe_diverging_files() const {
+    const std::vector<std::string> paths = vfs::find_diverging_files();
+    if (paths.empty()) return;
+
+    for (const std::string& path : paths) say(kRefusedChangeLine + path);
+    say("Such a file would differ on each machine. To replicate it, give its directory as --database, or run 'dqlite-ctl import "
+        "--database PATH' in a running cluster. If it is a local cache or a backup, add --accept-loss PATH.");
   }
 
   Status read_request() {

@@ -7,6 +7,9 @@
 
 namespace dqlite::launcher {
 
+// Begins a line of `describe` that ends with the path of a database. `dqlite-ctl setup` looks for it.
+inline constexpr const char* kRefusedChangeLine = "A change of this plain database would be refused: ";
+
 enum class FirstStep { kRunProgram, kRestore, kRefuse };
 
 struct OpenPlanner {

@@ -85,6 +85,8 @@ constexpr const char* kHelp =
     "  --check                   start and change nothing, but report whether the SQLite in a program or a library can\n"
     "                            be reached, and what an open would do\n"
     "  --allow-unreplicated      start a program whose SQLite cannot be reached, with a plain file\n"
+    "  --accept-loss PATH        without --single, let each machine change its own copy of this database beside FILE,\n"
+    "                            such as a cache; may be repeated\n"
     "\n"
     "For a program that must run on one machine at a time:\n"
     "  --single[=NAME]           run the program only while this machine holds the lock NAME; without a NAME,\n"

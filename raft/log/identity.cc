@@ -66,7 +66,7 @@ Result<std::unique_ptr<IdentityFile>> IdentityFile::open(Disk& disk, const std::
   DQLITE_TRY(file->lock_.take(directory));
   DQLITE_TRY(file->find_location());
   DQLITE_TRY(file->load());
-  DQLITE_TRY(file->load_peers());
+  DQLITE_TRY(file->load_peers(/*may_repair=*/true));
   // The previous start may have been killed before this.
   DQLITE_TRY(disk.sync_directory(directory));
   DQLITE_TRY_VALUE(uint64_t nonce, base::random_number());
@@ -81,6 +81,7 @@ Result<std::unique_ptr<const IdentityFile>> IdentityFile::inspect(Disk& disk, co
   std::unique_ptr<IdentityFile> file(new IdentityFile(disk, directory));
   DQLITE_TRY(file->find_location());
   DQLITE_TRY(file->load());
+  (void)file->load_peers(/*may_repair=*/false);  // the start reports a failure
   return std::unique_ptr<const IdentityFile>(std::move(file));
 }
 
@@ -193,7 +194,7 @@ Identity IdentityFile::at_current_location() const {
 
 // --- peers ---
 
-Status IdentityFile::load_peers() {
+Status IdentityFile::load_peers(bool may_repair) {
   const NodeFile& file = node_files::kPeers;
   DQLITE_TRY_VALUE(const bool exists, disk_.exists(directory_ + "/" + file.name));
   if (!exists) return Status::ok();
@@ -203,7 +204,7 @@ Status IdentityFile::load_peers() {
 
   MutexLock writing_lock(writing_);
   if (copies.empty()) {
-    (void)store_peers({});  // after a failure, the next hello replaces the damaged file
+    if (may_repair) (void)store_peers({});  // after a failure, the next hello replaces the damaged file
     return Status::ok();
   }
 

@@ -136,7 +136,7 @@ class IdentityFile final : public BootMemory {
   Status load();
   Status create();
   Status store(const Identity& identity, uint32_t level) DQLITE_REQUIRES(writing_);
-  Status load_peers();
+  Status load_peers(bool may_repair);
   Status store_peers(std::map<uint64_t, uint64_t> peers) DQLITE_REQUIRES(writing_);
   Status find_location();
   [[nodiscard]] bool is_elsewhere(const Identity& identity) const;

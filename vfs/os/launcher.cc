@@ -84,6 +84,12 @@ bool has_launcher() {
   return launcher_function("dqlite_run_report") != nullptr;
 }
 
+bool launcher_saw_creation(const std::string& path, uint64_t inode) {
+  const auto has_created =
+      reinterpret_cast<int (*)(const char*, uint64_t)>(launcher_function("dqlite_run_has_created"));
+  return has_created != nullptr && has_created(path.c_str(), inode) != 0;
+}
+
 void report_warning_to_launcher(const std::string& message) {
   call_launcher("dqlite_run_report", message);
 }

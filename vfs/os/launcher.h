@@ -2,6 +2,7 @@
 // Without that library, the reports do nothing. Any thread.
 #pragma once
 
+#include <cstdint>
 #include <string>
 
 #include "codec/base/status.h"
@@ -26,6 +27,8 @@ bool is_replication_claimed_elsewhere();
 
 // True if dqlite-run has started this process, so that the reports are printed.
 bool has_launcher();
+// True if the launcher's library has seen this process create the file, or empty it.
+bool launcher_saw_creation(const std::string& path, uint64_t inode);
 void report_warning_to_launcher(const std::string& message);
 // Omits a message that repeats the previous one.
 void report_progress_to_launcher(const std::string& message);

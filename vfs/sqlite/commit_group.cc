@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "vfs/options/environment.h"
+#include "vfs/sqlite/default_vfs.h"
 #include "vfs/sqlite/error_codes.h"
 
 namespace dqlite::vfs {
@@ -52,7 +53,8 @@ PlainDatabases plain_databases_written(sqlite3* handle, WriteOf write_of) {
     } else if (sqlite3_txn_state(handle, schema) == SQLITE_TXN_WRITE) {
       const bool is_in_wal_mode = is_file(handle, schema) && uses_wal(handle, schema);
       journals += is_file(handle, schema) && !is_in_wal_mode ? 1 : 0;
-      would_stay |= is_in_wal_mode || !is_after_ours;
+      // A refusal of that file may come in phase one, and an early commit would leave half of the transaction.
+      would_stay |= (is_in_wal_mode || !is_after_ours) && !refuses_changes(file_of(handle, schema));
     }
   }
   return {is_main_plain_file && journals > 1, would_stay};

@@ -22,6 +22,7 @@
 #include "vfs/os/launcher.h"
 #include "vfs/os/sqlite_api.h"
 #include "vfs/replica/database_directory.h"
+#include "vfs/sqlite/diverging_files.h"
 #include "vfs/sqlite/error_codes.h"
 #include "vfs/sqlite/unreplicated_files.h"
 
@@ -106,6 +107,7 @@ Status check_other_vfs(const char* path, const char* vfs_name) {
   if (!environment_names(path)) {
     // A URI with subdirectories=1, or an import of the directory, selects the file, too.
     if (wants_plain && base::has_node(base::locate_database(path).directory)) note_plain_file(path);
+    if (wants_plain) allow_plain_changes(path);
     return Status::ok();
   }
 
@@ -119,12 +121,19 @@ Status check_other_vfs(const char* path, const char* vfs_name) {
                               vfs_name + "'; use the default VFS or vfs=dqlite"};
 }
 
-void report_plain_write(const char* path) noexcept {
+int refuse_plain_change(const std::string& path, int code) {
+  const std::string message = "cannot change " + path + ": " + divergence_advice(path);
+  report_warning_to_launcher(message);
+  if (!is_named_in_use()) leave_note(node_directory_for(path), message);
+  report_error(nullptr, code, message);
+  return code;
+}
+
+void report_plain_write(const std::string& file) noexcept {
   try {
-    std::string file = path;
-    if (file.ends_with("-wal")) file.resize(file.rfind('-'));
     const std::filesystem::path named = named_database();
-    if ((is_named_in_use() && !is_near(file, named)) || !is_first_report(file)) return;
+    if ((is_named_in_use() && !is_near(file, named)) || is_loss_accepted(file) || !is_first_report(file))
+      return;
     const std::string message =
         file + " is being written but is not replicated: DQLITE_DATABASE or --database names " +
         scope_of(named, file);

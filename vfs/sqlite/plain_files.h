@@ -23,9 +23,12 @@ Status check_plain_open(const char* path, bool is_writable);
 // Refuses a connection that may write to the database of DQLITE_DATABASE through the VFS `vfs_name`.
 Status check_other_vfs(const char* path, const char* vfs_name);
 
-// Reports a write to a plain database, or to its WAL, once for each file. Files far from the named database
+// Reports that a change of a plain database is refused with `code` (diverging_files.h), and returns that code.
+int refuse_plain_change(const std::string& path, int code);
+
+// Reports a write to a plain database, once for each file. Files far from the named database
 // count only as long as this process has not opened that.
-void report_plain_write(const char* path) noexcept;
+void report_plain_write(const std::string& file) noexcept;
 
 // Returns the warning for the note in a node's directory; empty if there is none, or if one of the node's databases
 // has a table. Reads a file only if none has.

@@ -569,6 +569,10 @@ bool exit_may_stop_node(bool has_own_timeout) {
   return !has_own_timeout && !is_tool && node_provider->has_host_in_group();
 }
 
+bool has_other_members(const std::string& directory) {
+  return node_provider->has_other_members(directory);
+}
+
 bool is_replicated_here(const char* path) {
   return belongs_to_database(path, "") ||
          node_provider->has_ended_node_with(std::string(without_mark(path))) ||

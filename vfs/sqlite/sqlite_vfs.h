@@ -49,6 +49,8 @@ class NodeProvider {
   virtual bool exit_stops_node() { return true; }
   // True if this process may host, and is in the process group of a host, like the workers of one server.
   virtual bool has_host_in_group() { return false; }
+  // True if the node of `directory`, which need not be running, has met another member.
+  virtual bool has_other_members(const std::string& /*directory*/) { return false; }
 };
 
 // Opens a database in the process that runs its node. `opened` joins the cluster that the URI names. A file with
@@ -73,6 +75,9 @@ bool prepare_kill();
 // True if a failure of this process may stop a node, so that its first read must wait for a majority without a time limit. A server
 // may stop all its workers if one of them fails, so these count too, unless they have chosen a `timeout`.
 bool exit_may_stop_node(bool has_own_timeout);
+
+// See NodeProvider::has_other_members.
+bool has_other_members(const std::string& directory);
 
 // True if a node of this process has the database file `path`.
 bool is_replicated_here(const char* path);

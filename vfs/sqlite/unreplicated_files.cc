@@ -90,19 +90,6 @@ Result<uint64_t> size_of_data(const std::string& path, bool is_expected) {
   return *has_rows || size_or_zero(path + "-journal") != 0 ? size : 0;
 }
 
-IsRecorded read_stored_catalog(const std::string& directory) {
-  const Result<std::vector<CatalogChange>> changes =
-      CatalogFile(posix_files(), base::node_directory_in(directory)).read();
-  std::map<uint64_t, std::string> names_by_id;  // the change that removes a database has no name
-  if (changes.is_ok()) {
-    for (const CatalogChange& change : *changes) names_by_id[change.database] = change.name;
-  }
-
-  std::set<std::string> names;
-  for (const auto& [id, name] : names_by_id) names.insert(name);
-  return [names = std::move(names)](const std::string& name) { return names.contains(name); };
-}
-
 class FileSearch {
  public:
   FileSearch(const Selection& selection, IsRecorded is_recorded, Cancel must_end)
@@ -219,6 +206,19 @@ class FileSearch {
 };
 
 }  // namespace
+
+IsRecorded read_stored_catalog(const std::string& directory) {
+  const Result<std::vector<CatalogChange>> changes =
+      CatalogFile(posix_files(), base::node_directory_in(directory)).read();
+  std::map<uint64_t, std::string> names_by_id;  // the change that removes a database has no name
+  if (changes.is_ok()) {
+    for (const CatalogChange& change : *changes) names_by_id[change.database] = change.name;
+  }
+
+  std::set<std::string> names;
+  for (const auto& [id, name] : names_by_id) names.insert(name);
+  return [names = std::move(names)](const std::string& name) { return names.contains(name); };
+}
 
 Selection selection_of(const std::string& directory, const std::string& opened, bool has_subdirectories) {
   Selection selection{directory};

@@ -42,6 +42,8 @@ struct UnreplicatedFile {
 
 // True if the node has a checkpoint record of the database with this name.
 using IsRecorded = std::function<bool(const std::string& name)>;
+// Answers from the catalog in the dqlite-node of `directory`, as it is now.
+IsRecorded read_stored_catalog(const std::string& directory);
 
 // Returns the files in the order of their names. Without `is_recorded`, the catalog in dqlite-node decides, if there is one.
 // What cannot be read is skipped, and added to `failures`. At `deadline`, or if it is cancelled, the search ends with what it has found.

@@ -209,6 +209,14 @@ int is_near_named_database(const char* path) {
   return strncmp(path, named, length) == 0 && path[length] == '/';
 }
 
+int shares_node_with_named(const char* path) {
+  const char* database = named_database();
+  const char* resolved = kept_value("DQLITE_WATCHED");
+  struct stat found;
+  return database && (kept_value("DQLITE_JOIN") || find_beside(path, "dqlite-node", &found)) &&
+         (is_same_node(database, path) || (resolved && is_same_node(resolved, path)));
+}
+
 /* The named path as it was given, and without links. Only one of the two fields is set. */
 static struct NamedPath {
   char* directory;

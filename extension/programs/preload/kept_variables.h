@@ -13,7 +13,7 @@ void keep_variables(void);
 /* Returns the value that a variable DQLITE_* had at that time; null if it was not set or empty. */
 const char* kept_value(const char* name);
 
-/* The next three only decide when the extension is needed. Once loaded, it applies its own rules
+/* The next four only decide when the extension is needed. Once loaded, it applies its own rules
    (vfs/options/environment.h). */
 
 /* Returns DQLITE_DATABASE as the extension would read it now; null if it is empty. */
@@ -22,6 +22,8 @@ const char* named_database(void);
 int is_named_database(const char* path);
 /* Returns 1 if the file `path`, which has no links, is next to the named file or below the named directory. */
 int is_near_named_database(const char* path);
+/* Returns 1 if the file `path` is next to the named file, and their directory has a node or is to join a cluster. */
+int shares_node_with_named(const char* path);
 
 /* Returns 1 if `path`, which may be relative to any directory, has the name of the named file, ends like the name of a database,
    or may be in the named directory. Every open of the program calls this, so it makes no system call. */

@@ -1,7 +1,8 @@
-/* The functions of the C library that open a file, as dqlite-preload.so defines them. They have two purposes:
+/* The functions of the C library that open a file, as dqlite-preload.so defines them. They have three purposes:
 
    - SQLite may be about to open the named database as a plain file, in spite of preload.c. That open is refused.
    - The program may be about to copy a replicated file, which no checkpoint may change meanwhile (copy_lock.h).
+   - The program may create a database without SQLite (created_files.h).
 
    The C library's functions call each other directly, so each needs its own definition. The names in C differ from the symbols,
    because _FORTIFY_SOURCE defines some of them inline, and _FILE_OFFSET_BITS renames them. */
@@ -16,6 +17,7 @@
 
 #include "extension/programs/common/binaries/sqlite_search.h"
 #include "extension/programs/preload/copy_lock.h"
+#include "extension/programs/preload/created_files.h"
 #include "extension/programs/preload/kept_variables.h"
 #include "extension/programs/preload/loaded_files.h"
 #include "extension/programs/preload/sqlite_instance.h"
@@ -80,6 +82,11 @@ static int needs_mode(int flags) {
   return (flags & O_CREAT) || (flags & O_TMPFILE) == O_TMPFILE;
 }
 
+/* Programs reopen logs and lock files all the time, which must not cost more. */
+static int writes_new_file(int flags) {
+  return (flags & O_CREAT) && !(flags & O_APPEND) && ((flags & O_ACCMODE) == O_WRONLY || (flags & O_TRUNC));
+}
+
 /* The constructor of another library may come first. That may be an allocator, which dlsym() would call again. */
 static int pass_on(const struct Functions* next, const struct OpenCall* call, mode_t mode) {
   if (call->function == kOpen && next->open) return next->open(call->path, call->flags, mode);
@@ -95,6 +102,7 @@ static int open_descriptor(enum Variant variant, const struct OpenCall* call, mo
 
   const int descriptor = pass_on(&functions[variant], call, mode);
   maybe_lock_for_copy(call, descriptor);
+  if (writes_new_file(call->flags)) maybe_note_creation(call->path, descriptor);
   return descriptor;
 }
 
@@ -119,6 +127,7 @@ static const struct Functions* stream_functions(enum Variant variant) {
 static FILE* opened_stream(FILE* stream, const char* path, const char* mode) {
   if (stream && path && *mode == 'r')
     maybe_lock_for_copy(&(struct OpenCall){kOpenStream, AT_FDCWD, path, O_RDONLY, nullptr}, fileno(stream));
+  if (stream && path && *mode == 'w') maybe_note_creation(path, fileno(stream));
   return stream;
 }
 

@@ -12,8 +12,7 @@
 /* Without a limit, a program with a file for each customer would flood standard error. */
 enum { kMaxReportedFiles = 8 };
 
-/* FNV-1a. Comparing hashes needs no lock, which a forked child could inherit. */
-static uint64_t hash_of(const char* text) {
+uint64_t hash_of(const char* text) {
   uint64_t hash = UINT64_C(14695981039346656037);
   for (; *text; text++) hash = (hash ^ (unsigned char)*text) * UINT64_C(1099511628211);
   return hash;

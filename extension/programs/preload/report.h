@@ -2,6 +2,8 @@
 #ifndef DQLITE_LAUNCHER_REPORT_H
 #define DQLITE_LAUNCHER_REPORT_H
 
+#include <stdint.h>
+
 #define EXPORTED __attribute__((visibility("default")))
 
 enum { kMessageBytes = 1024 };
@@ -10,5 +12,7 @@ enum { kMessageBytes = 1024 };
 void report(const char* what, const char* format, ...) __attribute__((format(printf, 2, 3)));
 /* Returns 1 once for each of the first few paths. */
 int is_first_report_of(const char* path);
+/* FNV-1a. Comparing hashes needs no lock, which a forked child could inherit. */
+uint64_t hash_of(const char* text);
 
 #endif

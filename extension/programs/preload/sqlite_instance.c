@@ -62,6 +62,11 @@ static int is_named(const char* name, const char* path) {
   return is_named_database(path) || is_named_database(name);
 }
 
+/* A database beside the named one may have been imported, or may be one whose changes must be refused. */
+static int needs_extension(const char* name, const char* path) {
+  return is_named(name, path) || (!is_replicating() && shares_node_with_named(path));
+}
+
 /* Waits if another thread is redirecting the cipher VFS, through which the file is about to be opened. A forked child does
    not wait, because it lacks that thread. */
 static void note_other_database(struct SqliteInstance* instance) {
@@ -78,7 +83,7 @@ static int resolve(struct SqliteInstance* instance, const char* name, int size, 
   const int code = instance->plain_vfs.xFullPathname(&instance->plain_vfs, name, size, path);
   if ((code & 0xff) != SQLITE_OK) return code;
   if ((!instance->has_opened_other || instance->cipher_load_pid) && !is_named(name, path)) note_other_database(instance);
-  if (!is_connected(instance) && !is_named(name, path)) return code;
+  if (!is_connected(instance) && !needs_extension(name, path)) return code;
   /* After any other obstacle than a failure, the caller may be the extension, so may_open_plain() decides. */
   load_extension_into(instance, kDuringOpen);
   if (instance->state == kFailed)

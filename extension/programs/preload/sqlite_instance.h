@@ -4,7 +4,7 @@
    with one SQLite, and refuses to be loaded into a second. So until a replicated database is opened, each further SQLite
    gets a duplicate of the library. The first to open a replicated database excludes the others (vfs/os/launcher.h).
 
-   The loading VFS loads the extension when the program first opens the named database. It takes the place of SQLite's
+   The loading VFS loads the extension when the program first opens the named database, or one beside it. It takes the place of SQLite's
    VFS "unix" before SQLite is initialized, so SQLite itself makes it the default. It forwards all calls: at first to a
    copy of the original, and after the load to the extension. From then on it is named "dqlite-run", and the copy is
    "unix".

@@ -260,6 +260,37 @@ Result<std::string> accepted_loss_of(const std::string& typed, const files::Sele
                     "unprotected' lists");
 }
 
+// Returns the entry of DQLITE_ACCEPT_LOSS for a database beside the named one, or for a directory above them.
+Result<std::string> local_database_of(const std::string& typed, const std::string& database) {
+  const std::filesystem::path directory = codec::without_links(database).parent_path();
+  const std::filesystem::path path = codec::without_links(codec::normal_path(codec::with_home(typed)));
+  const std::string invalid = "invalid --accept-loss '" + typed + "': ";
+  if (!typed.empty() && (directory / "").native().starts_with((path / "").native())) return std::string(".");
+
+  if (typed.empty() || !path.has_filename() || path.parent_path() != directory)
+    return Status(Code::kInvalid,
+                  invalid +
+                      "without --single, it must be a database beside the replicated one; give a path in " +
+                      directory.string());
+  if (path.filename().native().contains(':'))
+    return Status(Code::kInvalid, invalid + "the name contains a colon; give its directory instead");
+  return path.filename().string();
+}
+
+// Tells the library which plain databases the program may change (vfs/sqlite/diverging_files.h).
+Status accept_local_databases(const CommandLine& line, Options& options) {
+  if (options.single || options.follows_run()) options.variables.emplace("DQLITE_RUN_SINGLE", "1");
+  if (options.single || !line.lists.contains("accept_loss")) return Status::ok();
+
+  std::string entries;
+  for (const std::string& typed : line.lists.at("accept_loss")) {
+    DQLITE_TRY_VALUE(const std::string entry, local_database_of(typed, options.database));
+    base::append_item(entries, entry, ":");
+  }
+  options.variables.emplace("DQLITE_ACCEPT_LOSS", entries);
+  return Status::ok();
+}
+
 // A stored archive or log would grow with each of its own changes, and a node's key would be replaced by the holder's.
 Status select_files(const codec::Settings& inherited, Options& options) {
   const std::string directory = database_directory_of(options);
@@ -410,6 +441,7 @@ Result<Options> read_options(const Words& arguments, codec::Settings inherited) 
     DQLITE_TRY_VALUE(options.node_directory, node_directory_path(source.at("node_directory")));
   }
   if (options.single && !options.single->files.empty()) DQLITE_TRY(select_files(inherited, options));
+  DQLITE_TRY(accept_local_databases(line, options));
   if (options.is_paged && !options.suits_pages && !options.follows_run() && !options.tool)
     return Status(Code::kInvalid, std::string("--paged requires ") + kPagedNeeds);
   warn_of_values(line, inherited, options);

@@ -490,6 +490,11 @@ bool NodeRegistry::has_host_in_group() {
   });
 }
 
+bool NodeRegistry::has_other_members(const std::string& directory) {
+  const auto stored = raft::IdentityFile::inspect(raft::posix_disk(), base::node_directory_in(directory));
+  return stored.is_ok() && (*stored)->knows_peers();
+}
+
 bool NodeRegistry::has_ended_node_with(const std::string& path) {
   const base::Path found = base::split_at_nearest(path, [&](const std::string& directory) {
     const MutexLock lock(mutex_);

@@ -35,6 +35,7 @@ class NodeRegistry : public vfs::NodeProvider {
   bool prepare_kill() override;
   bool exit_stops_node() override;
   bool has_host_in_group() override;
+  bool has_other_members(const std::string& directory) override;
 
   // --- for a caller that keeps `access` alive, as a connection does ---
   NodeEntry& entry_of(const vfs::NodeAccess& access);

@@ -52,6 +52,20 @@ TEST(DropIn, a_reload_and_a_privileged_stop_need_the_lock) {
   STRCMP_EQUAL("+--if-active=default --may-host=0 -- /stop\n", commands_in(unit, "ExecStop").c_str());
 }
 
+TEST(DropIn, a_command_without_a_lock_may_change_the_accepted_databases) {
+  const std::string unit = "ExecStart=/a\nExecStartPre=/migrate\nExecStopPost=/clean";
+  STRCMP_CONTAINS("--accept-loss=/data --database=/data/app.db --may-host=0 -- /clean",
+                  single_drop_in(service_with(unit)).c_str());
+
+  Setup setup{"app.service"};
+  setup.options.add("database", "/data/app.db");
+  setup.options.add("accept_loss", "/data/cache.db");
+  const std::string text = drop_in_text(setup, service_with(unit), {"/bin/dqlite-run", "/data", {}});
+  STRCMP_CONTAINS("--accept-loss=/data/cache.db --database=/data/app.db --may-host=0 -- /a", text.c_str());
+  STRCMP_CONTAINS("dqlite-run --database=/data/app.db --may-host=0 --single=pre-start -- /migrate",
+                  text.c_str());
+}
+
 TEST(DropIn, a_changed_setting_is_named) {
   const std::string unit = "User=a\nExecStart=/a \"b c\"\n";
   const std::string drop_in = single_drop_in(service_with(unit));

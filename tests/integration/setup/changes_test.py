@@ -41,6 +41,23 @@ class ChangesTest(AppTest):
         for machine in self.machines:
             self.assertNotRegex(machine.run("pgrep -x web; systemctl cat app dqlite-app; dqlite-ctl status | grep -v ^feature"), "single|files|forward")
 
+    def test_each_database_beside_the_replicated_one_must_be_imported_or_accepted(self):
+        first, second = self.boot(2)
+        for machine in self.machines:
+            self.install(machine)
+            machine.run("sudo -u www-data sqlite3 /var/lib/app/cache.db 'CREATE TABLE t(x)'; sqlite3 /var/lib/app/roots.db 'CREATE TABLE t(x)'")
+
+        said = self.refusal(first, f"dqlite-ctl setup {PAIR} --yes", "app")
+        self.assertRegex(said, "(?s)each machine: /var/lib/app/cache.db\n.*--database /var/lib/app/\n.*add: --accept-loss /var/lib/app/cache.db")
+        self.set_up_all(f"{PAIR} --accept-loss /var/lib/app/cache.db")
+        self.assertIn("--accept-loss=/var/lib/app/cache.db", second.show("app", "ExecStart"))
+        second.run("dqlite-ctl run -- sqlite3 /var/lib/app/cache.db 'INSERT INTO t VALUES(1)'")
+
+        first.run("sudo -u www-data sqlite3 /var/lib/app/queue.db 'CREATE TABLE t(x)'")
+        said = self.refusal(first, "dqlite-ctl setup app --yes", "app")
+        self.assertIn("add: --accept-loss /var/lib/app/cache.db --accept-loss /var/lib/app/queue.db", said)
+        first.run(re.search("run there: (.*)", said)[1] + "; dqlite-ctl setup app --yes")
+
     def test_tls_is_enabled_and_disabled_as_the_manual_says(self):
         first, second, third = self.boot(3)
         for machine in self.machines:

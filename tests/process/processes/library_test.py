@@ -34,7 +34,7 @@ class LibraryTest(ScratchTest):
         opening = ("dlmopen dlopen sqlite3_open sqlite3_open16 sqlite3_open_v2 open open64 openat openat64 __open_2 __open64_2 __openat_2 "
                    "__openat64_2 fopen fopen64 freopen freopen64")
         starting = "execl execle execlp execv execve execveat execvp execvpe fexecve popen posix_spawn posix_spawnp system"
-        self.assertEqual({"dqlite_run_report", "dqlite_run_report_failed_open", "dqlite_run_report_load"},
+        self.assertEqual({"dqlite_run_has_created", "dqlite_run_report", "dqlite_run_report_failed_open", "dqlite_run_report_load"},
                          set(exports(PRELOAD)) - {*opening.split(), *starting.split()})
 
     def test_it_needs_the_c_library_alone(self):

@@ -49,7 +49,7 @@ Result<RunOptions> options_of_tool(const ToolService& service, bool needs_progra
   RunOptions options = all.without_single().without({"log"});
   options.add("tool");
   if (needs_program) options.add("tool_if_active");
-  if (!needs_program && !all.is_on("files")) return options;
+  if (!needs_program && !all.is_on("files")) return options.with(all.for_commands_without_lock());
 
   for (const std::string name : {"single", "takeover", "files", "files_exclude", "accept_loss", "paged"}) {
     for (const std::string& value : all.values(name)) options.add(name, value);

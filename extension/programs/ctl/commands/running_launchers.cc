@@ -9,6 +9,7 @@
 #include "codec/base/io/acting_user.h"
 #include "codec/base/io/database_path.h"
 #include "codec/base/io/small_file.h"
+#include "codec/base/text/lists.h"
 #include "codec/options/parameters.h"
 #include "codec/options/path_values.h"
 #include "codec/options/settings.h"
@@ -72,6 +73,21 @@ ProcessTable processes_of_own_namespace() {
   return processes;
 }
 
+// Returns the absolute paths of --accept-loss, or else of its variable. `typed` has the values of the option.
+RunOptions accepted_losses(const ProcessStart& start, const RunOptions::Words& typed,
+                           const std::string& database) {
+  RunOptions options;
+  for (const std::string& path : typed) options.add("accept_loss", start.directory / codec::with_home(path));
+
+  const auto variable = start.variables.find("accept_loss");
+  if (!typed.empty() || variable == start.variables.end()) return options;
+
+  const std::filesystem::path directory = codec::without_links(database).parent_path();
+  for (const std::string& entry : base::parts_of(variable->second, ":"))
+    options.add("accept_loss", directory / entry);
+  return options;
+}
+
 std::optional<RunningLauncher> launcher_in(const ProcessStatus& process) {
   // The name, arguments and variables of a set-user-ID program are those that its caller has chosen.
   if (process.real_user != 0 && process.real_user != process.credentials.user) return std::nullopt;
@@ -85,6 +101,7 @@ std::optional<RunningLauncher> launcher_in(const ProcessStatus& process) {
       (!start.variables.contains("extension") || start.variables.contains("run_fence")))
     return std::nullopt;
 
+  RunOptions::Words typed_losses;
   if (found.is_supervisor) {
     const Result<launcher::CommandLine> line =
         read_launcher_line({start.arguments.begin() + 1, start.arguments.end()});
@@ -93,6 +110,7 @@ std::optional<RunningLauncher> launcher_in(const ProcessStatus& process) {
     found.has_program = !line->words.empty();
     for (const std::string& flag : line->flags) found.options.add(flag);
     for (const auto& [name, value] : line->values) found.options.add(name, value);
+    if (line->lists.contains("accept_loss")) typed_losses = line->lists.at("accept_loss");
   }
 
   for (const auto& [name, value] : start.variables) {
@@ -109,6 +127,7 @@ std::optional<RunningLauncher> launcher_in(const ProcessStatus& process) {
   }
   found.options = found.options.with(paths);
   if (!found.options.has("database")) return std::nullopt;
+  found.options = found.options.with(accepted_losses(start, typed_losses, found.options.value("database")));
 
   // Any user can give a process such arguments.
   const bool is_foreign =

@@ -173,6 +173,9 @@ Result<ToolService> service_without_setup(const RunOptions& named,
   }
   if (!is_denied || !base::access_files_as(service.user.user, service.user.group, read_node)) read_node();
   DQLITE_TRY(found);
+
+  if (running && !service.options.has("single"))
+    service.options = service.options.with(running->options.for_commands_without_lock());
   return service;
 }
 

@@ -6,6 +6,7 @@
 #include <set>
 
 #include "codec/base/io/database_path.h"
+#include "codec/base/io/node_files.h"
 #include "codec/base/io/small_file.h"
 #include "codec/base/text/key_text.h"
 #include "codec/base/text/lists.h"
@@ -25,6 +26,7 @@
 #include "extension/programs/ctl/setup/takeover.h"
 #include "extension/programs/ctl/setup/trial.h"
 #include "extension/programs/ctl/setup/unit_loading.h"
+#include "extension/programs/ctl/terminal/table.h"
 #include "extension/programs/ctl/terminal/terminal.h"
 
 extern "C" {
@@ -96,6 +98,7 @@ class Planner {
   Status choose_key();
   void choose_layout(const ServiceData& data);
   void warn_of_units(const ServiceData& data);
+  Status check_other_databases(const ServiceData& data, const Machine& machine);
   Status plan_files(const ServiceData& data);
 
   const SetupRequest& request_;
@@ -494,6 +497,46 @@ void Planner::warn_of_units(const ServiceData& data) {
                              " also uses this node; if it only runs the node, stop and remove it afterwards");
 }
 
+// Without this check, the service would fail at its first change of such a database (vfs/sqlite/diverging_files.h).
+Status Planner::check_other_databases(const ServiceData& data, const Machine& machine) {
+  const RunOptions& options = setup_.options;
+  const auto is_database = [&](const std::string& name) {
+    return base::has_sqlite_header(data.directory() + "/" + name);
+  };
+  if (options.has("single") ||
+      (!options.has("accept_loss") && std::ranges::none_of(unreplicated_names(options), is_database)))
+    return Status::ok();
+
+  DQLITE_TRY_VALUE(const std::vector<std::string> paths, find_refused_databases(setup_, service(), machine));
+  if (paths.empty()) return Status::ok();
+
+  const std::string names = base::name_list(paths, kMaxShownFiles);
+  // The first machine may have imported them, and the token has the options of all machines.
+  if (plan_.origin == Origin::kToken) {
+    plan_.warnings.push_back(
+        "the service cannot change these databases unless the cluster has imported them: " + names +
+        ". For a local cache, repeat the setup on every machine with --accept-loss PATH");
+    return Status::ok();
+  }
+
+  const std::string replication =
+      base::has_node(data.directory())
+          ? "stop the service on the machine whose copy is to be kept, and run there: sudo dqlite-ctl import --database " +
+                base::shell_word(paths.front())
+          : "give --database " + base::shell_word(data.directory() + "/");
+  // The option replaces its earlier values.
+  std::vector<std::string> accepted = options.values("accept_loss");
+  accepted.insert(accepted.end(), paths.begin(), paths.end());
+  const std::string acceptance = accepted.size() > kMaxShownFiles
+                                     ? "--accept-loss " + base::shell_word(data.directory())
+                                     : base::join(accepted, " ", [](const std::string& path) {
+                                         return "--accept-loss " + base::shell_word(path);
+                                       });
+  return refusal("these databases are not replicated, and would differ on each machine: " + names +
+                 kNextLine + "To replicate them, " + replication + kNextLine +
+                 "If they are local caches or backups, add: " + acceptance);
+}
+
 Status Planner::plan_files(const ServiceData& data) {
   for (const Service& each : plan_.services) {
     if (each.property("NeedDaemonReload") == "yes")
@@ -504,6 +547,7 @@ Status Planner::plan_files(const ServiceData& data) {
 
   DQLITE_TRY_VALUE(const std::string launcher, launcher::find_library("dqlite-run"));
   const Machine machine{launcher, data.node_directory(), account_};
+  DQLITE_TRY(check_other_databases(data, machine));
   DQLITE_TRY(plan_.directories.provide_like(data.node_directory(), data.directory(), account_));
 
   // Later, the database is the active machine's, and a stopped service would start on another machine during the conversion.

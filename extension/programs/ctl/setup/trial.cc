@@ -13,6 +13,7 @@
 #include "codec/base/text/lists.h"
 #include "codec/options/parameters.h"
 #include "codec/options/settings.h"
+#include "extension/open_plan.h"
 #include "extension/programs/ctl/setup/local_processes.h"
 #include "extension/programs/ctl/setup/record/setup_files.h"
 #include "extension/programs/ctl/setup/systemd.h"
@@ -148,6 +149,8 @@ Status try_node(const Setup& setup, const Service& service, const Machine& machi
                 const RunOptions& scratch) {
   RunOptions options = setup.options.without(setup.options.erased());
   if (start != NodeStart::kWithOwnData) options = options.without({"paged", "node_directory"}).with(scratch);
+  if (!options.has("single"))
+    options = options.without({"accept_loss"});  // its paths are not beside the scratch database
   const bool has_running_node = start == NodeStart::kAsBefore || start == NodeStart::kWithOtherArchive;
   if (has_running_node)
     options = options.without({"listen", "advertise", "http", "join", "role", "restore", "restore_from"});
@@ -299,6 +302,26 @@ Result<std::vector<std::string>> run_trials(const Setup& setup, std::vector<Serv
   DQLITE_TRY_VALUE(std::vector<std::string> warnings, try_files(setup, service, machine, has_new_files));
   DQLITE_TRY(try_placing_file(service, machine, directory, scratch));
   return warnings;
+}
+
+Result<std::vector<std::string>> find_refused_databases(const Setup& setup, const Service& service,
+                                                        const Machine& machine) {
+  RunOptions options = setup.options.for_connections().with(setup.options.for_commands_without_lock());
+  if (setup.options.has("join")) options.add("join", setup.options.value("join"));
+  options.add("may_host", "0");
+  options.add("check");
+
+  // Without a running node, the check also says that an open would be refused. Wrong usage has the status 2.
+  const UnitSettings added{without_node_variables(), {"SuccessExitStatus", "1"}};
+  DQLITE_TRY_VALUE(const std::string output,
+                   run_as_service(service, {command_value(launcher_words(machine, options))}, added));
+
+  const std::string_view beginning = launcher::kRefusedChangeLine;
+  std::vector<std::string> paths;
+  for (const std::string& line : base::parts_of(output, "\n")) {
+    if (line.starts_with(beginning)) paths.push_back(line.substr(beginning.size()));
+  }
+  return paths;
 }
 
 Result<ExpandedCommand> expand_as_service(const Service& service, const std::string& arguments) {

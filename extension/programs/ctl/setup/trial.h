@@ -17,6 +17,10 @@ enum class NodeStart : uint8_t { kWithOwnData, kEmpty, kAsBefore, kWithOtherArch
 Result<std::vector<std::string>> run_trials(const Setup& setup, std::vector<Service> services,
                                             const Machine& machine, NodeStart start, bool has_new_files);
 
+// Returns the databases beside the selected one that the service could write, and whose changes the library would refuse.
+Result<std::vector<std::string>> find_refused_databases(const Setup& setup, const Service& service,
+                                                        const Machine& machine);
+
 // What a command of a service gets from systemd.
 struct ExpandedCommand {
   std::string directory;

@@ -255,7 +255,7 @@ Result<std::optional<SingleOptions>> read_single_options(const CommandLine& line
   const bool has_name = line.values.contains("single");
   if (!has_name && !line.flags.contains("single")) {
     for (const std::string_view name : kSingleOptionNames) {
-      if (line.values.contains(std::string(name)))
+      if (name != "accept_loss" && line.values.contains(std::string(name)))
         return Status(Code::kInvalid, option_text(name) + " requires --single; add that option");
     }
     if (line.flags.contains("forward_as_remote"))

@@ -261,6 +261,14 @@ RunOptions RunOptions::without_single() const {
   return selected(std::not_fn(belongs_to_single));
 }
 
+RunOptions RunOptions::for_commands_without_lock() const {
+  if (!has("single")) return selected([](const std::string& name) { return name == "accept_loss"; });
+
+  RunOptions options;
+  options.add("accept_loss", codec::without_links(value("database")).parent_path());
+  return options;
+}
+
 // An address without a host suits every machine.
 RunOptions RunOptions::shared() const {
   return selected([this](const std::string& name) {

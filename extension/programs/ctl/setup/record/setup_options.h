@@ -39,6 +39,8 @@ class RunOptions {
   [[nodiscard]] RunOptions for_connections() const;
   [[nodiscard]] RunOptions for_single() const;
   [[nodiscard]] RunOptions without_single() const;
+  // Returns the --accept-loss for a command that takes no lock. Under --single, it covers all databases.
+  [[nodiscard]] RunOptions for_commands_without_lock() const;
   // Returns those that must not differ between the machines.
   [[nodiscard]] RunOptions shared() const;
   [[nodiscard]] RunOptions local() const;
