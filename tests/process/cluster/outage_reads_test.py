@@ -18,6 +18,8 @@ from single import CTL, open_plainly
 NO_QUORUM, READ_UNCONFIRMED = 5 | 40 << 8, 10 | 45 << 8
 WAITS = "wait until this node has reached a majority"
 THREADS = 60
+# For a write that is to succeed after the outage. Its timeout also limits its COMMIT, for which 300 ms are too few on a busy machine.
+LATE_TIMEOUT = "timeout=3s"
 
 
 def exit_at_sigterm():
@@ -111,31 +113,35 @@ class RunningNodeTest(OutageTest):
         guest = self.cluster.guest("n1")
         for program in self.host, guest:
             program.enter(self.uri()).insist("SELECT x FROM t")
+        writer, reader = (self.idle().enter(self.uri(parameters=LATE_TIMEOUT)) for _ in range(2))
+        for program in writer, reader:
+            program.insist("SELECT x FROM t")
         self.suspend_others()
         for program in self.host, guest:
             self.assertEqual((NO_QUORUM, True), program.run(write_and_count_busy_calls, 60))
             self.assertIn("no leader is known", program.run(lambda: child.last_error(child.db)))
             self.assertEqual([], program.refused_reads)
 
-        guest.send("INSERT INTO t VALUES('late')")
-        self.assertEqual(READ_UNCONFIRMED, self.host.fails("SELECT x FROM t")[0])
+        writer.send("INSERT INTO t VALUES('late')")
+        self.assertEqual(READ_UNCONFIRMED, reader.fails("SELECT x FROM t")[0])
         self.resume_others()
-        guest.answer()
+        writer.answer()
         self.assertEqual(["kept", "late"], self.host.insist("SELECT x FROM t"))
 
     def test_a_write_outlasts_its_timeout_while_its_host_is_dead(self):
         writer, reader = (self.idle().enter(self.uri(parameters="timeout=300ms&may_host=0")) for _ in range(2))
-        for guest in writer, reader:
+        late_writer, late_reader = (self.idle().enter(self.uri(parameters=f"{LATE_TIMEOUT}&may_host=0")) for _ in range(2))
+        for guest in writer, reader, late_writer, late_reader:
             guest.insist("SELECT x FROM t")
         self.host.kill()
         wait_until(lambda: reader.attempt("SELECT x FROM t")[0] == READ_UNCONFIRMED, "the end of the lease")
         self.assertEqual((NO_QUORUM, True), writer.run(write_and_count_busy_calls, 60))
         self.assertNotIn("leader", writer.run(lambda: child.last_error(child.db)))
 
-        writer.send("INSERT INTO t VALUES('late')")
-        self.assertEqual(READ_UNCONFIRMED, reader.fails("SELECT x FROM t")[0])
+        late_writer.send("INSERT INTO t VALUES('late')")
+        self.assertEqual(READ_UNCONFIRMED, late_reader.fails("SELECT x FROM t")[0])
         self.cluster.start("n1")
-        writer.answer()
+        late_writer.answer()
         self.assertEqual(["kept", "late"], self.cluster.node("n1").insist("SELECT x FROM t"))
 
     def test_the_waiting_threads_of_a_guest_share_their_connections_to_the_host(self):
