@@ -41,10 +41,10 @@ std::string lock_path(const std::string& directory) {
 }
 
 int open_or_create(const std::string& path) {
-  const int descriptor = base::open_file(path, O_RDWR);
+  const int descriptor = base::open_file(path, O_RDWR | O_NOFOLLOW);
   if (descriptor >= 0 || errno != ENOENT) return descriptor;
   const int created = base::create_node_file(path, O_RDWR);
-  return created >= 0 || errno != EEXIST ? created : base::open_file(path, O_RDWR);
+  return created >= 0 || errno != EEXIST ? created : base::open_file(path, O_RDWR | O_NOFOLLOW);
 }
 
 // Overwrites before it truncates, because a full disk may not give a freed block back. The pid is only for messages, so a

@@ -24,6 +24,7 @@
 #include "codec/base/io/file_error.h"
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/posix_io.h"
+#include "codec/base/io/trusted_path.h"
 #include "codec/base/status.h"
 #include "codec/bytes.h"
 #include "raft/log/disk.h"
@@ -234,7 +235,8 @@ class PosixDisk : public Disk {
   Result<std::unique_ptr<File>> open(const std::string& path, bool create) override {
     if (create && !base::may_change_files()) return failed("creation", path, errno);
 
-    const int descriptor = create ? base::create_node_file(path, O_RDWR) : base::open_file(path, O_RDWR);
+    const int descriptor =
+        create ? base::create_node_file(path, O_RDWR) : base::open_file(path, O_RDWR | O_NOFOLLOW);
     if (descriptor < 0) return failed(create ? "creation" : "opening", path, errno);
     if (create) keep_in_place(descriptor);
     return base::close_unless_owned(
@@ -257,17 +259,17 @@ class PosixDisk : public Disk {
   }
 
   Status rename(const std::string& from, const std::string& to) override {
-    if (base::may_change_files() && std::rename(from.c_str(), to.c_str()) == 0) return Status::ok();
+    if (base::may_change_files() && base::rename_file(from, to) == 0) return Status::ok();
     return failed("rename", from + " to " + to, errno);
   }
 
   Status link(const std::string& path, const std::string& second_name) override {
-    if (base::may_change_files() && ::link(path.c_str(), second_name.c_str()) == 0) return Status::ok();
+    if (base::may_change_files() && base::link_file(path, second_name) == 0) return Status::ok();
     return failed("hard link", path + " as " + second_name, errno);
   }
 
   Status remove(const std::string& path) override {
-    if (base::may_change_files() && unlink(path.c_str()) == 0) return Status::ok();
+    if (base::may_change_files() && base::remove_file(path) == 0) return Status::ok();
     return failed("removal", path, errno);
   }
 

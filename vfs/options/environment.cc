@@ -11,6 +11,7 @@
 #include <sstream>
 #include <system_error>
 
+#include "codec/base/io/trusted_path.h"
 #include "codec/base/log/event_log.h"
 #include "codec/base/net/file_barrier.h"
 #include "codec/base/text/key_text.h"
@@ -150,6 +151,7 @@ Status read_environment() {
   if (names_database) {
     const Result<std::string> path = codec::absolute_database_path(present->typed_database);
     if (!path) return path.status().in("DQLITE_DATABASE");
+    DQLITE_TRY(base::check_links(*path));
     // The program may still make a directory that is missing. Until then plain_files.h refuses other databases.
     const Status directory = codec::check_directory_of(codec::without_links(*path));
     if (!directory && directory.code() != Code::kNotFound) return directory.in("DQLITE_DATABASE");

@@ -12,6 +12,7 @@
 #include "codec/base/io/file_use.h"
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/posix_io.h"
+#include "codec/base/io/trusted_path.h"
 #include "codec/base/threads/thread.h"
 
 namespace dqlite::vfs {
@@ -85,7 +86,7 @@ Status give_owner(const Ownership& from, int descriptor, const std::string& path
 
 // Uses an O_PATH descriptor: closing it does not drop the application's POSIX locks on the file [V-C6].
 Status give_owner(const Ownership& from, const std::string& path) {
-  const int descriptor = base::open_file(path, O_PATH | O_NOFOLLOW);
+  const int descriptor = base::open_trusted(AT_FDCWD, path, O_PATH | O_NOFOLLOW);
   if (descriptor < 0) return failed_open(path, errno);
   Status status = base::close_unless_owned(descriptor, [&] { return give_owner(from, descriptor, path); });
   base::close_file(descriptor);

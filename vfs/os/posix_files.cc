@@ -2,7 +2,6 @@
 #include <fcntl.h>
 #include <linux/fs.h>
 #include <sys/stat.h>
-#include <sys/syscall.h>
 #include <sys/vfs.h>
 #include <unistd.h>
 
@@ -17,6 +16,7 @@
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
 #include "codec/base/io/posix_io.h"
+#include "codec/base/io/trusted_path.h"
 #include "codec/file_store.h"
 #include "vfs/os/descriptor_cache.h"
 #include "vfs/os/files.h"
@@ -129,7 +129,7 @@ class PosixFiles : public Files {
   }
 
   Status rename(const std::string& from, const std::string& to) override {
-    if (!base::may_change_files() || ::rename(from.c_str(), to.c_str()) != 0)
+    if (!base::may_change_files() || base::rename_file(from, to) != 0)
       return failed_call("rename", from + " to " + to, errno);
     DescriptorCache::of_process().note_name(to);
     return Status::ok();
@@ -145,9 +145,7 @@ class PosixFiles : public Files {
   }
 
   Status rename_new(const std::string& from, const std::string& to) override {
-    // musl has no function for this system call.
-    if (base::may_change_files() &&
-        ::syscall(SYS_renameat2, AT_FDCWD, from.c_str(), AT_FDCWD, to.c_str(), RENAME_NOREPLACE) == 0) {
+    if (base::may_change_files() && base::rename_file(from, to, RENAME_NOREPLACE) == 0) {
       DescriptorCache::of_process().note_name(to);
       return Status::ok();
     }
@@ -161,7 +159,7 @@ class PosixFiles : public Files {
   }
 
   Status link(const std::string& from, const std::string& to) override {
-    if (base::may_change_files() && ::link(from.c_str(), to.c_str()) == 0) return Status::ok();
+    if (base::may_change_files() && base::link_file(from, to) == 0) return Status::ok();
     return failed_call("link", from, errno);
   }
 
@@ -184,12 +182,12 @@ class PosixFiles : public Files {
   }
 
   Status remove_directory(const std::string& path) override {
-    if (base::may_change_files() && ::rmdir(path.c_str()) == 0) return Status::ok();
+    if (base::may_change_files() && base::remove_directory(path) == 0) return Status::ok();
     return failed_call("rmdir", path, errno);
   }
 
   Status remove(const std::string& path) override {
-    if ((base::may_change_files() && ::unlink(path.c_str()) == 0) || errno == ENOENT) return Status::ok();
+    if ((base::may_change_files() && base::remove_file(path) == 0) || errno == ENOENT) return Status::ok();
     return failed_call("unlink", path, errno);
   }
 

@@ -14,6 +14,7 @@
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
 #include "codec/base/io/posix_io.h"
+#include "codec/base/io/trusted_path.h"
 #include "codec/base/log/log_queue.h"
 #include "codec/command.h"
 #include "codec/fields.h"
@@ -25,7 +26,7 @@ namespace {
 
 // Uses O_PATH, because closing any other descriptor would drop the application's locks on the file [V-C6].
 void give_writers(const std::string& path, const base::Writers& writers, mode_t kept_bits) {
-  const int descriptor = base::open_file(path, O_PATH | O_NOFOLLOW);
+  const int descriptor = base::open_trusted(AT_FDCWD, path, O_PATH | O_NOFOLLOW);
   if (descriptor < 0) return;
   base::close_unless_owned(descriptor, [&] {
     struct stat file {};
@@ -83,7 +84,7 @@ mode_t restricted_mode(mode_t copy, mode_t original) {
 void restrict_file(const std::string& path, mode_t mode, mode_t original) {
   const mode_t wanted = restricted_mode(mode, original);
   if (wanted == mode) return;
-  const int descriptor = base::open_file(path, O_PATH | O_NOFOLLOW);
+  const int descriptor = base::open_trusted(AT_FDCWD, path, O_PATH | O_NOFOLLOW);
   const int error = descriptor >= 0 && base::change_mode(descriptor, wanted) == 0 ? 0 : errno;
   if (descriptor >= 0) base::close_file(descriptor);
   if (error == 0) return;

@@ -9,6 +9,7 @@
 #include "codec/base/fork.h"
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
+#include "codec/base/io/trusted_path.h"
 #include "codec/checksum.h"
 #include "vfs/os/files.h"
 
@@ -59,7 +60,7 @@ bool OpenMark::is_set(const base::Path& database) {
 }
 
 void OpenMark::clear(const base::Path& database) {
-  ::unlink(note_path_of(database).c_str());
+  base::remove_file(note_path_of(database));
 }
 
 OpenMark::OpenMark(const base::Path& database) {
@@ -77,7 +78,10 @@ OpenMark::OpenMark(const base::Path& database) {
 OpenMark::~OpenMark() {
   if (!file_ || !file_->is_ours()) return;
   if (::access(database_path_.c_str(), F_OK) != 0) {
-    const int note = ::open(note_path_.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, S_IRUSR | S_IWUSR);
+    const base::TrustedName name(note_path_);
+    const int note = name ? ::openat(name.directory(), name.name(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC,
+                                     S_IRUSR | S_IWUSR)
+                          : -1;
     if (note >= 0) ::close(note);
   }
   // A child that was just forked may not have closed its copy of the descriptor yet.

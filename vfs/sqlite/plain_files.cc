@@ -15,6 +15,7 @@
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
 #include "codec/base/io/small_file.h"
+#include "codec/base/io/trusted_path.h"
 #include "codec/base/log/log_queue.h"
 #include "codec/base/threads/mutex.h"
 #include "codec/options/path_values.h"
@@ -83,7 +84,7 @@ void leave_note(const std::string& node_directory, const std::string& message) {
 
 void note_replicated_open(const char* path) {
   if (has_opened_named || !environment_names(path) || has_opened_named.exchange(true)) return;
-  ::unlink((node_directory_for(path) + kPlainWriteNote).c_str());
+  base::remove_file(node_directory_for(path) + kPlainWriteNote);
 }
 
 Status check_plain_open(const char* path, bool is_writable) {

@@ -9,6 +9,7 @@
 
 #include "codec/base/fork.h"
 #include "codec/base/io/node_files.h"
+#include "codec/base/io/trusted_path.h"
 #include "codec/base/net/refusal_notice.h"
 #include "codec/base/threads/memory_retry.h"
 #include "codec/cluster_lock.h"
@@ -488,6 +489,7 @@ int sleep_for(sqlite3_vfs*, int duration_us) {
 // Refuses a link that leads out of a node's directory to where no node is: an open would begin another cluster there.
 Status check_link(const std::string& name, const std::string& target) {
   if (name == target || codec::normal_path(name) == target) return Status::ok();
+  DQLITE_TRY(base::check_links(name));
 
   // The target is examined last. Both paths may lead to one directory, in which another process is creating the node.
   const std::string directory = base::split_path(name).directory;

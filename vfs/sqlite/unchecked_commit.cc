@@ -13,6 +13,7 @@
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
 #include "codec/base/io/small_file.h"
+#include "codec/base/io/trusted_path.h"
 #include "codec/base/log/event_log.h"
 #include "codec/base/text/utf8.h"
 #include "vfs/os/call_stack.h"
@@ -66,7 +67,7 @@ std::string unchecked_failure_message(const std::string& details) {
 }
 
 void replace_unchecked_note(const std::string& path, const std::string& details) {
-  ::unlink(path.c_str());
+  base::remove_file(path);
   const int note = base::create_node_file(path, O_WRONLY);
   if (note < 0) return;
 

@@ -11,6 +11,7 @@
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
 #include "codec/base/io/small_file.h"
+#include "codec/base/io/trusted_path.h"
 
 namespace dqlite::base {
 
@@ -38,7 +39,7 @@ void DirectoryOwner::note_foreign(const std::string& path) {
   if (recorded_ && file.st_uid != recorded_->owner) return;
 
   recorded_.reset();
-  ::unlink(record_path().c_str());
+  remove_file(record_path());
 }
 
 std::optional<Writers> DirectoryOwner::successor() const {
@@ -52,7 +53,7 @@ std::optional<Writers> DirectoryOwner::successor() const {
 
 // Uses O_PATH, because closing any other descriptor would drop the application's locks on the file [V-C6].
 void DirectoryOwner::hand_over(const std::string& name, const Writers& successor) const {
-  int current = open_file(directory_, O_PATH | O_DIRECTORY);
+  int current = open_trusted(AT_FDCWD, directory_, O_PATH | O_DIRECTORY);
 
   // Whoever may write to a directory above may have put one of their own at that path for a moment.
   struct stat directory {};
@@ -83,7 +84,7 @@ void DirectoryOwner::record(const Writers& owner) {
 
   const std::string path = record_path();
   const std::string text = std::to_string(owner.owner) + " " + std::to_string(owner.group) + "\n";
-  ::unlink(path.c_str());
+  remove_file(path);
   const int descriptor = create_node_file(path, O_WRONLY);
   if (descriptor < 0) return;
 

@@ -9,6 +9,7 @@
 
 #include "codec/base/io/descriptor_table.h"
 #include "codec/base/io/posix_io.h"
+#include "codec/base/io/trusted_path.h"
 #include "codec/base/status.h"
 
 namespace dqlite::base {
@@ -30,6 +31,7 @@ inline bool lacks_inodes(std::string path) {
 // Returns the text of an errno. Linux reports a lack of inodes as a lack of space, although `df` shows free space.
 inline std::string file_error_text(int error, const std::string& path) {
   if (error == EBADF && descriptor_epoch() != 0) return kLostDescriptorsText;
+  if (error == ELOOP) return link_error_text(path);
   if (error != ENOSPC || !lacks_inodes(path)) return std::strerror(error);
   return "no free inodes: the file system has space, but too many files (see df -i); delete some files";
 }

@@ -17,6 +17,7 @@
 #include "codec/base/io/file_access.h"
 #include "codec/base/io/node_names.h"
 #include "codec/base/io/posix_io.h"
+#include "codec/base/io/trusted_path.h"
 #include "codec/base/threads/mutex.h"
 
 namespace dqlite::base {
@@ -40,18 +41,6 @@ struct KeptDirectories {
 
 // The list is leaked on purpose: the log is written until the process is gone.
 KeptDirectories& directory_cache = *new KeptDirectories;
-
-int open_retrying(int directory, const char* path, int flags, mode_t mode,
-                  Placement placement = Placement::kHigh) {
-  const auto open = [&] {
-    int descriptor = -1;
-    do {
-      descriptor = ::openat(directory, path, flags | O_CLOEXEC, mode);
-    } while (descriptor < 0 && errno == EINTR);
-    return descriptor;
-  };
-  return open_descriptor([&] { return open_with_reserve(open); }, placement);
-}
 
 std::string parent_of(const std::string& path, std::string& name) {
   const size_t end = path.find_last_not_of('/');
@@ -78,7 +67,7 @@ void settle(int descriptor, const struct stat& directory, mode_t mode) {
 class Parent {
  public:
   explicit Parent(const std::string& path, int base = AT_FDCWD)
-      : descriptor_(open_retrying(base, parent_of(path, name_).c_str(), O_PATH | O_DIRECTORY, 0)) {
+      : descriptor_(open_trusted(base, parent_of(path, name_), O_PATH | O_DIRECTORY)) {
     if (descriptor_ < 0 || ::fstat(descriptor_, &status_) == 0) return;
     const int error = errno;
     close_file(descriptor_);
@@ -106,7 +95,7 @@ class Parent {
 int create_in(const Parent& parent, int flags, mode_t mode) {
   if (parent.descriptor() < 0) return -1;
   const int descriptor =
-      open_retrying(parent.descriptor(), parent.name(), flags | O_CREAT | O_EXCL | O_NOFOLLOW, mode);
+      open_unchecked(parent.descriptor(), parent.name(), flags | O_CREAT | O_EXCL | O_NOFOLLOW, mode);
   if (descriptor >= 0) settle(descriptor, parent.status(), mode);
   return descriptor;
 }
@@ -125,8 +114,8 @@ bool grant_entries(int directory, const std::string& path, const Writers& writer
   bool is_complete = true;
   int error = 0;
   for (const std::string& name : names_in(path, error)) {
-    int descriptor = open_retrying(directory, name.c_str(), O_RDONLY | O_NONBLOCK | O_NOCTTY | O_NOFOLLOW, 0);
-    if (descriptor < 0) descriptor = open_retrying(directory, name.c_str(), O_PATH | O_NOFOLLOW, 0);
+    int descriptor = open_unchecked(directory, name.c_str(), O_RDONLY | O_NONBLOCK | O_NOCTTY | O_NOFOLLOW);
+    if (descriptor < 0) descriptor = open_unchecked(directory, name.c_str(), O_PATH | O_NOFOLLOW);
     if (descriptor < 0) {
       is_complete = false;
       continue;
@@ -157,15 +146,16 @@ void grant_with_entries(int directory, const std::string& path, const Writers& w
 }  // namespace
 
 int open_file(const std::string& path, int flags) {
-  return open_retrying(AT_FDCWD, path.c_str(), flags, 0);
+  return open_file_at(AT_FDCWD, path, flags);
 }
 
 int open_file_at(int base, const std::string& path, int flags) {
-  return open_retrying(base, path.c_str(), flags, 0);
+  const bool may_write = (flags & (O_WRONLY | O_RDWR)) != 0;
+  return may_write ? open_trusted(base, path, flags) : open_unchecked(base, path.c_str(), flags);
 }
 
 int open_database_file(const std::string& path) {
-  return open_retrying(AT_FDCWD, path.c_str(), O_RDWR, 0, Placement::kInPlace);
+  return open_trusted(AT_FDCWD, path, O_RDWR, Placement::kInPlace);
 }
 
 int create_file(const std::string& path, int flags, mode_t mode) {
@@ -231,7 +221,7 @@ int make_directory(const std::string& path, mode_t mode, bool is_exact) {
   const Parent parent(path);
   if (parent.descriptor() < 0 || ::mkdirat(parent.descriptor(), parent.name(), mode) != 0) return -1;
   const int descriptor =
-      open_retrying(parent.descriptor(), parent.name(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW, 0);
+      open_unchecked(parent.descriptor(), parent.name(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW);
   if (descriptor < 0) return 0;
   // The owner of the parent may have replaced it with another directory, which must keep its owner.
   if (is_empty_directory(descriptor)) {
@@ -246,7 +236,7 @@ int make_directory(const std::string& path, mode_t mode, bool is_exact) {
 // gets in can use it.
 void grant_directory(const std::string& path, const Writers& writers) {
   constexpr int kFlags = O_RDONLY | O_DIRECTORY | O_NOFOLLOW;
-  const int directory = open_file(path, kFlags);
+  const int directory = open_trusted(AT_FDCWD, path, kFlags);
   if (directory < 0) return;
   close_unless_owned(directory, [&] {
     const std::string state = std::strrchr(kFilesStateDirectory, '/') + 1;
@@ -261,7 +251,8 @@ void grant_directory(const std::string& path, const Writers& writers) {
 
 void settle_socket(const std::string& path) {
   const Parent parent(path);
-  const int descriptor = open_retrying(parent.descriptor(), parent.name(), O_PATH | O_NOFOLLOW, 0);
+  if (parent.descriptor() < 0) return;
+  const int descriptor = open_unchecked(parent.descriptor(), parent.name(), O_PATH | O_NOFOLLOW);
   if (descriptor < 0) return;
   // bind() gives no descriptor of the name, and the directory's owner may have replaced it with a link.
   close_unless_owned(descriptor, [&] {

@@ -21,7 +21,7 @@
 
 namespace dqlite::base {
 
-// Opens a file that exists.
+// Opens a file that exists. To write it, as to create one, root follows only trusted links (trusted_path.h).
 int open_file(const std::string& path, int flags);
 // Does the same for a path that is relative to the descriptor `base`, as openat() does.
 int open_file_at(int base, const std::string& path, int flags);

@@ -27,6 +27,7 @@
 #include "codec/base/io/descriptor_table.h"
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
+#include "codec/base/io/trusted_path.h"
 #include "codec/base/log/journal.h"
 #include "codec/base/status.h"
 #include "codec/base/text/utf8.h"
@@ -136,8 +137,8 @@ void maybe_rotate(int descriptor, const std::string& path) {
   const std::string second = path + ".2";
   if (::flock(descriptor, LOCK_EX | LOCK_NB) != 0) return;
   if (::lstat(path.c_str(), &named) == 0 && S_ISREG(named.st_mode) && named.st_ino == own.st_ino) {
-    (void)::rename(first.c_str(), second.c_str());
-    (void)::rename(path.c_str(), first.c_str());
+    (void)rename_file(first, second);
+    (void)rename_file(path, first);
   }
   ::flock(descriptor, LOCK_UN);  // a forked child may have the descriptor, too
 }

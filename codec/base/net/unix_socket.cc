@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <sched.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/un.h>
 #include <sys/wait.h>
@@ -12,11 +13,13 @@
 #include <csignal>
 #include <cstddef>
 #include <cstring>
+#include <optional>
 #include <vector>
 
 #include "codec/base/io/descriptor_table.h"
 #include "codec/base/io/descriptors.h"
 #include "codec/base/io/node_files.h"
+#include "codec/base/io/trusted_path.h"
 
 namespace dqlite::base {
 namespace {
@@ -53,7 +56,19 @@ int connect_in_child(void* argument) {
 }  // namespace
 
 // An address has 108 bytes, so a longer path goes through a descriptor of the directory.
-int address_socket(int socket, const std::string& path, int (*call)(int, const sockaddr*, socklen_t)) {
+int address_socket(int socket, const std::string& given, int (*call)(int, const sockaddr*, socklen_t)) {
+  // An abstract name is no file.
+  const bool is_abstract = given.starts_with('\0');
+  std::optional<TrustedName> file;
+  if (!is_abstract && !file.emplace(given)) return -1;
+  const std::string path = file ? file->path() : given;
+
+  // A link in the place of a socket could lead to another node.
+  if (struct stat found{}; file && ::lstat(path.c_str(), &found) == 0 && S_ISLNK(found.st_mode)) {
+    errno = ELOOP;
+    return -1;
+  }
+
   sockaddr_un address{.sun_family = AF_UNIX, .sun_path = {}};
   const size_t slash = path.rfind('/');
   const bool is_long = path.size() >= sizeof address.sun_path;

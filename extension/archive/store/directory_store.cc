@@ -14,6 +14,7 @@
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/posix_io.h"
 #include "codec/base/io/small_file.h"
+#include "codec/base/io/trusted_path.h"
 #include "codec/base/random.h"
 #include "extension/archive/store/store.h"
 #include "extension/archive/store/whole_file.h"
@@ -84,7 +85,7 @@ void remove_if_abandoned(const std::string& folder_path, const std::string& name
   struct stat file {};
   if (::stat(folder_path.c_str(), &folder) == 0 && ::lstat(path.c_str(), &file) == 0 &&
       file.st_mtime < folder.st_mtime - kAbandonedAfterSeconds)
-    ::unlink(path.c_str());
+    base::remove_file(path);
 }
 
 // Returns the sorted names in a folder. A scan may miss a file that appears meanwhile and yet find a later one, which would
@@ -118,7 +119,7 @@ Status DirectoryStore::put(const std::string& name, ByteView bytes, const Cancel
   const std::string temporary = kTemporaryPrefix + std::to_string(random);
   const std::optional<base::Writers> writers = base::writers_of(root_);
   const int error = !writers ? ENOENT
-                             : write_below(open_below(AT_FDCWD, root_, O_RDONLY | O_DIRECTORY), name,
+                             : write_below(base::open_trusted(AT_FDCWD, root_, O_RDONLY | O_DIRECTORY), name,
                                            temporary, bytes, *writers, false);
   if (error == 0) return Status::ok();
   const Status root = check_root();
@@ -135,14 +136,14 @@ Result<Bytes> DirectoryStore::get(const std::string& name, const Cancel&) {
 // The folder is synced so that deletions survive a crash in their order: a head must not outlive its parts.
 Status DirectoryStore::remove(const std::string& name, const Cancel&) {
   const std::string path = path_of(name);
-  if (::unlink(path.c_str()) != 0)
+  if (base::remove_file(path) != 0)
     return errno == ENOENT ? check_root() : file_failure("delete", path, errno);
   const int folder = open_below(AT_FDCWD, path.substr(0, path.rfind('/') + 1), O_RDONLY | O_DIRECTORY);
   const int error = folder < 0 ? errno : sync_folder(vfs::HeldDescriptor(folder).number());
   if (error != 0) return file_failure("delete", path, error);
   // Each start from the archive adds folders. A put that loses its empty folder here fails, and is repeated.
   for (size_t end = name.rfind('/'); end != std::string::npos && end != 0; end = name.rfind('/', end - 1)) {
-    if (::rmdir(path_of(name.substr(0, end)).c_str()) != 0) break;
+    if (base::remove_directory(path_of(name.substr(0, end))) != 0) break;
   }
   return Status::ok();
 }

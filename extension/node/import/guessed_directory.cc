@@ -4,6 +4,7 @@
 #include <filesystem>
 
 #include "codec/base/io/node_names.h"
+#include "codec/base/io/trusted_path.h"
 #include "codec/base/log/check_evidence.h"
 #include "codec/command.h"
 #include "codec/fields.h"
@@ -53,9 +54,7 @@ Status give_up_misplaced_node(const std::string& node_directory, bool is_new, co
   // The directory above it has the user's files.
   DQLITE_TRY(DQLITE_CHECK_EVIDENCE(node_directory.ends_with(base::node_directory_in(""))));
 
-  std::error_code failure;
-  if (is_new) std::filesystem::remove_all(node_directory, failure);
-  if (is_new && !failure) return refusal;
+  if (is_new && base::remove_tree(node_directory) == 0) return refusal;
 
   return {refusal.code(),
           refusal.message() + "; before that, stop the program, and move " + node_directory + " away"};

@@ -13,6 +13,7 @@
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
 #include "codec/base/io/posix_io.h"
+#include "codec/base/io/trusted_path.h"
 #include "codec/file_store.h"
 #include "extension/programs/common/installed_files.h"
 
@@ -58,7 +59,7 @@ void export_run(const RunDetails& run) {
 
 Result<ActiveRun> ActiveRun::announce(const RunDetails& details) {
   const std::string path = run_path(details.directory, details.lock);
-  ::unlink(path.c_str());
+  base::remove_file(path);
   ActiveRun run(details, base::create_node_file(path, O_RDWR));
 
   const std::string text = std::to_string(details.fence.epoch) + " " + std::to_string(details.fence.claim) +
@@ -95,7 +96,7 @@ void ActiveRun::expire() const {
 void ActiveRun::remove() const {
   const std::string path = run_path(details_.directory, details_.lock);
   struct stat own {};
-  if (::fstat(file_.get(), &own) == 0 && own.st_ino == base::inode_at(path)) ::unlink(path.c_str());
+  if (::fstat(file_.get(), &own) == 0 && own.st_ino == base::inode_at(path)) base::remove_file(path);
 }
 
 bool ActiveRun::has_expired() const {

@@ -11,6 +11,7 @@
 #include "codec/base/io/node_names.h"
 #include "codec/base/io/posix_io.h"
 #include "codec/base/io/small_file.h"
+#include "codec/base/io/trusted_path.h"
 #include "codec/bytes.h"
 #include "codec/checksum.h"
 #include "codec/cluster_lock.h"
@@ -76,20 +77,24 @@ void write_launcher_record(const std::string& directory, const std::string& lock
                            const LauncherRecord& record) {
   constexpr mode_t kRecordMode = 0644;
   const std::string temporary = base::node_file_in(directory, "new-service-" + lock);
-  ::unlink(temporary.c_str());
-  const Descriptor file(::open(temporary.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, kRecordMode));
+  base::remove_file(temporary);
+  const base::TrustedName name(temporary);
+  if (!name) return;
+  const Descriptor file(
+      ::openat(name.directory(), name.name(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, kRecordMode));
   if (!file.is_open()) return;
 
   // The record must stay its writer's. The node gives its files to the databases' users, except those with a second name.
   const std::string second_name = base::node_file_in(directory, "own-service-" + lock);
-  ::unlink(second_name.c_str());
-  (void)!::link(temporary.c_str(), second_name.c_str());
+  base::remove_file(second_name);
+  (void)base::link_file(temporary, second_name);
   ::fchmod(file.get(), kRecordMode);
 
   const Bytes content =
       write_fields(std::string(kRecordFormat), record.command, record.has_input, record.options);
-  (void)base::rename_or_discard(base::write_durably(file.get(), content), AT_FDCWD, temporary,
-                                record_path(directory, lock));
+  if (base::write_durably(file.get(), content) != 0 ||
+      base::rename_file(temporary, record_path(directory, lock)) != 0)
+    base::remove_file(temporary);
 }
 
 std::vector<std::string> recorded_locks(const std::string& directory) {

@@ -10,6 +10,7 @@
 #include "codec/base/io/database_path.h"
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
+#include "codec/base/io/trusted_path.h"
 #include "codec/base/system/proc_files.h"
 #include "codec/base/text/quoting.h"
 #include "codec/file_store.h"
@@ -52,6 +53,7 @@ Result<std::string> node_directory_path(const std::string& typed) {
   if (typed.empty())
     return Status(Code::kInvalid, invalid + "expected a directory, such as /var/lib/dqlite/app");
 
+  DQLITE_TRY(base::check_links(codec::with_home(typed)));
   std::string path = codec::resolved_path(codec::with_home(typed)).lexically_normal();
   if (path.size() > 1 && path.ends_with('/')) path.pop_back();
 

@@ -10,6 +10,7 @@
 #include "codec/base/io/file_error.h"
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/standard_streams.h"
+#include "codec/base/io/trusted_path.h"
 #include "codec/base/text/quoting.h"
 #include "codec/cluster_lock.h"
 #include "codec/node/separate_node.h"
@@ -51,7 +52,9 @@ Status create_durably(const std::filesystem::path& directory) {
   if (base::inode_at(directory) != 0) return Status::ok();
   DQLITE_TRY(create_durably(directory.parent_path()));
 
-  if (::mkdir(directory.c_str(), 0777) != 0 && errno != EEXIST) return cannot_create(directory);
+  const base::TrustedName created(directory.native());
+  if (!created || (::mkdirat(created.directory(), created.name(), 0777) != 0 && errno != EEXIST))
+    return cannot_create(directory);
   const auto parent = base::open_directory(directory.parent_path());
   if (parent == nullptr || ::fsync(parent->descriptor()) != 0) return cannot_create(directory);
   return Status::ok();

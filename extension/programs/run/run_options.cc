@@ -5,6 +5,7 @@
 #include <filesystem>
 
 #include "codec/base/io/database_path.h"
+#include "codec/base/io/trusted_path.h"
 #include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
 #include "codec/options/parameter_values.h"
@@ -103,6 +104,7 @@ Status set_database(const std::string& typed, const char* origin, Options& optio
   }
   const Result<std::string> absolute = codec::absolute_database_path(typed);
   if (!absolute) return absolute.status().in(origin);
+  DQLITE_TRY(base::check_links(*absolute));
   const std::filesystem::path path = codec::without_links(*absolute);
   if (Status usable = codec::check_directory_of(path); !usable) return usable.in(origin);
   options.database = *absolute;

@@ -13,6 +13,7 @@
 
 #include "codec/base/io/descriptor_table.h"
 #include "codec/base/io/node_names.h"
+#include "codec/base/io/trusted_path.h"
 #include "codec/base/text/lists.h"
 #include "extension/node/file_stores.h"
 #include "vfs/database/backup.h"
@@ -57,8 +58,7 @@ bool send_file(ClientSocket& socket, int descriptor, uint64_t size) {
 void remove_old_dumps(const std::string& node_directory) {
   std::error_code ignored;
   for (const auto& entry : std::filesystem::directory_iterator(node_directory, ignored)) {
-    if (entry.path().filename().string().starts_with(kDumpPrefix))
-      std::filesystem::remove(entry.path(), ignored);
+    if (entry.path().filename().string().starts_with(kDumpPrefix)) base::remove_file(entry.path());
   }
 }
 
@@ -102,10 +102,9 @@ Failure send_dump(LocalNode& node, ClientSocket& socket, const codec::ClientRequ
   });
   if (!written) return failure_of(written.status());
   std::optional<vfs::HeldDescriptor> file;
-  if (const int opened = base::open_descriptor([&] { return ::open(path.c_str(), O_RDONLY | O_CLOEXEC); });
-      opened >= 0)
+  if (const int opened = base::open_trusted(AT_FDCWD, path, O_RDONLY | O_NOFOLLOW); opened >= 0)
     file.emplace(opened);
-  ::unlink(path.c_str());
+  base::remove_file(path);
   struct stat found {};
   if (!file || ::fstat(file->number(), &found) != 0) {
     return codec::ClientFailure{SQLITE_IOERR, "dump failed: cannot read the temporary copy of the database"};

@@ -11,6 +11,7 @@
 #include "codec/base/fork.h"
 #include "codec/base/io/file_error.h"
 #include "codec/base/io/node_files.h"
+#include "codec/base/io/trusted_path.h"
 
 namespace dqlite::extension {
 namespace {
@@ -79,7 +80,7 @@ Status prepare_generation(const std::string& node_directory, uint64_t boot_count
   uint64_t stored = 0;
   if ((descriptor < 0 || ::pread(descriptor, &stored, kGenerationBytes, 0) < 0) && errno == EIO) {
     if (descriptor >= 0) base::close_file(descriptor);
-    ::unlink(path.c_str());
+    base::remove_file(path);
     descriptor = base::create_node_file(path, O_RDWR);
   }
   if (descriptor < 0 && errno == ENOENT) descriptor = base::create_node_file(path, O_RDWR);

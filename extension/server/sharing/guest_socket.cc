@@ -15,6 +15,7 @@
 #include "codec/base/io/file_error.h"
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
+#include "codec/base/io/trusted_path.h"
 #include "codec/base/net/unix_socket.h"
 #include "codec/base/system/proc_files.h"
 #include "codec/base/threads/memory_retry.h"
@@ -86,7 +87,7 @@ bool GuestListener::exists(const std::string& node_directory) {
 }
 
 void GuestListener::remove(const std::string& node_directory) {
-  ::unlink(socket_path(node_directory).c_str());
+  base::remove_file(socket_path(node_directory));
 }
 
 Result<vfs::HeldDescriptor> GuestListener::connect_to_host(const std::string& node_directory) {

@@ -12,6 +12,7 @@
 #include "codec/base/io/node_names.h"
 #include "codec/base/io/posix_io.h"
 #include "codec/base/io/small_file.h"
+#include "codec/base/io/trusted_path.h"
 #include "codec/base/random.h"
 #include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
@@ -53,7 +54,7 @@ Status copy_record_file(const std::string& from, const std::string& to) {
   errno = content.error;
   if (errno != 0 && errno != ENOENT) return files::failed_to("read", from);
 
-  ::unlink(to.c_str());
+  base::remove_file(to);
   const launcher::Descriptor copy(base::create_file(to, O_WRONLY, S_IRUSR | S_IWUSR));
   if (!copy.is_open()) return files::failed_to("create", to);
 

@@ -10,6 +10,7 @@
 #include "codec/base/io/database_path.h"
 #include "codec/base/io/file_access.h"
 #include "codec/base/io/node_names.h"
+#include "codec/base/io/trusted_path.h"
 #include "codec/base/text/quoting.h"
 #include "extension/programs/ctl/subcommand.h"
 #include "extension/programs/ctl/terminal/spool_file.h"
@@ -86,7 +87,11 @@ Status check_not_replicated(Target& target, const std::string& path) {
 
 // A starting node deletes the copies whose inode has not changed for a day.
 Status postpone_expiry(const std::string& path) {
-  if (!is_dropped_copy(path) || ::utimensat(AT_FDCWD, path.c_str(), nullptr, 0) == 0) return Status::ok();
+  if (!is_dropped_copy(path)) return Status::ok();
+
+  const base::TrustedName copy(path);
+  if (copy && ::utimensat(copy.directory(), copy.name(), nullptr, AT_SYMLINK_NOFOLLOW) == 0)
+    return Status::ok();
   return {Code::kRefused, "it may expire, and its time cannot be set: " +
                               std::generic_category().message(errno) + "; copy it elsewhere first"};
 }
@@ -185,7 +190,10 @@ Status copy_with_progress(Backup& backup, SqlConnection& database) {
 
 // Gives the next database at `path` the access rights of the former one, unless an application has created it already.
 void create_empty_like(const std::string& path, const struct stat& former) {
-  const int descriptor = ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, S_IRUSR | S_IWUSR);
+  const base::TrustedName file(path);
+  if (!file) return;
+  const int descriptor =
+      ::openat(file.directory(), file.name(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, S_IRUSR | S_IWUSR);
   if (descriptor < 0) return;
 
   const bool keeps_access = former.st_uid == ::geteuid() || base::may_give_to(former.st_uid);
@@ -193,7 +201,7 @@ void create_empty_like(const std::string& path, const struct stat& former) {
                           base::change_mode(descriptor, former.st_mode & (S_IRWXU | S_IRWXG | S_IRWXO)) == 0;
   ::close(descriptor);
   if (has_rights) return;
-  ::unlink(path.c_str());  // the node might be unable to write it
+  base::remove_file(path);  // the node might be unable to write it
   std::cerr << "warning: cannot keep the owner and the mode of " << one_line(path)
             << "; check them on each member\n";
 }
@@ -233,10 +241,13 @@ void create_directory_like_parent(const std::filesystem::path& directory) {
   if (::stat(directory.c_str(), &found) == 0) return;
 
   create_directory_like_parent(directory.parent_path());
-  if (::stat(directory.parent_path().c_str(), &found) != 0 || ::mkdir(directory.c_str(), S_IRWXU) != 0)
+  const base::TrustedName created(directory.native());
+  if (!created || ::stat(directory.parent_path().c_str(), &found) != 0 ||
+      ::mkdirat(created.directory(), created.name(), S_IRWXU) != 0)
     return;
 
-  const int descriptor = ::open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+  const int descriptor =
+      ::openat(created.directory(), created.name(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
   if (descriptor < 0) return;
   [[maybe_unused]] const int owned =
       ::fchown(descriptor, base::may_give_to(found.st_uid) ? found.st_uid : ::geteuid(), found.st_gid);

@@ -4,6 +4,7 @@
 
 #include "codec/base/io/database_path.h"
 #include "codec/base/io/node_names.h"
+#include "codec/base/io/trusted_path.h"
 #include "codec/base/text/key_text.h"
 #include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
@@ -45,6 +46,7 @@ Result<Location> location_of_path(const std::string& typed) {
     return Status(Code::kInvalid, "invalid --database '" + base::without_secrets(typed) +
                                       "': it is a URI; did you mean --database " + shell_word(path) + "?");
   DQLITE_TRY(absolute);
+  DQLITE_TRY(base::check_links(*absolute));
   const std::filesystem::path path = codec::without_links(*absolute);
   // The node's own folder stands for the node.
   if (const size_t own = base::find_node_directory(path); own != std::string::npos)

@@ -12,6 +12,7 @@
 #include "codec/base/io/file_error.h"
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/posix_io.h"
+#include "codec/base/io/trusted_path.h"
 #include "codec/base/text/quoting.h"
 #include "codec/base/text/utf8.h"
 #include "codec/options/path_values.h"
@@ -108,7 +109,7 @@ std::vector<std::string> missing_files(const Layout& layout, const std::string& 
 }
 
 CreatedDirectories::~CreatedDirectories() {
-  for (auto path = paths_.rbegin(); path != paths_.rend(); ++path) ::rmdir(path->c_str());
+  for (auto path = paths_.rbegin(); path != paths_.rend(); ++path) base::remove_directory(*path);
 }
 
 Status CreatedDirectories::provide(const Layout& layout, const Account& account) {
@@ -151,9 +152,11 @@ Status CreatedDirectories::create(const std::filesystem::path& path, uid_t user,
     DQLITE_TRY(create(path.parent_path(), 0, 0, kParentMode));
 
   int directory = -1;
-  if (::mkdir(path.c_str(), S_IRWXU) == 0) {
+  if (const base::TrustedName created(path.native());
+      created && ::mkdirat(created.directory(), created.name(), S_IRWXU) == 0) {
     paths_.push_back(path);
-    directory = ::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    directory =
+        ::openat(created.directory(), created.name(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
   }
   const int error =
       directory >= 0 && ::fchown(directory, user, group) == 0 && ::fchmod(directory, mode) == 0 ? 0 : errno;

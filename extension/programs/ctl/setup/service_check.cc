@@ -12,6 +12,7 @@
 #include "codec/base/io/node_names.h"
 #include "codec/base/io/posix_io.h"
 #include "codec/base/io/small_file.h"
+#include "codec/base/io/trusted_path.h"
 #include "codec/base/text/quoting.h"
 #include "codec/bytes.h"
 #include "extension/programs/common/active_run.h"
@@ -304,7 +305,7 @@ std::string changed_units_warning(const Setup& setup) {
 // The service's user owns the directory, so the file is never opened by a name that exists.
 void store_setup_warning(const Setup& setup, const std::string& warning) {
   const std::string path = ServiceData(setup.options).node_directory() + base::kSetupWarningFile;
-  ::unlink(path.c_str());
+  base::remove_file(path);
   const int file = warning.empty() ? -1 : base::create_node_file(path, O_WRONLY);
   if (file < 0) return;
 

@@ -11,6 +11,7 @@
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
 #include "codec/base/io/posix_io.h"
+#include "codec/base/io/trusted_path.h"
 #include "codec/options/path_values.h"
 #include "extension/programs/common/installed_files.h"
 #include "extension/programs/common/rollback_journal.h"
@@ -41,7 +42,7 @@ bool was_moved_aside(const std::string& path) {
 }
 
 Status rename_durably(const std::string& from, const std::string& to) {
-  if (::rename(from.c_str(), to.c_str()) == 0) return sync_directory_of(to);
+  if (base::rename_file(from, to) == 0) return sync_directory_of(to);
   return base::file_failure("rename " + from + " to", to, errno);
 }
 

@@ -8,6 +8,7 @@
 #include <algorithm>
 
 #include "codec/base/io/node_files.h"
+#include "codec/base/io/trusted_path.h"
 #include "codec/base/net/unix_socket.h"
 #include "codec/bytes.h"
 
@@ -32,7 +33,7 @@ Result<BarrierServer> BarrierServer::open(const std::string& path, int events) {
   if (state == MAP_FAILED) return failed_to("map shared memory for", path);
   server.state_ = new (state) std::atomic(base::BarrierState::kBusy);
 
-  ::unlink(path.c_str());
+  base::remove_file(path);
   server.listener_ = Descriptor(::socket(AF_UNIX, SOCK_SEQPACKET | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
   if (!server.listener_.is_open() || base::address_socket(server.descriptor(), path, ::bind) != 0 ||
       ::listen(server.descriptor(), SOMAXCONN) != 0)

@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include "codec/base/io/small_file.h"
+#include "codec/base/io/trusted_path.h"
 #include "codec/fields.h"
 #include "codec/file_store.h"
 #include "extension/programs/files/local/state_file.h"
@@ -40,7 +41,7 @@ Status OrderFiles::give(const FilesOrder& order) const {
 
 void OrderFiles::end(const OrderOutcome& outcome) const {
   if (const std::optional<FilesOrder> given = order(); given && given->id == outcome.id)
-    ::unlink(path(kOrderEnding).c_str());
+    base::remove_file(path(kOrderEnding));
 
   // This also syncs the removal, so that a power failure does not repeat the order.
   (void)replace_state_file(node_directory_, lock_, kOutcomeEnding, write_fields(outcome));

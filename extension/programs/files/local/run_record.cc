@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "codec/base/io/node_files.h"
+#include "codec/base/io/trusted_path.h"
 #include "codec/checksum.h"
 #include "codec/fields.h"
 
@@ -16,7 +17,7 @@ ProgramEnd read_program_end(const std::string& path) {
 }
 
 void write_program_end(const std::string& path, ProgramEnd end) {
-  ::unlink(path.c_str());
+  base::remove_file(path);
   if (end == ProgramEnd::kKilled) return;
 
   const Descriptor file(base::create_node_file(path, O_WRONLY));

@@ -14,12 +14,11 @@
 #include <climits>
 #include <cstring>
 #include <ctime>
-#include <filesystem>
 #include <memory>
 
 #include "codec/base/io/posix_io.h"
+#include "codec/base/io/trusted_path.h"
 #include "codec/checksum.h"
-#include "extension/programs/common/users.h"
 #include "extension/programs/files/tree/owners.h"
 #include "extension/programs/files/tree/selection.h"
 
@@ -47,29 +46,6 @@ Status failed_to_find(const char* action, const std::string& path) {
   const bool has_other_type = errno == ENOTDIR || errno == ELOOP || errno == ENXIO || errno == EINVAL;
   if (has_other_type) errno = ENOENT;
   return failed_to(action, path);
-}
-
-// Opens one component of `path`.
-Result<Descriptor> enter_directory(const Descriptor& parent, const std::string& name,
-                                   const std::string& path) {
-  constexpr int kFlags = O_PATH | O_DIRECTORY | O_CLOEXEC;
-  Descriptor plain(::openat(parent.get(), name.c_str(), kFlags | O_NOFOLLOW));
-  if (plain.is_open()) return plain;
-
-  FileInfo link{};
-  FileInfo target{};
-  Descriptor followed(::openat(parent.get(), name.c_str(), kFlags));
-  if (!followed.is_open() || ::fstat(followed.get(), &target) != 0 ||
-      ::fstatat(parent.get(), name.c_str(), &link, AT_SYMLINK_NOFOLLOW) != 0)
-    return failed_to("open the directory", path);
-
-  const bool is_trusted = S_ISLNK(link.st_mode) && (link.st_uid == 0 || link.st_uid == target.st_uid);
-  if (is_trusted || ::geteuid() != 0) return followed;
-  return Status(
-      Code::kRefused,
-      "cannot open the directory " + path + ": '" + name + "' is a link of the user " +
-          user_name(link.st_uid) +
-          " to a directory of another user; remove the link or, if it is intended, give it to root with chown -h");
 }
 
 }  // namespace
@@ -173,13 +149,7 @@ Result<Place> Place::sibling(const std::string& other_name) const {
 // --- Directory ---
 
 Result<Directory> Directory::open(const std::string& path) {
-  Descriptor current(AT_FDCWD);
-  for (const std::filesystem::path& name : std::filesystem::path(path)) {
-    if (name.empty()) continue;
-    DQLITE_TRY_VALUE(current, enter_directory(current, name, path));
-  }
-
-  Descriptor root(::openat(current.get(), path.empty() ? "" : ".", kDirectoryFlags));
+  Descriptor root(base::open_trusted(AT_FDCWD, path, kDirectoryFlags));
   if (!root.is_open()) return failed_to("open the directory", path);
   return Directory(std::move(root), path);
 }

@@ -9,6 +9,7 @@
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
 #include "codec/base/io/small_file.h"
+#include "codec/base/io/trusted_path.h"
 #include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
 #include "codec/fields.h"
@@ -294,8 +295,8 @@ bool Session::is_chosen() const {
 }
 
 void Session::forget_choice() const {
-  ::unlink(task_.state_path(base::kChosenEnding).c_str());
-  if (task_.paging == Paging::kRequired) ::unlink(task_.state_path(base::kConvertingEnding).c_str());
+  base::remove_file(task_.state_path(base::kChosenEnding));
+  if (task_.paging == Paging::kRequired) base::remove_file(task_.state_path(base::kConvertingEnding));
 }
 
 std::string Session::command_options() const {

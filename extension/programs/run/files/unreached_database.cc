@@ -7,6 +7,7 @@
 #include "codec/base/io/node_names.h"
 #include "codec/base/io/posix_io.h"
 #include "codec/base/io/small_file.h"
+#include "codec/base/io/trusted_path.h"
 #include "codec/options/path_values.h"
 
 namespace dqlite::launcher::files {
@@ -37,7 +38,7 @@ void UnreachedDatabase::save_note() const {
 }
 
 void UnreachedDatabase::forget_note() const {
-  ::unlink(task_.state_path(kUnreachedEnding).c_str());
+  base::remove_file(task_.state_path(kUnreachedEnding));
 }
 
 Status UnreachedDatabase::load() {

@@ -12,6 +12,7 @@
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/posix_io.h"
 #include "codec/base/io/small_file.h"
+#include "codec/base/io/trusted_path.h"
 #include "codec/checksum.h"
 #include "codec/fields.h"
 #include "codec/options/path_values.h"
@@ -74,7 +75,7 @@ UnitInputs::UnitInputs(const UnitDescription& unit, std::string note_path)
       started_at_(Clock::now()),
       first_(read_state()),
       restarted_for_(base::read_note(note_path_)) {
-  if (!restarted_for_.empty()) ::unlink(note_path_.c_str());
+  if (!restarted_for_.empty()) base::remove_file(note_path_);
 }
 
 std::string UnitInputs::State::text() const {

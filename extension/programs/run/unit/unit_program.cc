@@ -3,6 +3,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "codec/base/io/trusted_path.h"
 #include "extension/programs/common/unit_restart.h"
 #include "extension/programs/run/messages.h"
 #include "extension/programs/run/supervisor/child_program.h"
@@ -138,7 +139,7 @@ void UnitProgram::await_followers(const ActiveRun& run) {
 }
 
 void UnitProgram::remove_pid_file() const {
-  if (!unit_.pid_file.empty()) ::unlink(unit_.pid_file.c_str());
+  if (!unit_.pid_file.empty()) base::remove_file(unit_.pid_file);
 }
 
 }  // namespace

@@ -167,6 +167,8 @@ int renameat(int from_folder, const char* from, int folder, const char* name) {
   return fails_in(kAfterRename, folder, name) ? -1 : 0;
 }
 
-int unlink(const char* path) {
-  return fails(kRemove, path) ? -1 : REAL(unlink)(path);
+int unlinkat(int folder, const char* name, int flags) {
+  const int is_object = flags == 0 && strncmp(name, ".dqlite-tmp-", strlen(".dqlite-tmp-")) != 0;
+  if (is_object && (folder == AT_FDCWD ? fails(kRemove, name) : fails_in(kRemove, folder, name))) return -1;
+  return REAL(unlinkat)(folder, name, flags);
 }
