@@ -11,6 +11,7 @@
 set -eu -o pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/../tests/lib/setup.sh"
 source "$ROOT/packaging/debian/archive.sh"
+source "$ROOT/packaging/debian/updates.sh"
 source "$ROOT/packaging/musl/toolchain.sh"
 umask 022
 
@@ -30,27 +31,18 @@ is_release() {
   git -C "$ROOT" describe --tags --exact-match --match 'v[0-9]*' >/dev/null 2>&1
 }
 
-# require_newest PACKAGE SOURCE: checks this machine, and the copies that earlier runs have downloaded.
-require_newest() {
-  local package=$1 source=$2 installed newest processor sysroot
-  installed=$(dpkg-query -W -f='${Version}' "$package")
-  newest=$(LC_ALL=C apt-cache policy "$package" | sed -n 's/^ *Candidate: //p')
-  [ "$installed" = "$newest" ] || fail "Debian has $package $newest, and this machine $installed: upgrade it before a release"
-  for processor in "${processors[@]}"; do
-    sysroot=$ROOT/build-$processor/sysroot
-    [ ! -d "$sysroot" ] || grep -qsxF "$package $newest" "$sysroot/versions.txt" ||
-      fail "Debian has $package $newest, and build-$processor another version: delete that folder before a release"
-  done
-  [ ${#musl_processors[@]} -eq 0 ] || [ "$(source_version "$source")" = "$newest" ] ||
-    fail "Debian has $source $newest, and build/musl $(source_version "$source"): delete that folder before a release"
-}
-
-# OpenSSL and expat are inside the library, so their fixes reach users only with a release.
+# These libraries are inside the extension, so their fixes reach users only with new packages. Only a release refreshes apt's lists.
 check_security_updates() {
-  is_release || return 0
-  as_root apt-get update -q >/dev/null </dev/null
-  require_newest libssl-dev openssl
-  require_newest libexpat1-dev expat
+  local outdated
+  if is_release; then as_root apt-get update -q >/dev/null </dev/null; fi
+  outdated=$(
+    outdated_installed
+    for processor in "${processors[@]}"; do outdated_in_sysroot "$ROOT/build-$processor"; done
+    [ ${#musl_processors[@]} -eq 0 ] || outdated_sources "$MUSL"
+  )
+  [ -n "$outdated" ] || return 0
+  if is_release; then fail "Cannot make a release with outdated libraries:"$'\n'"$outdated"; fi
+  echo "Warning: the packages will contain outdated libraries, which may lack security fixes:"$'\n'"$outdated" >&2
 }
 
 # Without the toolchain the packages for musl are left out, unless nothing else is wanted or this is a release.

@@ -8,6 +8,7 @@ set(DQLITE_LINKED_DYNAMICALLY "" CACHE INTERNAL "The libraries that are not insi
 set(DQLITE_ARCHIVES "")  # those that are inside it, as files or as the target libc_variables
 
 set(DQLITE_STATIC_DIR ${CMAKE_BINARY_DIR}/static)
+include(${CMAKE_CURRENT_LIST_DIR}/archive_copies.cmake)
 file(CONFIGURE OUTPUT ${DQLITE_STATIC_DIR}/trial.map CONTENT "{ global: trial; local: *; };\n")
 add_library(libc_variables STATIC ${CMAKE_CURRENT_LIST_DIR}/libc_variables.cc)
 target_link_options(libc_variables INTERFACE -Wl,--undefined=dqlite_libc_stderr)  # CMake may list it before an archive that needs it
@@ -54,42 +55,22 @@ function(dqlite_find_archives result prefix)
   set(${result} "${archives}" PARENT_SCOPE)
 endfunction()
 
-# dqlite_rename_variables(RESULT ARCHIVE...): sets RESULT to copies of the archives that use the names of libc_variables.cc.
-function(dqlite_rename_variables result)
+# dqlite_follow_archives(TARGET ORIGINALS LINKED RENAMES_VARIABLES CALLS): what links TARGET is linked again when the content of an original
+# archive changes. Dates would not show that, because dpkg gives a file the date on which its package was made.
+function(dqlite_follow_archives target originals linked renames_variables calls)
+  set(hashes ${DQLITE_STATIC_DIR}/${target}.sha256)
   set(copies "")
-  foreach(archive IN LISTS ARGN)
-    cmake_path(GET archive FILENAME file)
-    set(copy ${DQLITE_STATIC_DIR}/${file})
-    execute_process(COMMAND ${CMAKE_OBJCOPY} --enable-deterministic-archives --redefine-sym environ=dqlite_libc_environ
-      --redefine-sym stderr=dqlite_libc_stderr --redefine-sym in6addr_any=dqlite_libc_in6addr_any ${archive} ${copy}.new
-      RESULT_VARIABLE failure ERROR_QUIET)
-    if(failure)
+  foreach(archive IN LISTS linked)
+    if(NOT archive IN_LIST originals AND NOT TARGET ${archive})
       list(APPEND copies ${archive})
-      continue()
     endif()
-
-    file(COPY_FILE ${copy}.new ${copy} ONLY_IF_DIFFERENT)
-    file(REMOVE ${copy}.new)
-    set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${archive})
-    list(APPEND copies ${copy})
-  endforeach()
-  set(${result} ${copies} PARENT_SCOPE)
-endfunction()
-
-# dqlite_redirect_calls(RESULT ARCHIVE OLD=NEW...): sets RESULT to a copy of the archive that calls each function NEW instead of OLD.
-function(dqlite_redirect_calls result archive)
-  cmake_path(GET archive FILENAME file)
-  set(copy ${DQLITE_STATIC_DIR}/redirected-${file})
-  file(COPY_FILE ${archive} ${copy}.new)
-  foreach(rename IN LISTS ARGN)  # one at a time, because objcopy refuses two renames to the same name
-    execute_process(COMMAND ${CMAKE_OBJCOPY} --enable-deterministic-archives --redefine-sym ${rename} ${copy}.new
-      COMMAND_ERROR_IS_FATAL ANY)
   endforeach()
 
-  file(COPY_FILE ${copy}.new ${copy} ONLY_IF_DIFFERENT)
-  file(REMOVE ${copy}.new)
-  set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${archive})
-  set(${result} ${copy} PARENT_SCOPE)
+  add_custom_target(${target}_archives VERBATIM BYPRODUCTS ${hashes} ${copies} COMMENT "Checking the archives of ${target}"
+    COMMAND ${CMAKE_COMMAND} -DHASHES=${hashes} "-DARCHIVES=${originals}" -DRENAMES_VARIABLES=${renames_variables} "-DCALLS=${calls}"
+      -DCMAKE_OBJCOPY=${CMAKE_OBJCOPY} -DDQLITE_STATIC_DIR=${DQLITE_STATIC_DIR} -P ${CMAKE_CURRENT_FUNCTION_LIST_DIR}/check_archives.cmake)
+  add_dependencies(${target} ${target}_archives)
+  set_property(TARGET ${target} PROPERTY INTERFACE_LINK_DEPENDS ${hashes})
 endfunction()
 
 # dqlite_report_dynamic(NAME CAUSE COST): tests/lib/setup.sh and from_source.sh show this line even if they hide the rest.
@@ -115,8 +96,11 @@ function(dqlite_library target module cost)
   elseif(NOT archives)
     set(cause "its static library is not installed")
   else()
+    set(originals ${archives})
+    set(renames_variables OFF)
     dqlite_try_archives(links ${name} ${archives})
     if(NOT links)
+      set(renames_variables ON)
       dqlite_rename_variables(archives ${archives})
       dqlite_try_archives(links ${name} ${archives})
       list(APPEND archives libc_variables)
@@ -127,6 +111,7 @@ function(dqlite_library target module cost)
       list(PREPEND archives ${archive})
     endif()
     if(links)
+      dqlite_follow_archives(${target} "${originals}" "${archives}" ${renames_variables} "${DQLITE_${prefix}_CALLS}")
       set(DQLITE_ARCHIVES ${DQLITE_ARCHIVES} ${archives} PARENT_SCOPE)
       target_include_directories(${target} INTERFACE ${${prefix}_INCLUDE_DIRS})
       target_link_libraries(${target} INTERFACE ${archives} Threads::Threads ${CMAKE_DL_LIBS})
