@@ -11,6 +11,9 @@ inline constexpr const char* kWithoutKeyByChoice = "chosen";  // the operator ha
 inline constexpr const char* kWithoutKeyOnLoopback =
     "loopback";  // a start has found all addresses on loopback
 
+// The value of `?tls=` with which dqlite-ctl says that its user has given neither a key nor `off`.
+inline constexpr const char* kKeyNotGiven = "(not given)";
+
 // Continues a remedy that ends in "with", for a member that has neither a key nor that choice.
 inline constexpr const char* kStepForKeylessMember =
     "--tls off (tls=off in a URI) to stay without a key, or with --tls KEY --plaintext 1 to introduce a key one "

@@ -7,6 +7,8 @@
 #include <cerrno>
 #include <utility>
 
+#include "raft/net/local_peer.h"
+
 namespace dqlite::extension {
 namespace {
 
@@ -19,7 +21,9 @@ Result<RemoteNode> RemoteNode::connect(const std::string& address, const raft::t
                                        Clock::duration timeout, Cancel is_cancelled, PacketSize packets) {
   DQLITE_TRY_VALUE(OpenedSocket socket,
                    connect_securely(address, security, Clock::now() + timeout, is_cancelled, packets));
-  return over(std::move(socket), address, timeout, std::move(is_cancelled));
+  Result<RemoteNode> node = over(std::move(socket), address, timeout, std::move(is_cancelled));
+  if (node) node->owners_directory_ = security.owners_directory;
+  return node;
 }
 
 Result<RemoteNode> RemoteNode::over(OpenedSocket socket, const std::string& name, Clock::duration timeout,
@@ -48,6 +52,8 @@ Status RemoteNode::lost(int error) const {
 }
 
 Status RemoteNode::send(ByteView bytes) {
+  DQLITE_TRY(trust_);
+
   Status ready;
   const int error =
       stream_.send(own_descriptor(), bytes, [&] { return (ready = wait_for(POLLOUT)).is_ok(); });
@@ -80,6 +86,11 @@ Result<ByteView> RemoteNode::receive(codec::ResponseType expected) {
 Result<uint64_t> RemoteNode::receive_head(codec::ResponseType expected) {
   DQLITE_TRY(read(body_, codec::kMessageHeaderSize));
   const codec::MessageHeader header = codec::read_message_header(body_);
+  if (const std::optional<std::string> directory = std::exchange(owners_directory_, std::nullopt))
+    trust_ = raft::net::check_reached_user(own_descriptor(), *directory, name_);
+  // A node that refuses this side has a more useful message.
+  if (header.type != static_cast<uint8_t>(codec::ResponseType::kFailure)) DQLITE_TRY(trust_);
+
   if (header.type == static_cast<uint8_t>(expected)) return header.body_size;
   if (is_interrupting_ && header.type == static_cast<uint8_t>(codec::ResponseType::kEmpty)) {
     DQLITE_TRY(read(body_, header.body_size));

@@ -6,6 +6,7 @@
 
 #include <unistd.h>
 
+#include <optional>
 #include <string>
 
 #include "codec/base/clock.h"
@@ -18,7 +19,8 @@ namespace dqlite::extension {
 class RemoteNode {
  public:
   // `timeout` limits the connection attempt, over all addresses of the host, and then each wait for further
-  // bytes. A whole answer has no time limit, since the node may work on it for long.
+  // bytes. A whole answer has no time limit, since the node may work on it for long. The node's user is known only from its first
+  // answer on, so the first request must contain no data.
   static Result<RemoteNode> connect(const std::string& address, const raft::tls::Security& security,
                                     Clock::duration timeout, Cancel is_cancelled = {},
                                     PacketSize packets = PacketSize::kNormal);
@@ -79,6 +81,8 @@ class RemoteNode {
   Cancel is_cancelled_;
   Bytes body_;
   uint64_t failure_code_ = 0;
+  std::optional<std::string> owners_directory_;  // set until the node's user has been checked
+  Status trust_;                                 // the result of that check
   bool has_answered_ = false;
   bool is_interrupting_ = false;
 };

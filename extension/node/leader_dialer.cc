@@ -2,13 +2,16 @@
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <poll.h>
 #include <sys/socket.h>
 
 #include <algorithm>
+#include <thread>
 
 #include "codec/base/threads/worker.h"
 #include "extension/client/secure_connector.h"
 #include "extension/node/health/node_condition.h"
+#include "raft/net/local_peer.h"
 #include "vfs/commit/replicator.h"
 
 namespace dqlite::extension {
@@ -24,11 +27,33 @@ constexpr int kUnacknowledgedMs = 10000;
 constexpr int kProbeAfterSeconds = 10;
 constexpr int kProbeIntervalSeconds = 2;
 
+// Another user may have taken the port of a leader that has exited, and would be sent transactions. The socket has a user once it is
+// accepted.
+Status await_trusted_user(int socket, const std::string& directory, const std::string& address,
+                          Deadline deadline) {
+  for (std::chrono::microseconds pause{100};;
+       pause = std::min<std::chrono::microseconds>(2 * pause, kLeaderCheckInterval)) {
+    Status checked = raft::net::check_reached_user(socket, directory, address);
+    if (checked.code() != Code::kNoQuorum || Clock::now() >= deadline) return checked;
+
+    // A node says nothing before it is asked, so any input means that it has closed the connection.
+    pollfd input{socket, POLLIN, 0};
+    if (::poll(&input, 1, 0) > 0) return checked;
+    std::this_thread::sleep_for(pause);
+  }
+}
+
 Result<LeaseSocket> connect_for_leases(const std::string& address,
                                        const raft::tls::Security& security) noexcept {
   try {
-    Result<OpenedSocket> socket = connect_securely(address, security, Clock::now() + kDialTime, {});
-    if (!socket) return Status(Code::kNoQuorum, "the leader is unreachable: " + socket.status().message());
+    const Deadline deadline = Clock::now() + kDialTime;
+    Result<OpenedSocket> socket = connect_securely(address, security, deadline, {});
+    Status reached = socket.status();
+    if (reached && security.owners_directory)
+      reached =
+          await_trusted_user(socket->descriptor.number(), *security.owners_directory, address, deadline);
+    if (!reached) return Status(Code::kNoQuorum, "the leader is unreachable: " + reached.message());
+
     tune_for_leases(socket->descriptor.number());
     return LeaseSocket{std::move(socket->descriptor), std::move(socket->stream)};
   } catch (const std::exception&) {

@@ -3,8 +3,11 @@
 #include <string_view>
 
 #include "codec/base/fork.h"
+#include "codec/base/io/node_names.h"
 #include "codec/base/threads/mutex.h"
+#include "codec/key_choice.h"
 #include "codec/options/path_values.h"
+#include "extension/node/start/remembered_parameters.h"
 #include "extension/server/admin/node_commands.h"
 
 namespace dqlite::extension {
@@ -35,6 +38,14 @@ Result<Security> read_security(const std::string& path, bool allows_plaintext) {
   const MutexLock lock(last.mutex);
   last.keyring = keyring;
   return Security{std::move(keyring), allows_plaintext};
+}
+
+// For a guest whose host has no key. A guest that cannot read the node's choice makes the safe one.
+Security security_without_key(const std::string& directory) {
+  const Result<RememberedParameters> remembered =
+      RememberedParameters::read(base::node_directory_in(directory));
+  if (remembered && remembered->has_chosen_no_key()) return {};
+  return {.owners_directory = directory};
 }
 
 }  // namespace
@@ -74,7 +85,7 @@ Result<std::string> make_client_key(const ConnectionNode& node, const SqlRow& ar
 Result<Security> security_of(const ConnectionNode& node) {
   if (LocalNode* local = node.local()) return local->settings().security.settings();
   DQLITE_TRY_VALUE(const SqlRows rows, node.run(kSecurityCommand));
-  if (rows.empty()) return Security{};
+  if (rows.empty()) return security_without_key(node.connection->node().directory());
   const auto* allows_plaintext = value_at<int64_t>(rows.front(), 1);
   return read_security(text_at(rows.front(), 0), allows_plaintext != nullptr && *allows_plaintext != 0);
 }
@@ -87,10 +98,15 @@ Result<Security> take_security(sqlite3* handle, std::string& location) {
       return Status(Code::kInvalid, "invalid address '" + location +
                                         "': the only parameter allowed after an address is ?tls=");
     const Result<ConnectionNode> node = node_of_connection(handle);
-    return node && (node->local() != nullptr || !node->is_stopped()) ? security_of(*node) : Security{};
+    if (node && (node->local() != nullptr || !node->is_stopped())) return security_of(*node);
+    return Security{.owners_directory = ""};
   }
-  const Result<std::string> path = codec::key_path_of(location.substr(at + kParameter.size()));
+
+  const std::string given = location.substr(at + kParameter.size());
   location.erase(at);
+  if (given == codec::kKeyNotGiven) return Security{.owners_directory = ""};
+
+  const Result<std::string> path = codec::key_path_of(given);
   return path ? read_security(*path, false) : path.status().in("invalid ?tls= in the address");
 }
 

@@ -19,7 +19,7 @@ Result<std::string> make_client_key(const ConnectionNode& node, const SqlRow& ar
 
 Result<raft::tls::Security> security_of(const ConnectionNode& node);
 // Takes `?tls=path` or `?tls=off` from the end of `location`, 'host:port/name'. Without either, the node of the
-// handle provides the credentials, if there is one.
+// handle provides the credentials, if there is one. Without a key and without `off`, the user of a local node is checked.
 Result<raft::tls::Security> take_security(sqlite3* handle, std::string& location);
 
 }  // namespace dqlite::extension

@@ -479,6 +479,11 @@ Status Connection::check_user() const {
   return context_.owners_directory ? check_local_peer(descriptor_, *context_.owners_directory) : Status::ok();
 }
 
+Status Connection::check_reached() const {
+  if (!context_.owners_directory) return Status::ok();
+  return check_reached_user(descriptor_, *context_.owners_directory, peer_text_);
+}
+
 const tls::Peer* Connection::peer() const {
   return channel_ && channel_->is_established() ? &channel_->peer() : nullptr;
 }

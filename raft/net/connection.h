@@ -103,6 +103,8 @@ class Connection {
   [[nodiscard]] const tls::Peer* peer() const;
   // Returns a refusal if the context admits only some users, and the other side is none of them. Takes milliseconds.
   [[nodiscard]] Status check_user() const;
+  // The same for a connection to an address that need not be a member's. Called after its first answer.
+  [[nodiscard]] Status check_reached() const;
   // The numeric address to which it connects; empty while a name is looked up, and for an accepted
   // connection.
   [[nodiscard]] const base::Address& remote_address() const { return remote_address_; }

@@ -38,6 +38,7 @@ void JoinExchange::on_frame(Connection& connection, const Frame& frame) {
   if (frame.type != FrameType::kHelloAck) return Exchange::on_frame(connection, frame);
   const Result<HelloAck> ack = decode_hello_ack(frame.body);
   if (!ack) return finish(ack.status());
+  if (const Status trusted = connection.check_reached(); !trusted) return finish(trusted);
 
   // An older leader would add this node, which would then refuse the leader and remain a member that never responds.
   const Status version =
@@ -74,6 +75,7 @@ class Probes::Probe final : public Exchange<ProbeAnswer> {
   }
   void hello_received(Connection& connection, const Result<HelloAck>& ack) {
     if (!ack) return finish(ack.status());
+    if (const Status trusted = connection.check_reached(); !trusted) return finish(trusted);
     answer_.hello = ack->hello;
     if (!question_ || ack->hello.node_id != 0) return finish(answer_);
 

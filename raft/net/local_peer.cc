@@ -19,7 +19,9 @@
 #include "codec/base/io/descriptor_table.h"
 #include "codec/base/io/descriptors.h"
 #include "codec/base/io/node_files.h"
+#include "codec/base/io/node_names.h"
 #include "codec/base/io/small_file.h"
+#include "codec/base/net/socket_address.h"
 
 namespace dqlite::raft::net {
 namespace {
@@ -41,8 +43,9 @@ void copy_to_query(const sockaddr_storage& address, void* host, uint16_t& port) 
   }
 }
 
-// Asks the kernel for one established socket of a process (sock_diag(7)).
-std::optional<uid_t> user_by_netlink(const sockaddr_storage& local, const sockaddr_storage& remote) {
+// Asks the kernel for one socket (sock_diag(7)).
+std::optional<inet_diag_msg> socket_by_netlink(const sockaddr_storage& local,
+                                               const sockaddr_storage& remote) {
   struct {
     nlmsghdr header;
     inet_diag_req_v2 socket;
@@ -67,9 +70,8 @@ std::optional<uid_t> user_by_netlink(const sockaddr_storage& local, const sockad
                            answer.header.nlmsg_type == SOCK_DIAG_BY_FAMILY;
   base::close_descriptor(kernel);
 
-  if (!is_answered || answer.socket.idiag_state != TCP_ESTABLISHED || answer.socket.idiag_inode == 0)
-    return std::nullopt;
-  return answer.socket.idiag_uid;
+  if (!is_answered) return std::nullopt;
+  return answer.socket;
 }
 
 // One end of a connection, as the two tables print it.
@@ -148,6 +150,10 @@ bool owns_directory(uid_t user, const std::string& directory) {
   return ::stat(directory.c_str(), &found) == 0 && found.st_uid == user;
 }
 
+bool is_admitted(uid_t user, const std::string& directory) {
+  return user == 0 || user == ::geteuid() || owns_directory(user, directory);
+}
+
 }  // namespace
 
 std::optional<uid_t> user_of_peer(int descriptor) {
@@ -159,7 +165,14 @@ std::optional<uid_t> user_of_peer(int descriptor) {
       ::getpeername(descriptor, reinterpret_cast<sockaddr*>(&peer), &peer_size) != 0)
     return std::nullopt;
 
-  std::optional<uid_t> user = user_by_netlink(peer, own);
+  std::optional<uid_t> user;
+  // The kernel answers with the listener if it finds no connection.
+  const std::optional<inet_diag_msg> socket = socket_by_netlink(peer, own);
+  if (socket && socket->idiag_state != TCP_LISTEN) {
+    // Only an established socket of a process counts, because the kernel shows any other as root's.
+    if (socket->idiag_state != TCP_ESTABLISHED || socket->idiag_inode == 0) return std::nullopt;
+    user = socket->idiag_uid;
+  }
 
   // The row of the peer's socket has the peer's address first. /proc/self would fail once the main thread has exited.
   const TableAddress local = table_address(peer);
@@ -175,7 +188,7 @@ std::optional<uid_t> user_of_peer(int descriptor) {
 
 Status check_local_peer(int descriptor, const std::string& directory) {
   const std::optional<uid_t> user = user_of_peer(descriptor);
-  if (user && (*user == 0 || *user == ::geteuid() || owns_directory(*user, directory))) return Status::ok();
+  if (user && is_admitted(*user, directory)) return Status::ok();
 
   const std::string peer =
       user ? "the user with ID " + std::to_string(*user) : "a user that /proc/self/net/tcp does not show";
@@ -184,6 +197,30 @@ Status check_local_peer(int descriptor, const std::string& directory) {
               ": a node without a key admits only root, its own user and the owner of its directory; "
               "connect as one of them, or restart the node with a key in --tls (tls= in a URI), "
               "or with --tls off to admit everyone"};
+}
+
+Status check_reached_user(int descriptor, const std::string& directory, const std::string& address) {
+  const base::SocketAddress remote = base::SocketAddress::remote_end(descriptor);
+  // A connection that was reset has no remote end any more.
+  const bool is_connected = remote.family() != AF_UNSPEC;
+  if (is_connected && !base::is_this_machine(remote)) return Status::ok();
+
+  constexpr const char* kRemedy =
+      "if the node is yours, give --tls off (tls=off in a URI, ?tls=off after an address)";
+  const std::optional<uid_t> user = user_of_peer(descriptor);
+  if (!user) {
+    return {Code::kNoQuorum, "cannot identify the user of the node at " + address +
+                                 ": it has closed the connection, or runs in another namespace; " + kRemedy};
+  }
+
+  // A guest trusts its host, who owns the node's own directory.
+  const bool is_host = !directory.empty() && owns_directory(*user, base::node_directory_in(directory));
+  if (is_host || is_admitted(*user, directory)) return Status::ok();
+  return {Code::kRefused,
+          "refused the node at " + address + ": it belongs to the user with ID " + std::to_string(*user) +
+              ", and a connection without a key trusts only root, its own user and the owner of its node; "
+              "check the address or, " +
+              kRemedy};
 }
 
 }  // namespace dqlite::raft::net

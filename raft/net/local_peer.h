@@ -20,4 +20,8 @@ std::optional<uid_t> user_of_peer(int descriptor);
 // kRefused with the remedy.
 Status check_local_peer(int descriptor, const std::string& directory);
 
+// The same for the side that has connected to `address`, because any user can listen at a free port. `directory` may be empty. A node on
+// another machine passes. Returns kNoQuorum if the other end has no user, as before it is accepted and after it is closed.
+Status check_reached_user(int descriptor, const std::string& directory, const std::string& address);
+
 }  // namespace dqlite::raft::net

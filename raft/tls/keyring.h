@@ -9,6 +9,7 @@
 #include <atomic>
 #include <ctime>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "codec/base/status.h"
@@ -54,6 +55,9 @@ class Keyring {
 struct Security {
   std::shared_ptr<Keyring> keyring{};  // null: in plain text
   bool allows_plaintext = false;       // beside TLS, with those who have none
+  // Set if there is no key, and nobody has chosen that. A local node must then pass `check_reached_user` for this directory
+  // (raft/net/local_peer.h).
+  std::optional<std::string> owners_directory{};
 };
 
 }  // namespace dqlite::raft::tls

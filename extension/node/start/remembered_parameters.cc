@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "codec/base/io/database_path.h"
 #include "codec/base/io/node_names.h"
 #include "codec/base/log/log_queue.h"
 #include "codec/base/net/address.h"
@@ -283,7 +284,8 @@ Status NodeSecurity::reconcile(RememberedParameters& remembered, bool takes_over
     remembered.set(RememberedParameters::kTls, security_.keyring ? path() : RememberedParameters::kNoTls);
     remembered.set(codec::kWithoutKey, security_.keyring ? "" : codec::kWithoutKeyByChoice);
   }
-  is_confined_ = !remembered.has_key() && !remembered.has_chosen_no_key();
+  if (!remembered.has_key() && !remembered.has_chosen_no_key())
+    security_.owners_directory = base::split_path(remembered.node_directory()).directory;
   return Status::ok();
 }
 
@@ -300,7 +302,7 @@ std::string NodeSecurity::description(const std::string& address) const {
                : "on";
   }
   if (address.empty()) return "off: this node has no address";
-  if (is_confined_)
+  if (is_confined())
     return "off: only root, the node's user and the owner of its directory can connect to " + address;
   return "off: anyone who can reach " + address + " can join, read and write; set tls= to prevent this";
 }

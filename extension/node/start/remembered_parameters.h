@@ -45,6 +45,7 @@ class RememberedParameters {
   // Rewrites the files if `read` found them to differ. Called before `set`. A failure is logged, and the next start retries.
   void repair(raft::IdentityFile& identity) const;
 
+  [[nodiscard]] const std::string& node_directory() const { return node_directory_; }
   // Empty if there is none.
   [[nodiscard]] std::string value(const std::string& name) const;
   [[nodiscard]] bool has_key() const { return value(kTls) != kNoTls; }
@@ -131,7 +132,7 @@ class NodeSecurity {
 
   [[nodiscard]] const raft::tls::Security& settings() const { return security_; }
   // True if the node has no key, and nobody has chosen that.
-  [[nodiscard]] bool is_confined() const { return is_confined_; }
+  [[nodiscard]] bool is_confined() const { return security_.owners_directory.has_value(); }
   // Empty without encryption.
   [[nodiscard]] std::string path() const { return security_.keyring ? security_.keyring->path() : ""; }
   // True if a further open with these parameters asks for the encryption that the node has.
@@ -150,7 +151,6 @@ class NodeSecurity {
 
   raft::tls::Security security_;
   bool is_in_uri_ = false;
-  bool is_confined_ = false;
 };
 
 }  // namespace dqlite::extension

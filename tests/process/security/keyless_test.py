@@ -18,6 +18,7 @@ HOST = "192.0.2.1"
 NO_KEY = "cannot use the network without a key"
 NOT_ADMITTED = "a node without a key admits only root"
 NODE_USER, OTHER_USER = 4001, 4002
+NOT_TRUSTED = f"refused the node at .* belongs to the user with ID {OTHER_USER}.*--tls off"
 
 
 def as_user(user):
@@ -112,16 +113,20 @@ class UsersTest(ClusterTest):
         node.sql("CREATE TABLE t AS SELECT 'secret' AS x")
         return node
 
-    def read_as(self, user):
-        done = subprocess.run([*as_user(user), self.ctl, "sql", "SELECT x FROM t", "--node", f"{self.addresses['n1']}/app.db"],
+    def ctl_as(self, user, *arguments):
+        done = subprocess.run([*as_user(user), self.ctl, *arguments, "--node", f"{self.addresses['n1']}/app.db"],
                               capture_output=True, text=True, timeout=100)
         return done.stdout + done.stderr
+
+    def read_as(self, user, *options):
+        return self.ctl_as(user, "sql", "SELECT x FROM t", *options)
 
     def check_admission(self, confinement=()):
         log = self.directory / "n1" / "events.log"
         self.found_as([*as_user(NODE_USER), *confinement], f"log={log}")
-        for user in (0, NODE_USER, NOBODY):
+        for user in (0, NODE_USER):
             self.assertIn("secret", self.read_as(user), user)
+        self.assertIn("secret", self.read_as(NOBODY, "--tls", "off"))
         self.assertIn(NOT_ADMITTED, self.read_as(OTHER_USER))
         wait_until(lambda: f"user with ID {OTHER_USER}: {NOT_ADMITTED}" in log.read_text(), "the remedy in the event log")
 
@@ -161,6 +166,35 @@ class UsersTest(ClusterTest):
     def test_tls_off_admits_everyone(self):
         self.found_as((), "tls=off")
         self.assertIn("secret", self.read_as(OTHER_USER))
+
+    def test_a_command_sends_nothing_to_another_users_node(self):
+        other = self.found_as(as_user(OTHER_USER), "tls=off")
+        for command in (["sql", "INSERT INTO t VALUES('mine')"], ["status"], ["backup", "-"]):
+            self.assertRegex(self.ctl_as(NODE_USER, *command), NOT_TRUSTED, command)
+        self.assertEqual(["secret"], other.sql("SELECT x FROM t"))
+
+        self.assertIn("secret", self.read_as(NODE_USER, "--tls", "off"))
+        self.assertIn("secret", self.read_as(0))
+
+    def test_a_program_sends_nothing_to_another_users_node(self):
+        other = self.found_as(as_user(OTHER_USER), "tls=off")
+        insert = "SELECT * FROM dqlite_query(?, 'INSERT INTO t VALUES(1) RETURNING x')"
+        remote = f"{self.addresses['n1']}/app.db"
+        host = self.enter(self.uri("n2"), prefix=as_user(NODE_USER))
+        guest = self.enter(self.uri("n2"))
+        for program in (host, guest, self.enter(":memory:")):
+            self.assertRegex(program.fails(insert, remote)[1], NOT_TRUSTED)
+        self.assertRegex(host.fails("SELECT dqlite_join(?)", self.addresses["n1"])[1], NOT_TRUSTED)
+        self.assertEqual(["secret"], other.sql("SELECT x FROM t"))
+        self.assertEqual([1], other.sql("SELECT count(*) FROM dqlite_cluster"))
+
+        self.assertEqual(['{"x":1}'], host.sql(insert, remote + "?tls=off"))
+
+    def test_a_node_with_tls_off_and_its_guests_trust_every_user(self):
+        self.found_as(as_user(OTHER_USER), "tls=off")
+        for _ in ("host", "guest"):
+            program = self.enter(self.uri("n2", "tls=off"))
+            self.assertEqual(['{"x":"secret"}'], program.sql("SELECT * FROM dqlite_query(?, 'SELECT x FROM t')", f"{self.addresses['n1']}/app.db"))
 
     def test_another_users_node_cannot_join(self):
         leader = self.found_as(())

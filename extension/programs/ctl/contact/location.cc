@@ -95,6 +95,7 @@ Result<Location> remote_location(const std::string& typed, const std::string& tl
   const Result<std::string> key = tls.empty() ? std::string() : codec::key_path_of(tls);
   if (!key) return key.status().in("--tls");
   location.key = *key;
+  location.is_tls_off = !tls.empty() && key->empty();
   return location;
 }
 

@@ -14,6 +14,7 @@ struct Location {
   std::filesystem::path directory{};     // of a node on this machine; empty for a remote node
   std::vector<std::string> addresses{};  // of remote nodes; the one that has answered is the first
   std::string key{};                     // path of the key for a remote node; empty for plain text
+  bool is_tls_off = false;               // true if the user has chosen plain text
   std::string database{};                // its name on the node; empty if none was given
   std::string archive{};                 // to be read if there is no `directory`, or if its node does not run
   // The directory to which `database` and the keys of --files are relative, if the node is not in that directory.

@@ -13,6 +13,7 @@
 #include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
 #include "codec/file_store.h"
+#include "codec/key_choice.h"
 #include "codec/node/paged_databases.h"
 #include "codec/options/amounts.h"
 #include "codec/options/ctl_timeout.h"
@@ -96,9 +97,16 @@ bool has_end_of(const std::string& message, const std::string& cause) {
          std::string::npos;
 }
 
+// Root administers the nodes of all users, so it needs no --tls off to reach them.
+std::string tls_parameter_of(const Location& location) {
+  if (!location.key.empty()) return location.key;
+  return location.is_tls_off || ::geteuid() == 0 ? "off" : codec::kKeyNotGiven;
+}
+
 // The parameter is always there, so that a `?` in the name is not taken for the beginning of one.
-std::string remote_location(const std::string& address, const std::string& database, const std::string& key) {
-  return address + (database.empty() ? "" : "/" + database) + "?tls=" + (key.empty() ? "off" : key);
+std::string remote_location(const std::string& address, const std::string& database,
+                            const Location& location) {
+  return address + (database.empty() ? "" : "/" + database) + "?tls=" + tls_parameter_of(location);
 }
 
 // Runs statements on the leader of `location`, and passes their results on as SqlConnection::run_script does.
@@ -140,11 +148,11 @@ int Target::long_answer_ms() const {
 }
 
 std::string Target::remote_name(const std::string& database) const {
-  return remote_location(location_.addresses.front(), database, location_.key);
+  return remote_location(location_.addresses.front(), database, location_);
 }
 
 std::string Target::remote_database(const std::string& address) const {
-  return remote_location(address, location_.database, location_.key);
+  return remote_location(address, location_.database, location_);
 }
 
 Status Target::attach_to_node() {
