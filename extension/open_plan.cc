@@ -208,6 +208,7 @@ class OpenPlan {
 
     DQLITE_TRY_VALUE(StartInspection inspection, inspect(StartCaller::Kind::kOpenOrCreate));
     DQLITE_TRY_VALUE(const StartPlan first, extension::complete_plan(inspection, given()));
+    DQLITE_TRY(extension::check_file_system(inspection.facts));
     DQLITE_TRY(extension::check_archive_settings(inspection.facts, first));
     inspection.facts.caller.kind = StartCaller::Kind::kFounder;
     DQLITE_TRY_VALUE(const StartPlan plan, extension::complete_plan(inspection, given()));

@@ -162,8 +162,14 @@ class ThreeMachinesTest(AnyUnit, unittest.TestCase):
         for priority in ("warning", "info"):
             self.assertEqual({priority}, {line.split()[1] for line in vm.run(events.format(priority)).splitlines()})
 
-    def test_a_node_directory_on_nfs_gets_a_warning(self):
+    def test_a_new_node_on_nfs_is_refused_and_a_moved_one_gets_a_warning(self):
         output = vm.run("""sudo -u www-data mkdir /mnt/backup/node; cd /mnt/backup/node
+            ! sudo -u www-data dqlite-run --database app.db -- sqlite3 app.db 'CREATE TABLE t(x)'""")
+        self.assertRegex(output, "cannot create a node.* is on NFS")
+
+        output = vm.run("""sudo -u www-data mkdir /tmp/node; cd /mnt/backup/node
+            sudo -u www-data dqlite-run --database /tmp/node/app.db -- sqlite3 /tmp/node/app.db 'CREATE TABLE first(x)'
+            sudo -u www-data cp -r /tmp/node/. .
             sudo -u www-data dqlite-run --database app.db -- sqlite3 app.db 'CREATE TABLE t(x); SELECT name, value FROM dqlite_status'""")
         self.assertRegex(output, "dqlite-run: warning.* is on NFS")
         self.assertRegex(output, r"warning\|.* is on NFS")

@@ -1,7 +1,7 @@
-// The warning about a node directory on a network file system. LocalNode asks once, when it starts.
+// Recognizes a node's directory on a network file system. Any thread; blocks on the disk.
 //
-// Such a node is not refused, because it works as long as one machine uses the directory and the server stays reachable. FUSE and
-// 9p are not reported, because local disks of containers and virtual machines have those types, too.
+// A new node is refused there. One that has data only warns, because it works as long as one machine uses the directory and the
+// server stays reachable. FUSE and 9p are not reported, because local disks of containers and virtual machines have those types, too.
 #pragma once
 
 #include <sys/vfs.h>
@@ -9,6 +9,9 @@
 #include <cstdint>
 #include <string>
 #include <utility>
+
+#include "codec/base/io/node_names.h"
+#include "codec/base/status.h"
 
 namespace dqlite::extension {
 
@@ -28,6 +31,15 @@ inline std::string network_file_system_warning(const std::string& directory) {
            "network storage only for the archive";
   }
   return "";
+}
+
+// Refuses the directory of a node that has no data yet.
+inline Status check_file_system_of_new_node(const std::string& directory) {
+  for (const std::string& path : {directory, base::node_directory_in(directory)}) {
+    const std::string warning = network_file_system_warning(path);
+    if (!warning.empty()) return {Code::kRefused, "cannot create a node: " + warning};
+  }
+  return Status::ok();
 }
 
 }  // namespace dqlite::extension

@@ -7,6 +7,7 @@
 #include "extension/archive/restore_plan.h"
 #include "extension/archive/settings/settings.h"
 #include "extension/node/health/nested_nodes.h"
+#include "extension/node/health/network_file_system.h"
 #include "extension/node/start/descent_file.h"
 #include "extension/node/start/keyless_start.h"
 #include "extension/node/start/remembered_parameters.h"
@@ -118,6 +119,7 @@ Result<StartInspection> inspect_and_plan(const vfs::NodePaths& paths, const vfs:
                                          PreparedStart& start) {
   DQLITE_TRY_VALUE(StartInspection inspection, inspect(paths, start.caller));
   DQLITE_TRY_VALUE(start.plan, complete_plan(inspection, parameters));
+  DQLITE_TRY(check_file_system(inspection.facts));
   DQLITE_TRY(check_archive_settings(inspection.facts, start.plan));
   if (start.plan.begins_join()) {
     const std::chrono::milliseconds timeout(
@@ -187,6 +189,14 @@ Status check_node_values(const vfs::OpenParameters& parameters) {
   const std::string restore = parameters.restore.value_or("none");
   if (restore == "none" || restore == "required") return Status::ok();
   return archive::Planner::check_moment(restore).in("cannot apply restore=" + restore);
+}
+
+Status check_file_system(const StartFacts& facts) {
+  // A refusal would leave the processes that use the node without a host.
+  const bool is_in_use = facts.caller.kind == StartCaller::Kind::kTakeOver || facts.caller.has_guests;
+  const bool is_new =
+      facts.node == StartFacts::Node::kNone || (facts.node == StartFacts::Node::kNew && !is_in_use);
+  return is_new ? check_file_system_of_new_node(facts.directory) : Status::ok();
 }
 
 Status check_archive_settings(const StartFacts& facts, const StartPlan& plan) {

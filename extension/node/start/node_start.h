@@ -31,6 +31,8 @@ Result<PreparedStart> prepare_start(const vfs::NodePaths& paths, const StartCall
 Status check_reachable(const std::string& join, const std::string& listen, Deadline deadline);
 // Checks the values that vfs cannot judge: the addresses, and the moment of `restore=`.
 Status check_node_values(const vfs::OpenParameters& parameters);
+// Refuses a new node on a network file system.
+Status check_file_system(const StartFacts& facts);
 // Checks the settings of the archive, without a request. A member that keeps its archive checks only the variables, because it must
 // start while the store is unavailable. It then reports invalid settings, and archives nothing.
 Status check_archive_settings(const StartFacts& facts, const StartPlan& plan);

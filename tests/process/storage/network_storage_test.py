@@ -8,7 +8,21 @@ from processes import C_SOURCES, NOBODY, ScratchTest
 
 
 class NetworkStorageTest(ScratchTest):
+    def test_a_new_node_on_a_network_file_system_is_refused_and_nothing_is_created(self):
+        (self.directory / "new").mkdir()
+        on_nfs = ["env", f"LD_PRELOAD={compiled(C_SOURCES / 'file_system_type.c')}", "FILE_SYSTEM_TYPE=0x6969"]
+        run = [self.extension.with_name("dqlite-run"), "--database", "new/app.db"]
+        shell = ["sqlite3", "-bail", ":memory:", f".load {self.extension}", ".log stderr", ".open file:new/app.db?vfs=dqlite"]
+        for command in (run, [*run, "--check"], [*run, "--", "sqlite3", "new/app.db", "CREATE TABLE t(x)"], shell):
+            done = subprocess.run([*on_nfs, *command], cwd=self.directory, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=100)
+            self.assertRegex(done.stdout + done.stderr, "cannot create a node.*is on NFS.*local disk", command)
+            self.assertEqual([], list((self.directory / "new").iterdir()), command)
+
     def test_a_node_on_a_network_file_system_works_and_warns_until_it_is_moved(self):
+        node = self.cluster.node("n1")
+        node.sql("CREATE TABLE t(x)")
+        node.end()
+
         preload = f"LD_PRELOAD={compiled(C_SOURCES / 'file_system_type.c')}"
         for name, number in (("NFS", 0x6969), ("SMB", 0xfe534d42)):
             node = self.cluster.node("n1", prefix=["env", preload, f"FILE_SYSTEM_TYPE={number}"])
