@@ -152,6 +152,7 @@ void Archiver::write_until_stopped() {
       Result<std::unique_ptr<ObjectStore>> opened = open_for_writing(location_, required_);
       monitor_.set_settings_problem(opened.status().in("nothing is archived").message());
       objects = opened ? std::move(*opened) : nullptr;
+      if (opened) objects->store().set_node_directory(node_directory_);
       if (opened) writer.use(objects);
       if (opened) exit_wait_ = objects->settings().exit_wait;
       if (!opened) writer.abandon_base();

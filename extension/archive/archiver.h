@@ -22,8 +22,13 @@ namespace dqlite::extension::archive {
 class Archiver {
  public:
   // `source` must outlive it. Nothing is archived while one of the `required` settings is not given.
-  Archiver(std::string location, LogSource& source, std::vector<std::string> required = {})
-      : location_(std::move(location)), required_(std::move(required)), source_(source) {}
+  // `node_directory`: see Store::set_node_directory.
+  Archiver(std::string location, LogSource& source, std::vector<std::string> required = {},
+           std::string node_directory = "")
+      : location_(std::move(location)),
+        required_(std::move(required)),
+        node_directory_(std::move(node_directory)),
+        source_(source) {}
   ~Archiver() { join(); }
 
   // Starts the thread. The whole Raft log is held until that has inspected the store.
@@ -57,6 +62,7 @@ class Archiver {
 
   const std::string location_;
   const std::vector<std::string> required_;
+  const std::string node_directory_;
   LogSource& source_;
   ArchiveMonitor monitor_;
   std::atomic<bool> is_stopping_{false};

@@ -46,7 +46,8 @@ NodeArchive::NodeArchive(const RememberedParameters& remembered, vfs::DatabaseDi
       applier_(applier),
       state_machine_(state_machine),
       descent_(descent),
-      archiver_(remembered.value(kArchiveParameter), *this, required_archive_settings(remembered)) {}
+      archiver_(remembered.value(kArchiveParameter), *this, required_archive_settings(remembered),
+                remembered.node_directory()) {}
 
 void NodeArchive::begin(raft::Node& node) {
   node_ = &node;

@@ -38,6 +38,27 @@ int sync_folder(int folder) {
   return ::fsync(folder) == 0 || errno == EINVAL ? 0 : errno;
 }
 
+// Who gets new files and folders.
+struct Access {
+  base::Writers writers;
+  bool closes_folders = false;  // true if a folder that is open to everyone is given to `writers` too
+};
+
+// Returns nothing if the directory does not exist. A directory like /tmp does not say whose archive it has.
+std::optional<Access> access_in(const std::string& root, const std::string& node_directory) {
+  const std::optional<base::Writers> of_root = base::writers_of(root);
+  if (!of_root) return std::nullopt;
+  if (!of_root->everyone) return Access{*of_root};
+
+  const base::Writers own{::geteuid(), ::getegid(), {::geteuid()}};
+  base::Writers writers = base::writers_of(node_directory).value_or(own);
+  if (struct stat found{}; ::stat(root.c_str(), &found) == 0 && (found.st_mode & S_ISGID) != 0) {
+    writers.group = found.st_gid;
+    writers.groups.insert(found.st_gid);
+  }
+  return Access{writers, !writers.everyone};
+}
+
 int write_file_in(int folder, const std::string& name, const std::string& temporary, ByteView bytes,
                   const base::Writers& writers) {
   const int descriptor = open_below(folder, temporary, O_WRONLY | O_CREAT | O_EXCL);
@@ -58,22 +79,28 @@ bool is_new_folder(int folder) {
   return is_private && base::is_empty_directory(folder);
 }
 
+bool is_open_to_everyone(int folder) {
+  struct stat found {};
+  return ::fstat(folder, &found) == 0 && (found.st_mode & S_IWOTH) != 0;
+}
+
 // Takes over the descriptor `folder`, or the errno of its failed open. Follows no link, so that root cannot be led to
 // give away a file elsewhere. Every level is synced, because the creator of a folder may have died before its sync.
 int write_below(int folder, const std::string& name, const std::string& temporary, ByteView bytes,
-                const base::Writers& writers, bool is_subfolder) {
+                const Access& access, bool is_subfolder) {
   if (folder < 0) return errno;
   const vfs::HeldDescriptor held(folder);
-  if (is_subfolder && is_new_folder(folder)) base::grant(folder, writers);
+  if (is_subfolder && (is_new_folder(folder) || (access.closes_folders && is_open_to_everyone(folder))))
+    base::grant(folder, access.writers);
   int error = 0;
   if (const size_t slash = name.find('/'); slash == std::string::npos) {
-    error = write_file_in(folder, name, temporary, bytes, writers);
+    error = write_file_in(folder, name, temporary, bytes, access.writers);
   } else {
     const std::string child = name.substr(0, slash);
     const std::string rest = name.substr(slash + 1);
     if (::mkdirat(folder, child.c_str(), S_IRWXU) != 0 && errno != EEXIST) return errno;
     error = write_below(open_below(folder, child, O_RDONLY | O_DIRECTORY | O_NOFOLLOW), rest, temporary,
-                        bytes, writers, true);
+                        bytes, access, true);
   }
   return error != 0 ? error : sync_folder(folder);
 }
@@ -117,10 +144,10 @@ Status DirectoryStore::check_root() const {
 Status DirectoryStore::put(const std::string& name, ByteView bytes, const Cancel&) {
   DQLITE_TRY_VALUE(const uint64_t random, base::random_number());
   const std::string temporary = kTemporaryPrefix + std::to_string(random);
-  const std::optional<base::Writers> writers = base::writers_of(root_);
-  const int error = !writers ? ENOENT
-                             : write_below(base::open_trusted(AT_FDCWD, root_, O_RDONLY | O_DIRECTORY), name,
-                                           temporary, bytes, *writers, false);
+  const std::optional<Access> access = access_in(root_, node_directory_);
+  const int error = !access ? ENOENT
+                            : write_below(base::open_trusted(AT_FDCWD, root_, O_RDONLY | O_DIRECTORY), name,
+                                          temporary, bytes, *access, false);
   if (error == 0) return Status::ok();
   const Status root = check_root();
   return root ? file_failure("write", path_of(name), error) : root;

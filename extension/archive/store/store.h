@@ -38,6 +38,8 @@ class Store {
                       const Cancel& is_cancelled) = 0;
   // The path or the URL, for messages.
   [[nodiscard]] virtual std::string description() const = 0;
+  // Names the own directory of the node that writes. A store that every user may write gives new objects to that directory's users.
+  virtual void set_node_directory(const std::string&) {}
 };
 
 // Conversions between texts, bytes and numbers that the stores share. Pure functions.
