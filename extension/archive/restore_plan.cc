@@ -84,6 +84,11 @@ Status Planner::check_moment(const std::string& at) {
   return parse_moment(at, {}).status();
 }
 
+bool Planner::is_position(const std::string& at) {
+  const Result<Moment> moment = parse_moment(at, {});
+  return moment && moment->position.has_value();
+}
+
 UtcTime Planner::last_time() const {
   UtcTime time;
   for (const Tip* tip : lineage_.tips()) {

@@ -32,6 +32,8 @@ class Planner {
   static Result<Planner> open(ObjectStore& objects, const Asker& asker, const Cancel& is_cancelled);
   // Returns kInvalid if `plan_restore` would, so that a caller can reject a mistake before it waits for the store.
   static Status check_moment(const std::string& at);
+  // True if `at` names one transaction, so that its state does not depend on how far the archive has come.
+  static bool is_position(const std::string& at);
 
   [[nodiscard]] const Lineage& lineage() const { return lineage_; }
   // `at` is 'latest', a position with or without "/term", a time or an age (utc_time.h).

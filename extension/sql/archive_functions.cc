@@ -43,6 +43,7 @@ enum class ArchiveFirst : bool { kNo, kYes };
 struct OpenedArchive {
   std::unique_ptr<archive::ObjectStore> objects;
   raft::ClusterId own_cluster{};  // of the connection, if this is its archive
+  Status archived{};  // a failure if the connection's node could not archive its newest transactions first
 
   [[nodiscard]] archive::Asker asker() const { return {.cluster = own_cluster}; }
 };
@@ -91,15 +92,17 @@ Result<OpenedArchive> open_archive_of(const ConnectionNode& node, const Cancel& 
                                     "permissions and the AWS_ variables of the host, or settings of its own");
 }
 
-void try_to_archive(const ConnectionNode& node, const Cancel& is_cancelled) {
+Status try_to_archive(const ConnectionNode& node, const Cancel& is_cancelled) {
   const Deadline deadline = Clock::now() + std::chrono::milliseconds(node.connection->options().timeout_ms);
   const auto is_late = [deadline] { return Clock::now() >= deadline; };
   const Result<SqlRows> done =
       node.run(kArchiveNowCommand, {.is_cancelled = [&] { return is_late() || is_cancelled(); }});
-  if (done) return;
-  vfs::report_error(node.connection->handle(), SQLITE_WARNING,
-                    "the archive may lack the newest transactions: " +
-                        (is_late() ? "timed out archiving them" : done.status().message()));
+  if (done) return Status::ok();
+
+  const std::string message = "the archive may lack the newest transactions: " +
+                              (is_late() ? "timed out archiving them" : done.status().message());
+  vfs::report_error(node.connection->handle(), SQLITE_WARNING, message);
+  return {Code::kRefused, message};
 }
 
 std::string databases_text(const std::vector<std::string>& names) {
@@ -118,7 +121,7 @@ Result<OpenedArchive> open_archive(sqlite3* handle, const std::optional<std::str
   if (!location && !node) return node.status().in("no archive was named");
   Result<OpenedArchive> opened =
       location ? open_given_archive(*location) : open_archive_of(*node, is_cancelled);
-  if (opened && node && first == ArchiveFirst::kYes) try_to_archive(*node, is_cancelled);
+  if (opened && node && first == ArchiveFirst::kYes) opened->archived = try_to_archive(*node, is_cancelled);
   return opened;
 }
 
@@ -182,6 +185,34 @@ struct RestoredFile {
   uint64_t size_bytes = 0;
   std::string json;
 };
+
+// True unless the connection's node is known to belong to another cluster.
+bool may_be_own_cluster(sqlite3* handle, const raft::ClusterId& cluster, const Cancel& is_cancelled) {
+  const Result<ConnectionNode> node = node_of_connection(handle);
+  if (!node) return true;
+
+  const Result<SqlRows> rows = node->run(kArchiveLocationCommand, {.is_cancelled = is_cancelled});
+  return !rows || rows->empty() || text_at(rows->front(), 2) == cluster.text();
+}
+
+// Refuses a restore that would omit transactions which the node could not archive. That concerns 'latest', and any time that the
+// archive has no later entry for.
+Status check_nothing_omitted(sqlite3* handle, const OpenedArchive& opened, const std::string& at,
+                             const archive::RestorePlan& plan, const Cancel& is_cancelled) {
+  if (opened.archived || archive::Planner::is_position(at)) return Status::ok();
+
+  const std::string position = plan.line.text_at(plan.line.end());
+  const Result<archive::RestorePlan> latest =
+      archive::plan_restore(*opened.objects, "latest", is_cancelled, opened.asker());
+  if (latest && latest->line.text_at(latest->line.end()) != position) return Status::ok();
+  if (!opened.own_cluster.is_set() && !may_be_own_cluster(handle, plan.line.tip().cluster, is_cancelled))
+    return Status::ok();
+
+  return {Code::kRefused,
+          "nothing was restored: " + opened.archived.message() +
+              "; repair the archive, or accept its state at " + position +
+              " with dqlite-ctl's --allow-stale or dqlite_restore(path, at, NULL, NULL, 'stale')"};
+}
 
 // The replay ends with this function, so that `BackupFile::finish` closes the file.
 Result<RestoredFile> replay_into_file(archive::ObjectStore& objects, const archive::RestorePlan& plan,
@@ -399,6 +430,12 @@ Result<std::string> restore_from_archive(sqlite3* handle, std::span<sqlite3_valu
         "invalid arguments to dqlite_restore(): expected the path of a new file, a time or position, and "
         "optionally an archive and a database name, all as text, as in dqlite_restore('/tmp/old.db', 'latest')");
   }
+  const std::optional<std::string> staleness = archive_argument(arguments, 4);
+  if (staleness && *staleness != "stale") {
+    return Status(
+        Code::kInvalid,
+        "invalid last argument to dqlite_restore(): expected 'stale', which accepts a state that may lack recent transactions");
+  }
   DQLITE_TRY(archive::Planner::check_moment(at));
   DQLITE_TRY_VALUE(const std::string target, check_backup_target(path));
   vfs::BackupFile file(vfs::posix_files(), target);
@@ -408,6 +445,7 @@ Result<std::string> restore_from_archive(sqlite3* handle, std::span<sqlite3_valu
                    open_archive(handle, archive_argument(arguments, 2), is_cancelled));
   DQLITE_TRY_VALUE(const archive::RestorePlan plan,
                    archive::plan_restore(*opened.objects, at, is_cancelled, opened.asker()));
+  if (!staleness) DQLITE_TRY(check_nothing_omitted(handle, opened, at, plan, is_cancelled));
   DQLITE_TRY_VALUE(const std::string name,
                    database_to_restore(handle, database, *opened.objects, plan, is_cancelled));
   const auto progress = [&file, report = progress_reporter(handle)](uint64_t done, uint64_t total) {

@@ -434,6 +434,7 @@ constexpr Function kFunctions[] = {
     {"dqlite_restore", 2, SQLITE_DIRECTONLY, guarded<on_archive<restore_from_archive>>},
     {"dqlite_restore", 3, SQLITE_DIRECTONLY, guarded<on_archive<restore_from_archive>>},
     {"dqlite_restore", 4, SQLITE_DIRECTONLY, guarded<on_archive<restore_from_archive>>},
+    {"dqlite_restore", 5, SQLITE_DIRECTONLY, guarded<on_archive<restore_from_archive>>},
     {"dqlite_archive_now", 0, SQLITE_DIRECTONLY, guarded<on_archive<order_archive<kArchiveNowCommand>>>},
     {"dqlite_archive_base", 0, SQLITE_DIRECTONLY, guarded<on_archive<order_archive<kArchiveBaseCommand>>>},
     {"dqlite_archive_choose", 0, SQLITE_DIRECTONLY,

@@ -255,7 +255,7 @@ constexpr Subcommand kSubcommands[] = {
      .arguments = "FILE | --at MOMENT --to FILE",
      .most_arguments = 1,
      .node = Node::kLocal,
-     .options = {"archive", "at", "to"},
+     .options = {"archive", "at", "to", "allow_stale"},
      .summary = "replace a database with a file, or write a past state from the archive to a file",
      .details =
          "Checks FILE, asks for confirmation, and copies it in one transaction. A dropped database is created again.\n"
@@ -264,6 +264,7 @@ constexpr Subcommand kSubcommands[] = {
          "After Ctrl-C the database is unchanged, unless the commit had begun.\n\n"
          "With --at it changes no database, but writes the state at MOMENT to the new file of --to. MOMENT is latest,\n"
          "a position, an age such as 10m, or a time such as '2026-12-26 14:02', which is UTC unless it has an offset.\n"
+         "If the node cannot archive its newest transactions, a state that might lack them needs --allow-stale.\n"
          "On a machine without the node's directory, give a database in a subdirectory by its relative name.",
      .example = "/backup/app.db --database /var/lib/app/app.db",
      .run = restore},

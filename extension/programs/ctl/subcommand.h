@@ -76,19 +76,21 @@ Status set_role(const Invocation& invocation);
 Status found_cluster(const Invocation& invocation);
 Status recover_cluster(const Invocation& invocation);
 
+// Says whether a copy may lack committed transactions.
+enum class Staleness : uint8_t { kRefused, kAllowed };
+
 // archive_commands.cc
 Status run_archive(const Invocation& invocation);
 Status show_history(const Invocation& invocation);
 Status restore_moment(const Invocation& invocation);
 // Returns the result of dqlite_restore() in the column `json`.
-Result<Table> write_past_state(Target& target, const std::string& moment, const std::string& path);
+Result<Table> write_past_state(Target& target, const std::string& moment, const std::string& path,
+                               Staleness staleness);
 
 // backup_commands.cc
 uint64_t size_of_file(const std::string& path);  // 0 if there is no such file
 Table file_result(const std::string& path);
 Status back_up(const Invocation& invocation);
-// Says whether a copy may come from a node that cannot confirm that it has all committed transactions.
-enum class Staleness : uint8_t { kRefused, kAllowed };
 Staleness staleness_of(const Invocation& invocation);
 // Makes the copies of a local database that is opened later follow `staleness`.
 void choose_reads(Target& target, Staleness staleness);

@@ -52,7 +52,7 @@ constexpr LimitedFunction kLimitedFunctions[] = {{"dqlite_checkpoint", Caller::k
                                                  {"dqlite_archive_choose", Caller::kNobody},
                                                  {"dqlite_archive_check", Caller::kNobody},
                                                  {"dqlite_archive_prune", Caller::kNobody}};
-constexpr int kMostLimitedArguments = 4;
+constexpr int kMostLimitedArguments = 5;
 constexpr const char* kDeniedTables[] = {"dqlite_query", "dqlite_archive", "dqlite_history"};
 
 // Pragmas that change settings of the whole process.

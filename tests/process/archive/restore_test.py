@@ -62,14 +62,32 @@ class FunctionTest(ArchivingTest, ClusterTest):
         self.assert_no_file()
         host.insert(1)
 
-    def test_a_node_that_cannot_archive_still_restores(self):
+    def test_a_node_that_cannot_archive_restores_its_newest_state_only_on_request(self):
         host = self.found_with_archive()
         (self.directory / "archive").rename(self.directory / "moved")
         host.insert(1)
         self.assertIn("No such file", host.fails("SELECT dqlite_archive_now()")[1])
-        host.sql("SELECT dqlite_restore('old.db', 'latest', 'moved')")
+        for at in ("latest", "0s"):
+            self.assertRegex(host.fails("SELECT dqlite_restore('old.db', ?, 'moved')", at)[1], "may lack the newest transactions.*'stale'")
+        self.assertIn("expected 'stale'", host.fails("SELECT dqlite_restore('old.db', 'latest', 'moved', NULL, 1)")[1])
+        self.assert_no_file()
+
+        host.sql("SELECT dqlite_restore('named.db', (SELECT position FROM dqlite_archive('moved')), 'moved')")
+        host.sql("SELECT dqlite_restore('old.db', 'latest', 'moved', NULL, 'stale')")
         self.assertIn("the archive may lack the newest transactions", host.sql("SELECT dqlite_last_error()")[0])
         self.assertEqual(0, count_rows(self.directory / "old.db"))
+
+    def test_a_node_that_cannot_archive_restores_from_the_archive_of_another_cluster(self):
+        (self.directory / "other").mkdir()
+        other = self.enter(self.uri("n2", "archive=other"))
+        other.sql("CREATE TABLE t AS SELECT 1 AS x")
+        other.sql("SELECT dqlite_archive_now()")
+
+        host = self.found_with_archive()
+        (self.directory / "archive").rename(self.directory / "moved")
+        host.insert(1)
+        host.sql("SELECT dqlite_restore('old.db', 'latest', 'other')")
+        self.assertEqual(1, count_rows(self.directory / "old.db"))
 
     def test_a_guest_with_other_variables_is_told_so(self):
         with socket.socket() as closed:  # bound, so that nothing else listens on this port
@@ -148,8 +166,23 @@ class CommandTest(ArchivingTest, ControllingTest):
 
         (self.directory / "archive").rename(self.directory / "moved")
         host.insert(1)
-        sql = "SELECT dqlite_restore('old.db', 'latest', 'moved'); SELECT dqlite_ctl_warning()"
+        sql = "SELECT dqlite_restore('old.db', 'latest', 'moved', NULL, 'stale'); SELECT dqlite_ctl_warning()"
         self.assertIn("the archive may lack the newest transactions", self.run_ctl("sql", sql, *place).stdout)
+
+    def test_the_newest_state_needs_allow_stale_while_the_node_cannot_archive(self):
+        host = self.found_with_archive()
+        host.insert(1)
+        host.sql("SELECT dqlite_archive_now()")
+        folder, = self.directory.glob("archive/*/log")
+        folder.symlink_to(folder.rename(self.directory / "log"))  # the node reads through a link, but does not write through it
+        host.insert(2)
+
+        restore = "restore", "--at", "latest", "--to", "old.db", "--database", "n1/app.db"
+        self.assertRegex(self.run_ctl(*restore, code=1).stderr, "may lack the newest transactions.*--allow-stale")
+        self.assert_no_file()
+
+        self.assertIn("warning: the archive may lack the newest transactions", self.run_ctl(*restore, "--allow-stale").stderr)
+        self.assertEqual(1, count_rows(self.directory / "old.db"))
 
     def test_the_first_steps_of_the_manual(self):
         done = self.shell("mkdir first && cd first\n" + blocks("archive.md", "Try it in a shell")[0])

@@ -219,10 +219,12 @@ Status show_history(const Invocation& invocation) {
   return Status::ok();
 }
 
-Result<Table> write_past_state(Target& target, const std::string& moment, const std::string& path) {
-  return query_archive(target, Target::Database::kOnly, "restoring " + one_line(path),
-                       "SELECT dqlite_restore(?3, ?4, nullif(?1, ''), nullif(?2, '')) AS json",
-                       {path, moment});
+Result<Table> write_past_state(Target& target, const std::string& moment, const std::string& path,
+                               Staleness staleness) {
+  return query_archive(
+      target, Target::Database::kOnly, "restoring " + one_line(path),
+      "SELECT dqlite_restore(?3, ?4, nullif(?1, ''), nullif(?2, ''), nullif(?5, '')) AS json",
+      {path, moment, staleness == Staleness::kAllowed ? "stale" : ""});
 }
 
 Status restore_moment(const Invocation& invocation) {
@@ -237,7 +239,8 @@ Status restore_moment(const Invocation& invocation) {
                 "'dqlite-ctl files extract DIRECTORY --at MOMENT'"};
   }
   DQLITE_TRY(new_file_path(path, "the past state", "old.db"));
-  DQLITE_TRY_VALUE(const Table json, write_past_state(invocation.target, invocation.option("at"), path));
+  DQLITE_TRY_VALUE(const Table json, write_past_state(invocation.target, invocation.option("at"), path,
+                                                      staleness_of(invocation)));
   DQLITE_TRY_VALUE(
       const Table result,
       invocation.target.connection().query(

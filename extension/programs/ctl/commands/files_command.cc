@@ -61,8 +61,9 @@ Result<files::SqlDatabase> open_store(const Invocation& invocation, const std::s
   }
 
   DQLITE_TRY(spool.prepare());
-  DQLITE_TRY(is_past ? write_past_state(target, invocation.option("at", "latest"), spool.path()).status()
-                     : write_backup(target, spool.path(), staleness));
+  DQLITE_TRY(
+      is_past ? write_past_state(target, invocation.option("at", "latest"), spool.path(), staleness).status()
+              : write_backup(target, spool.path(), staleness));
   return files::SqlDatabase::open(spool.path(), "vfs=unix&mode=ro&immutable=1");
 }
 
