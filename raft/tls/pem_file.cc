@@ -4,6 +4,7 @@
 #include <openssl/evp.h>
 #include <openssl/pem.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -211,6 +212,20 @@ Status cannot_write(const std::string& path, int error) {
   return {code, base::file_failure_text("write", path, error)};
 }
 
+// A container's secret is a read-only mount, on which chmod fails even for root.
+std::string remedy_for_open_key(const std::string& path) {
+  struct statvfs mount {};
+  const bool is_read_only = ::statvfs(path.c_str(), &mount) == 0 && (mount.f_flag & ST_RDONLY) != 0;
+  struct stat file {};
+  const bool is_of_other_user =
+      ::geteuid() != 0 && ::stat(path.c_str(), &file) == 0 && file.st_uid != ::geteuid();
+  if (!is_read_only && !is_of_other_user) return "run chmod 640 " + base::shell_word(path);
+
+  return std::string(is_read_only ? "it is mounted read-only" : "it belongs to another user") +
+         ", so give it the mode 0440 and this program's group where it is provided: in Kubernetes with defaultMode and fsGroup, in "
+         "Docker Swarm with the secret's mode and gid, or else at the original file; or name a private copy of it";
+}
+
 }  // namespace
 
 Result<PemFile> parse_pem(const std::string& path, ByteView bytes) {
@@ -240,7 +255,7 @@ Result<PemFile> read_pem_file(const std::string& path, const std::string& advice
   Result<PemFile> file = parse_pem(path, text.bytes);
   if (file && !file->keys.empty() && (text.mode & S_IRWXO) != 0)
     return Status(Code::kRefused, "insecure permissions: every user of this machine can access " + path +
-                                      "; run chmod 640 " + base::shell_word(path));
+                                      "; " + remedy_for_open_key(path));
   return file;
 }
 

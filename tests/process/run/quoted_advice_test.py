@@ -1,6 +1,8 @@
 """A command that a message advises can be pasted into a shell, whatever the user's text contains."""
 
+import os
 import re
+import unittest
 
 from controlling import CTL
 from launching import RUN, LaunchingTest
@@ -29,6 +31,14 @@ class QuotedAdviceTest(LaunchingTest):
         self.output(CTL, "key", key)
         key.chmod(0o644)
         self.assert_advised(key, "chmod 640 (.*')", *LAUNCHER, "--tls", key, "sqlite3", "n1/app.db", "SELECT 1")
+
+    @unittest.skipUnless(os.geteuid() == 0, "only root can mount")
+    def test_a_readable_key_on_a_read_only_mount_gets_no_advice_that_would_fail(self):
+        self.output(CTL, "key", "secret")
+        (self.directory / "secret").chmod(0o444)
+        errors = self.execute("unshare", "-m", "sh", "-c", 'mount --bind -o ro secret secret && exec "$@"', "sh", *LAUNCHER, "--tls", "secret").stderr
+        self.assertRegex(errors, "insecure permissions.*mounted read-only.*0440.*defaultMode.*private copy")
+        self.assertNotIn("chmod", errors)
 
     def test_command_line_of_the_launcher(self):
         self.assert_advised(NAME, "sh -c (.*)", *LAUNCHER, "--", NAME)
