@@ -1,5 +1,6 @@
 """dqlite-run as root without the capabilities that a container may lack, with a program that changes its user."""
 
+import contextlib
 import os
 import signal
 import unittest
@@ -96,10 +97,15 @@ class OtherUserTest(FilesTest):
         active, program = self.start_machines(NODES, prefix=WITHOUT_CAPABILITIES)
         copy = self.directory / next(name for name in NODES if name != active) / "large"
 
+        def has_same_time():
+            with contextlib.suppress(FileNotFoundError):
+                return copy.stat().st_mtime_ns == (self.directory / active / "large").stat().st_mtime_ns
+
         def store(text):
             program.run(write_as_nobody, f"{active}/large", LARGE_BYTES, text)
             program.insert(1)
-            until(lambda: (self.content(copy) or "").endswith(text), "the waiter to have the change")
+            until(has_same_time, "the waiter to have the change")  # the waiter would replace a file that this test has open
+            self.assertTrue(self.content(copy).endswith(text))
 
         store("first")
         held = os.open(copy, os.O_PATH)  # keeps the inode from being used again, and does not count as an open
