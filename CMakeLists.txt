@@ -109,10 +109,12 @@ if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
   set_source_files_properties(codec/checksum_avx2.cc PROPERTIES COMPILE_OPTIONS -mavx2)
   target_compile_definitions(codec PRIVATE DQLITE_HAS_AVX2_FILE)
 endif()
+# dqlite-run links this part of raft too, for --forward.
+dqlite_module(tls STATIC HOT raft/tls LINK codec openssl)
 dqlite_module(raft STATIC
   HOT raft/core raft/log raft/loop raft/node raft/pipeline raft/reads
-  COLD raft/bootstrap raft/locks raft/membership raft/net raft/recovery raft/tls
-  LINK codec uv openssl)
+  COLD raft/bootstrap raft/locks raft/membership raft/net raft/recovery
+  LINK tls uv)
 target_compile_definitions(raft PRIVATE DQLITE_VERSION="${PROJECT_VERSION}")
 dqlite_module(vfs STATIC
   HOT vfs/access vfs/commit vfs/database vfs/file vfs/lock vfs/options vfs/os vfs/pages vfs/sharing vfs/sqlite
@@ -136,7 +138,7 @@ dqlite_module(extension OBJECT
   LINK extension_support vfs raft expat)
 target_compile_definitions(extension PRIVATE DQLITE_VERSION="${PROJECT_VERSION}")
 # The linker keeps the first copy of each template, so the objects that are fully optimized come before the cold ones.
-add_library(dqlite MODULE $<TARGET_OBJECTS:codec> $<TARGET_OBJECTS:vfs> $<TARGET_OBJECTS:raft>)
+add_library(dqlite MODULE $<TARGET_OBJECTS:codec> $<TARGET_OBJECTS:vfs> $<TARGET_OBJECTS:raft> $<TARGET_OBJECTS:tls>)
 target_link_libraries(dqlite PRIVATE extension cxx_runtime)
 dqlite_runs_on_old_glibc(dqlite)
 set_target_properties(dqlite PROPERTIES PREFIX "" SUFFIX ".so" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})

@@ -110,7 +110,7 @@ struct LockRequest {
   uint32_t takeover_ms = 0;
   uint64_t waited_ms = 0;
   uint64_t unix_time_ms = 0;  // is only shown
-  std::string forward{};      // the value of --forward, as [HOST]:PORT; may be empty
+  std::string forward{};      // see ForwardRouter::advertisement; may be empty
 
   // Its node sets these three.
   bool is_ready = false;
@@ -211,6 +211,15 @@ inline LockView lock_named(const std::vector<LockView>& locks, const std::string
   return found == locks.end() ? LockView{name} : *found;
 }
 
+// What a launcher with --forward hears about its node's key.
+struct NodeKey {
+  std::string path{};  // empty without TLS
+  // True if the node requires TLS, and passes the connections of other forwarders on (codec/forwarder_socket.h).
+  bool encrypts_forwarding = false;
+
+  static void fields(auto& m, auto& each) { each(m.path, m.encrypts_forwarding); }
+};
+
 // What a launcher hears from its node.
 struct LockAnswer {
   Status status{};  // if it is ok, a majority has confirmed the leader after the request reached it
@@ -220,6 +229,7 @@ struct LockAnswer {
   std::string own_address{};
   // The numeric address at which this node is connected to the holder's node, or else `lock.address`.
   std::string holder_endpoint{};
+  NodeKey key{};  // is asked for separately, and is encoded apart from the rest
 
   static void fields(auto& m, auto& each) {
     each(m.status, m.lock, m.is_ready, m.applied_index, m.own_address);

@@ -51,7 +51,7 @@ endif()
 
 # The part of --files that needs no supervisor. dqlite-ctl links it too. A takeover runs it for each file.
 dqlite_program_part(replicated_files HOT files/tree files/store files/local files/holder files/waiter LINK command_support)
-dqlite_program_part(run run run/supervisor run/single run/unit run/files run/tool LINK replicated_files)
+dqlite_program_part(run run run/supervisor run/single run/unit run/files run/tool LINK replicated_files tls)
 dqlite_command(dqlite-run dqlite_run.cc run)
 
 dqlite_program_part(ctl ctl ctl/terminal ctl/setup/record ctl/contact ctl/setup ctl/shell ctl/commands LINK replicated_files)

@@ -6,6 +6,7 @@
 #include "codec/fields.h"
 #include "extension/server/admin/files_commands.h"
 #include "extension/server/admin/lock_commands.h"
+#include "extension/server/admin/node_commands.h"
 #include "extension/server/gateway/client_rights.h"
 #include "extension/server/process/node_registry.h"
 #include "extension/sql/connection_node.h"
@@ -55,6 +56,27 @@ void files_function(sqlite3_context* context, int, sqlite3_value** values) {
   }
 }
 
+void node_key_function(sqlite3_context* context, int, sqlite3_value** values) {
+  if (is_client_connection(sqlite3_context_db_handle(context)))
+    return sqlite3_result_error(context, "not authorized", -1);
+
+  try {
+    const Result<SqlRows> rows =
+        run_in_directory(values[0], kSecurityCommand, {.timeout_ms = sqlite3_value_int(values[1])});
+    if (!rows.is_ok()) return sqlite3_result_error(context, rows.status().message().c_str(), -1);
+
+    codec::NodeKey key;
+    if (!rows->empty()) {
+      const auto* encrypts = value_at<int64_t>(rows->front(), 2);
+      key = {text_at(rows->front(), 0), encrypts != nullptr && *encrypts != 0};
+    }
+    const Bytes encoded = write_fields(key);
+    sqlite3_result_blob(context, encoded.data(), static_cast<int>(encoded.size()), SQLITE_TRANSIENT);
+  } catch (const std::exception& error) {
+    sqlite3_result_error(context, error.what(), -1);
+  }
+}
+
 void claim_function(sqlite3_context* context, int, sqlite3_value** values) {
   if (is_client_connection(sqlite3_context_db_handle(context)))
     return sqlite3_result_error(context, "not authorized", -1);
@@ -81,6 +103,7 @@ int register_claim_function(sqlite3* handle) {
                                       nullptr, nullptr, nullptr);
   };
   int code = define("dqlite_run_claim", 6, claim_function);
+  if (code == SQLITE_OK) code = define("dqlite_run_key", 2, node_key_function);
   if (code == SQLITE_OK) code = define("dqlite_run_files", 2, files_function<kFilesFactsCommand>);
   if (code == SQLITE_OK) code = define("dqlite_run_files_details", 2, files_function<kFilesDetailsCommand>);
   if (code == SQLITE_OK) code = define("dqlite_run_files_pages", 2, files_function<kFilesPagesCommand>);

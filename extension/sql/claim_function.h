@@ -4,6 +4,7 @@
 //   dqlite_run_claim(directory, database, ms, request, readiness, details)
 //                                                                      takes an encoded codec::LockRequest, a codec::FilesReadiness and
 //                                                                      encoded codec::LauncherDetails, and returns an encoded codec::LockAnswer
+//   dqlite_run_key(directory, ms)                                      returns an encoded codec::NodeKey
 //   dqlite_run_files(directory, lock)                                  returns encoded codec::FilesFacts
 //   dqlite_run_files_details(directory, lock)                          returns encoded codec::FilesDetails
 //   dqlite_run_files_pages(directory, lock)                            returns a codec::PagesAnswer, after raising the feature level

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "codec/client_response.h"
+#include "codec/forwarder_socket.h"
 #include "raft/net/peer_version.h"
 
 namespace dqlite::raft::net {
@@ -106,6 +107,7 @@ void Inbound::on_first_bytes(Connection& connection, ByteView bytes) {
   const tls::Peer* peer = connection.peer();
   if (!is_encrypted() && bytes.front() == tls::kHandshakeRecord)
     return connection.reject(encode(Refusal{{Code::kRefused, "TLS is not enabled: this node has no tls="}}));
+  if (is_encrypted() && peer == nullptr && codec::forwarded_port_id(bytes)) return pass_to_forwarder(bytes);
   if (is_encrypted() && peer == nullptr && !context_.security.allows_plaintext)
     return connection.reject(answer_to_plain_text(bytes));
   if (!is_http(bytes) && !admit_user(bytes)) return;
@@ -128,6 +130,14 @@ bool Inbound::admit_user(ByteView first_bytes) {
   connection_->reject(is_client ? codec::encode_failure({kNotAuthorized, admitted.message()})
                                 : encode(Refusal{admitted}));
   return false;
+}
+
+// The peer has proved nothing yet, so the time counts like that of a handshake.
+void Inbound::pass_to_forwarder(ByteView first_bytes) {
+  const Deadline began = Clock::now();
+  const std::string host = connection_->peer_text();
+  hand_over(first_bytes);
+  limits_.spend(pool_, host, Clock::now() - began);
 }
 
 void Inbound::hand_over(ByteView first_bytes) {

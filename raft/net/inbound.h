@@ -62,6 +62,7 @@ class Inbound final : public ConnectionOwner {
 
   [[nodiscard]] bool is_encrypted() const { return context_.security.keyring != nullptr; }
   bool admit_user(ByteView first_bytes);
+  void pass_to_forwarder(ByteView first_bytes);
   void hand_over(ByteView first_bytes);
   void handle_hello(const Frame& frame);
   void handle_ping(const Frame& frame);

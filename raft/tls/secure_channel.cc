@@ -208,6 +208,11 @@ Status SecureChannel::read_records(Bytes& plain) {
     const int result = SSL_read_ex(ssl_.get(), record, sizeof(record), &size);
     if (idle_messages_ > kMostIdleMessages)
       return {Code::kIo, other_ + " sent too many TLS messages without application data"};
+    if (result != 1 && options_.allows_half_close &&
+        SSL_get_error(ssl_.get(), result) == SSL_ERROR_ZERO_RETURN) {
+      has_peer_ended_ = true;
+      return Status::ok();
+    }
     if (result != 1) return outcome_of(result);
     idle_messages_ = 0;
     plain.insert(plain.end(), record, record + size);
@@ -228,6 +233,14 @@ Status SecureChannel::encrypt(ByteView plain, Bytes& wire) {
   failure_ = write_records(plain);
   output_.swap(wire);
   return failure_;
+}
+
+Status SecureChannel::end_output(Bytes& wire) {
+  if (!check_peer()) return failure_;
+
+  const OpenSslScope scope;
+  if (SSL_shutdown(ssl_.get()) < 0) failure_ = cannot_encrypt(other_);
+  return encrypt({}, wire);
 }
 
 Status SecureChannel::write_records(ByteView plain) {

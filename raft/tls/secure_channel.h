@@ -31,6 +31,8 @@ struct ChannelOptions {
   // (RFC 8446, section 5.5).
   uint64_t records_per_key = 1 << 23;
   std::optional<time_t> now{};  // unset: the system's clock
+  // True if the other side's `end_output` is no failure, so that this side may go on sending.
+  bool allows_half_close = false;
 };
 
 class SecureChannel final : public base::Cipher {
@@ -50,9 +52,13 @@ class SecureChannel final : public base::Cipher {
   [[nodiscard]] bool is_outdated() const override;
   // Called when the other side has ended the connection in order. Fails if that says that it has no TLS.
   Status end_of_input();
+  // Appends the close_notify, which proves to the other side that it has got all bytes. Only `decrypt` may follow.
+  Status end_output(Bytes& wire);
 
   [[nodiscard]] bool is_established() const { return is_established_; }
   [[nodiscard]] const Peer& peer() const { return peer_; }  // once it is established
+  // True if `decrypt` has met the other side's close_notify. Needs `allows_half_close`.
+  [[nodiscard]] bool has_peer_ended() const { return has_peer_ended_; }
   // True if the failure is that the acceptor speaks no TLS.
   [[nodiscard]] bool other_lacks_tls() const { return other_lacks_tls_; }
 
@@ -85,6 +91,7 @@ class SecureChannel final : public base::Cipher {
   bool has_heard_ = false;
   bool is_established_ = false;
   bool other_lacks_tls_ = false;
+  bool has_peer_ended_ = false;
   uint64_t records_of_key_ = 0;
   int idle_messages_ = 0;  // of TLS itself, since the last bytes of plain text
 };

@@ -1,4 +1,4 @@
-"""Measures the forwarder of dqlite-run --single --files: a download beside a changing file, and quiet requests beside an older build."""
+"""Measures the forwarder of dqlite-run --single --files: a download beside a changing file, and requests beside an older build, also with TLS."""
 
 import argparse
 import contextlib
@@ -14,7 +14,8 @@ import time
 from collections.abc import Iterator
 
 from cluster_cases import MACHINES
-from process import REPOSITORY, Process, free_port, scratch, wait_until
+from process import REPOSITORY, Process, free_port, key_parameter, scratch, wait_until
+from program import threads_of
 from program_static import in_turn
 from report import Table, ratios
 
@@ -42,10 +43,11 @@ class Server(socketserver.ThreadingTCPServer):
 class Site:
     """Three machines, of which the first runs this file as a server."""
 
-    def __init__(self, root: pathlib.Path, build: pathlib.Path) -> None:
+    def __init__(self, root: pathlib.Path, build: pathlib.Path, *options: str, has_files: bool = True) -> None:
         hosts = [f"127.0.0.{11 + machine}" for machine in MACHINES]
         addresses = [f"{host}:{free_port()}" for host in hosts]
         self._address, self._log = (hosts[0], free_port()), root / "n0" / "app.log"
+        self._waiter = hosts[1], self._address[1]
         self._launchers = []
         for machine in MACHINES:
             directory, port = root / f"n{machine}", free_port()
@@ -54,9 +56,11 @@ class Site:
                 subprocess.run(["sqlite3", directory / "app.db", "CREATE TABLE t(x)"], check=True)
                 self._log.touch()
             with open(root / f"n{machine}.err", "w") as log:
-                self._launchers.append(Process(build / "dqlite-run", "--single", "--database", directory / "app.db", "--files", directory,
+                self._launchers.append(Process(build / "dqlite-run", "--single", "--database", directory / "app.db",
+                                               "--files", directory if has_files else "off",
                                                "--forward", f"{self._address[1]}:{port}", "--listen", addresses[machine],
-                                               "--join", ",".join(addresses), "--", sys.executable, __file__, "--serve", port, log=log))
+                                               "--join", ",".join(addresses), *options, "--", sys.executable, __file__, "--serve", port,
+                                               log=log))
         wait_until(self._answers, "the server", 60)
 
     def _connect(self) -> socket.socket:
@@ -75,6 +79,22 @@ class Site:
                 connection.sendall(b"x")
                 count += len(connection.recv(1))
         return count / MEASURE_S
+
+    def _forwarders_cpu_us(self) -> float:
+        threads = (thread for launcher in self._launchers for thread in threads_of(launcher.pid()))
+        return sum(int((each / "schedstat").read_text().split()[0]) for each in threads if (each / "comm").read_text() == "dqlite-forward\n") / 1e3
+
+    def forwarded_request_cpu_us(self) -> float:
+        """Returns the CPU time of both forwarders for a request on an open connection to a waiting machine."""
+        with socket.create_connection(self._waiter, 60) as connection:
+            connection.sendall(b"x")
+            connection.recv(1)
+
+            count, before, began = 0, self._forwarders_cpu_us(), time.perf_counter()
+            while time.perf_counter() < began + MEASURE_S:
+                connection.sendall(b"x")
+                count += len(connection.recv(1))
+            return (self._forwarders_cpu_us() - before) / count
 
     def connections_per_s(self) -> float:
         count, began = 0, time.perf_counter()
@@ -147,6 +167,18 @@ def compare(table: Table, site: Site, old: Site | None, rounds: int) -> None:
     table.require("connections beside the older build", ratios(rates, NEW, OLD), at_least=0.95)
 
 
+def compare_with_tls(table: Table, root: pathlib.Path, old_build: pathlib.Path, rounds: int) -> None:
+    option = key_parameter(root).replace("&", "--")
+    with contextlib.ExitStack() as stack:
+        measures = {}
+        for name, build in (NEW, REPOSITORY / "build"), (OLD, old_build):
+            site = Site(root / f"tls-{len(measures)}", build, option, has_files=False)
+            stack.callback(site.stop)
+            measures[name] = site.forwarded_request_cpu_us
+        times = in_turn(table, "CPU time of a request with TLS, µs", rounds, measures)
+    table.require("CPU time with TLS beside the older build", ratios(times, NEW, OLD), at_most=1.3)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--old", type=pathlib.Path, help="a directory with the commands and libraries of an older build")
@@ -163,6 +195,9 @@ def main() -> None:
             stack.callback(site.stop)
         table.begin()
         compare(table, sites[0], sites[1] if options.old else None, options.rounds)
+        stack.close()
+        if options.old:
+            compare_with_tls(table, root, options.old, options.rounds)
 
     table.end()
     sys.exit("\n".join(f"target missed: {target}" for target in table.regressions) or None)

@@ -32,14 +32,16 @@ FOLDERS = {
                   "extension/programs"),
 }
 # The holder's code comes before the waiter's only because the order needs one. Neither may include the other.
-INDEPENDENT = {"extension/programs/files/waiter": {"extension/programs/files/holder"}}
+# raft/tls is linked without the rest of raft.
+INDEPENDENT = {"extension/programs/files/waiter": {"extension/programs/files/holder"}, "raft/tls": {"raft/core", "raft/log"}}
 USES = {"codec": (), "raft": ("codec",), "vfs": ("codec",), "extension": ("codec", "raft", "vfs")}
 # These folders count as a part of another one.
 PART_OF = {
     "extension/archive/settings": "extension/archive/store",
     **{f"extension/programs/run/{part}": "extension/programs/run" for part in ("supervisor", "single", "unit", "files", "tool")},
 }
-# The programs link only codec and extension_support, so they can use only what is inline in the other headers.
+# The programs link only codec and extension_support, so they can use only what is inline in the other headers. dqlite-run also links raft/tls.
+HEADERS_FOR_RUN = {"raft/tls/secure_channel.h"}
 HEADERS_FOR_PROGRAMS = {
     "extension/application_sqlite.h",
     "extension/archive/settings/settings.h",
@@ -90,7 +92,8 @@ def violations(path: pathlib.Path) -> list[str]:
     own = [name for name in includes(path) if re.match(r"(\.\.?|codec|raft|vfs|extension|tests)/", name)]
     found = [f"{path} must not include {name}" for name in own if folder_of(name) not in allowed_for(folder)]
     if folder.startswith("extension/programs"):
-        library = [name for name in own if not name.startswith(("codec/", "extension/programs/"))]
+        linked = HEADERS_FOR_RUN if folder == "extension/programs/run" else set()
+        library = [name for name in own if not name.startswith(("codec/", "extension/programs/")) and name not in linked]
         found += [f"{path} must not include {name}, which is not in HEADERS_FOR_PROGRAMS" for name in library if name not in HEADERS_FOR_PROGRAMS]
     if folder == "extension/server/admin":
         found += [f"{path} must not include SQLite's API, but {name} does" for name in includes(path) if reaches_sqlite(name)]

@@ -827,7 +827,8 @@ mutation("join in the program's URI is ignored after a restore", PLAN, "may_join
 
 # --- the routes of --forward ---
 FORWARD_ROUTE = "extension/programs/common/forward_route.cc"
-mutation("a waiter looks the holder's name up", FORWARD_ROUTE, "  add_target_host(target, holder_endpoint_host_);\n", "")
+mutation("a waiter looks the holder's name up", FORWARD_ROUTE, "  add_target_host(target, holder_endpoint_host_);\n  if (", "  if (")
+mutation("a waiter ignores the holder's TLS", FORWARD_ROUTE, "if (holders.is_mapped() && lock", "if (false && holders.is_mapped() && lock")
 mutation("a port is forwarded to another service", FORWARD_ROUTE, "!has_common_port && offered", "(has_common_port || true) && offered")
 mutation("a holder frees its mapped ports", FORWARD_ROUTE, "    if (!rules_[index].shares_port()) continue;\n", "")
 

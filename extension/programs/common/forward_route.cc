@@ -6,12 +6,21 @@
 #include <limits>
 
 #include "codec/base/net/socket_address.h"
+#include "codec/checksum.h"
+#include "codec/fields.h"
 
 namespace dqlite::launcher {
 namespace {
 
 // The epoch of a route to a program that has taken the port over. It differs from that of any answer.
 constexpr uint64_t kYieldedEpoch = std::numeric_limits<uint64_t>::max();
+// Follows the advertised rules. It is no valid rule, so a launcher that does not know it uses the public port.
+constexpr std::string_view kTlsWord = ",tls";
+
+// Returns the number, never 0, by which a preamble names a port of a lock.
+uint64_t port_id_of(const std::string& lock_name, const base::Address& listen) {
+  return codec::checksum(write_fields(lock_name, listen.text())) | 1;
+}
 
 bool is_ipv4_host(const std::string& host) {
   const std::optional<base::SocketAddress> numeric = base::numeric_socket_address({host});
@@ -49,21 +58,21 @@ int rule_similarity(const ForwardRule& one, const ForwardRule& other) {
   return (one.listen.port == other.listen.port ? 2 : 0) + (one.program.port == other.program.port ? 1 : 0);
 }
 
-// Returns the address that the holder advertises for `own[index]`. During a rollout, its rules differ from this launcher's.
-base::Address advertised_address(const std::vector<ForwardRule>& own, size_t index,
-                                 const std::string& advertised) {
+// Returns the rule that the holder advertises for `own[index]`, if any. During a rollout, its rules differ from this launcher's.
+std::optional<ForwardRule> advertised_rule(const std::vector<ForwardRule>& own, size_t index,
+                                           const std::string& advertised) {
   const std::vector<ForwardRule> offered = parse_advertised_rules(advertised);
   const auto similarity = [&](const ForwardRule& each) { return rule_similarity(own[index], each); };
   const auto best = std::ranges::max_element(offered, {}, similarity);
-  if (best != offered.end() && similarity(*best) > 0) return best->listen;
+  if (best != offered.end() && similarity(*best) > 0) return *best;
 
   // If each launcher has its own ports, as on one machine, their order decides.
   const auto is_similar = [](const ForwardRule& one, const ForwardRule& other) {
     return rule_similarity(one, other) > 0;
   };
   const bool has_common_port = std::ranges::find_first_of(own, offered, is_similar) != own.end();
-  if (!has_common_port && offered.size() == own.size()) return offered[index].listen;
-  return {.port = own[index].program.port};
+  if (!has_common_port && offered.size() == own.size()) return offered[index];
+  return std::nullopt;
 }
 
 void add_target_host(ForwardTarget& target, const std::string& host) {
@@ -89,6 +98,13 @@ std::string remedy_for_refusal(const ForwardRule& rule, const ForwardTarget& tar
          mapped_option(rule, client_port, target.port) + " on all machines";
 }
 
+std::string remedy_through_node(int error) {
+  if (error == ECONNRESET || error == EPIPE)
+    return "the node there has no forwarder for this port; check that dqlite-run runs on that machine with the same --forward, and "
+           "can read the node's key";
+  return "check that the node of that machine is running, and that the members can reach its port";
+}
+
 }  // namespace
 
 std::optional<ForwardRule> parse_forward_rule(std::string_view text) {
@@ -104,8 +120,9 @@ std::optional<ForwardRule> parse_forward_rule(std::string_view text) {
   return ForwardRule{ForwardRule::Form::kMapped, *listen, *program};
 }
 
-std::string advertise_forward_rules(const std::vector<ForwardRule>& rules) {
-  if (rules.size() == 1 && rules[0].is_mapped()) return rules[0].listen.text();
+std::string advertise_forward_rules(const std::vector<ForwardRule>& rules, bool offers_tls) {
+  const bool has_tls = offers_tls && std::ranges::any_of(rules, &ForwardRule::is_mapped);
+  if (rules.size() == 1 && rules[0].is_mapped() && !has_tls) return rules[0].listen.text();
 
   std::string list;
   for (const ForwardRule& rule : rules) {
@@ -113,6 +130,7 @@ std::string advertise_forward_rules(const std::vector<ForwardRule>& rules) {
     if (rule.is_mapped()) list += rule.listen.text();
     list += rule.program.text();
   }
+  if (has_tls) list += kTlsWord;
   return list;
 }
 
@@ -143,6 +161,9 @@ std::string explain_forward_failure(const ForwardRule& rule, const ForwardTarget
     return failed +
            "this machine has no address from which the program would not see a local client; give one in --listen, or add "
            "--forward-as-remote=off if the program does not trust local clients";
+  if (failure.error == ForwardFailure::kNoKey || failure.error == ForwardFailure::kKeyRefused)
+    return failed +
+           "the forwarders have no key in common; on both machines, give dqlite-run the key of its node";
 
   const std::string cause = failed + std::strerror(failure.error) + "; ";
   if (failure.error == EADDRNOTAVAIL || failure.error == EADDRINUSE)
@@ -152,6 +173,7 @@ std::string explain_forward_failure(const ForwardRule& rule, const ForwardTarget
   if (failure.error == EMFILE || failure.error == ENFILE || failure.error == ENOBUFS ||
       failure.error == ENOMEM)
     return cause + "this machine lacks descriptors or memory for another connection; raise its limits";
+  if (target.tls_port_id != 0) return cause + remedy_through_node(failure.error);
   if (failure.error == ECONNREFUSED) return cause + remedy_for_refusal(rule, target);
   if (target.is_local)
     return cause + "check that the program accepts connections, and that the firewall allows local ones";
@@ -166,9 +188,17 @@ bool ForwardRouter::is_program_unreachable() const {
   });
 }
 
+std::string ForwardRouter::key_path() const {
+  const bool offers_tls = advertisement().ends_with(kTlsWord);
+  const bool has_tls_target =
+      std::ranges::any_of(routes_, [](const ForwardRoute& route) { return route.target.tls_port_id != 0; });
+  return offers_tls || has_tls_target ? key_.path : "";
+}
+
 void ForwardRouter::follow(const codec::LockAnswer& answer, uint64_t claim, bool is_waiting) {
   const codec::LockView& lock = answer.lock;
   claim_ = claim;
+  key_ = answer.key;
   own_host_ = host_of_member(answer.own_address);
 
   // A node that has lost its connection reports the member's address, which may be a name that no longer resolves.
@@ -192,6 +222,8 @@ void ForwardRouter::follow(const codec::LockAnswer& answer, uint64_t claim, bool
     if (!lock.is_running || (is_own && rule.shares_port())) continue;
 
     route.target = is_own && rule.is_mapped() ? local_target(rule) : target_of(index, lock);
+    const bool takes_tls = is_own && rule.is_mapped() && key_.encrypts_forwarding;
+    route.own_port_id = takes_tls ? port_id_of(lock.name, rule.listen) : 0;
     route.epoch = holder_.epoch;
     route.is_program_stopping = lock.is_program_stopping();
   }
@@ -231,6 +263,14 @@ ForwardTarget ForwardRouter::local_target(const ForwardRule& rule) const {
   return target;
 }
 
+ForwardTarget ForwardRouter::node_target(const codec::LockView& lock, const base::Address& port) const {
+  const base::Address node = base::parse_host_and_port(lock.address).value_or(base::Address{});
+  ForwardTarget target{.port = node.port, .may_be_relay = true, .tls_port_id = port_id_of(lock.name, port)};
+  add_target_host(target, holder_endpoint_host_);
+  add_target_host(target, node.host);
+  return target;
+}
+
 ForwardTarget ForwardRouter::target_of(size_t index, const codec::LockView& lock) const {
   // A node without an address is the only member.
   const std::string member_host = own_host_.empty() ? "localhost" : host_of_member(lock.address);
@@ -238,9 +278,14 @@ ForwardTarget ForwardRouter::target_of(size_t index, const codec::LockView& lock
 
   // Of two launchers on one machine, either may have the port.
   const ForwardRule& rule = rules_[index];
-  const base::Address address = advertised_address(rules_, index, lock.forward);
+  const std::optional<ForwardRule> offered = advertised_rule(rules_, index, lock.forward);
+  const base::Address address = offered ? offered->listen : base::Address{.port = rule.program.port};
   const bool is_here = own_host_.empty() || member_host == own_host_;
   if (is_here && !rule.shares_port() && address == rule.listen) return local_target(rule);
+
+  // A mapped port that the holder lacks waits for it, because the program's own port would be reached in plain text.
+  const ForwardRule& holders = offered ? *offered : rule;
+  if (holders.is_mapped() && lock.forward.ends_with(kTlsWord)) return node_target(lock, holders.listen);
 
   const bool is_program_port = address.port == rule.program.port;
   ForwardTarget target{.port = address.port, .may_be_relay = rule.is_mapped() || !is_program_port};

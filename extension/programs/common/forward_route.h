@@ -5,6 +5,8 @@
 // and there is no forwarding loop. Epochs are not compared, because a restore starts them again.
 //
 // A launcher whose program has a separate port also forwards to its own run. It never listens on that address, so a chain ends there.
+//
+// If the holder advertises TLS, its mapped ports are reached only through its node (codec/forwarder_socket.h), and never in plain text.
 #pragma once
 
 #include <cstdint>
@@ -39,8 +41,8 @@ struct ForwardRule {
 std::optional<ForwardRule> parse_forward_rule(std::string_view text);
 
 // Returns LockRequest::forward, which tells the other launchers where to connect: [HOST]:PORT for one rule, and a list such as
-// ":8080:8000,:25" for several.
-std::string advertise_forward_rules(const std::vector<ForwardRule>& rules);
+// ":8080:8000,:25" for several. With `offers_tls` and a mapped port, it is a list that ends with ",tls".
+std::string advertise_forward_rules(const std::vector<ForwardRule>& rules, bool offers_tls = false);
 
 struct ForwardTarget {
   std::vector<std::string> hosts{};  // in the order in which they are tried
@@ -49,13 +51,14 @@ struct ForwardTarget {
   bool may_be_relay = false;  // true if it may accept a connection before the program does
   bool needs_source = false;  // true if clients from the network must not reach it from a loopback address
   std::string source{};       // the preferred host for that; may be empty
+  uint64_t tls_port_id = 0;   // for the preamble, if the target is a node; 0 in plain text
 
   [[nodiscard]] bool is_set() const { return !hosts.empty(); }
   // Returns the first address. The target must be set.
   [[nodiscard]] std::string text() const { return base::Address{hosts.front(), port}.text(); }
   bool operator==(const ForwardTarget&) const = default;
   static void fields(auto& m, auto& each) {
-    each(m.hosts, m.port, m.is_local, m.may_be_relay, m.needs_source, m.source);
+    each(m.hosts, m.port, m.is_local, m.may_be_relay, m.needs_source, m.source, m.tls_port_id);
   }
 };
 
@@ -64,14 +67,19 @@ struct ForwardRoute {
   ForwardTarget target{};            // unset if new connections must be held
   uint64_t epoch = 0;                // of the target
   bool is_program_stopping = false;  // true if a closed target is expected
+  uint64_t own_port_id = 0;          // set if other forwarders reach this one through its node
 
-  static void fields(auto& m, auto& each) { each(m.listen, m.target, m.epoch, m.is_program_stopping); }
+  static void fields(auto& m, auto& each) {
+    each(m.listen, m.target, m.epoch, m.is_program_stopping, m.own_port_id);
+  }
 };
 
 struct ForwardFailure {
   static constexpr int kUnresolved = -1;
   static constexpr int kLoop = -2;
   static constexpr int kNoSource = -3;
+  static constexpr int kNoKey = -4;
+  static constexpr int kKeyRefused = -5;
 
   std::string address{};
   int error = 0;  // one of the above, or a value of errno
@@ -92,6 +100,12 @@ class ForwardRouter {
   [[nodiscard]] const std::vector<ForwardRule>& rules() const { return rules_; }
   // Returns one route for each rule.
   [[nodiscard]] const std::vector<ForwardRoute>& routes() const { return routes_; }
+  // Returns LockRequest::forward for this launcher.
+  [[nodiscard]] std::string advertisement() const {
+    return advertise_forward_rules(rules_, key_.encrypts_forwarding);
+  }
+  // Returns the path of the node's key if the forwarder needs it now or as the holder, or else an empty text.
+  [[nodiscard]] std::string key_path() const;
   // True if `--forward-to` is a loopback address, which the other members cannot reach.
   [[nodiscard]] bool is_program_unreachable() const;
 
@@ -108,11 +122,13 @@ class ForwardRouter {
  private:
   [[nodiscard]] base::Address listen_address(const ForwardRule& rule) const;
   [[nodiscard]] ForwardTarget local_target(const ForwardRule& rule) const;
+  [[nodiscard]] ForwardTarget node_target(const codec::LockView& lock, const base::Address& port) const;
   [[nodiscard]] ForwardTarget target_of(size_t index, const codec::LockView& lock) const;
 
   const std::vector<ForwardRule> rules_;
   std::vector<ForwardRoute> routes_;
   std::string own_host_;  // empty if the node has no address
+  codec::NodeKey key_;
   uint64_t claim_ = 0;
   uint64_t started_claim_ = 0;
 

@@ -221,7 +221,10 @@ Result<SqlRows> set_role(LocalNode& node, const CommandCall& call) {
 Result<SqlRows> describe_security(LocalNode& node, const CommandCall&) {
   const raft::tls::Security& security = node.settings().security.settings();
   if (!security.keyring) return SqlRows{};
-  return SqlRows{SqlRow{security.keyring->path(), int64_t{security.allows_plaintext ? 1 : 0}}};
+
+  const bool encrypts_forwarding = !security.allows_plaintext && !node.settings().addresses.listen.empty();
+  return SqlRows{SqlRow{security.keyring->path(), int64_t{security.allows_plaintext ? 1 : 0},
+                        int64_t{encrypts_forwarding ? 1 : 0}}};
 }
 
 Result<SqlRows> locate_archive(LocalNode& node, const CommandCall&) {

@@ -3,12 +3,29 @@
 #include <exception>
 
 #include "codec/base/io/descriptor_table.h"
+#include "codec/base/net/unix_socket.h"
 #include "codec/base/threads/memory_retry.h"
 #include "codec/base/threads/thread.h"
+#include "codec/forwarder_socket.h"
 #include "extension/node/leader_dialer.h"
 #include "vfs/replica/checkpointer.h"
 
 namespace dqlite::extension {
+namespace {
+
+// Never blocks. After a failure the connection is closed, and the other forwarder retries.
+void send_to_forwarder(const std::string& path, const raft::net::ClientArrival& arrival) {
+  if (arrival.stream.is_encrypted() || arrival.first_bytes.size() > codec::kMaxForwarderFirstBytes) return;
+
+  const int socket = base::open_socket(AF_UNIX, SOCK_SEQPACKET | SOCK_NONBLOCK);
+  if (socket < 0) return;
+
+  if (base::address_socket(socket, path, ::connect) == 0)
+    base::send_with_descriptors(socket, arrival.first_bytes, {&arrival.descriptor, 1});
+  base::close_descriptor(socket);
+}
+
+}  // namespace
 
 NodeServer::NodeServer(const std::string& directory, Resigner resigner)
     : resigner_(std::move(resigner)),
@@ -65,6 +82,12 @@ Status NodeServer::open_guest_listener() {
 
 // Followers are served whatever `clients` says. A follower that connects too early retries.
 void NodeServer::connection_arrived(raft::net::ClientArrival arrival) {
+  // Such a connection has shown no key, so it must reach no other service.
+  if (const std::optional<uint64_t> port_id = codec::forwarded_port_id(arrival.first_bytes)) {
+    send_to_forwarder(codec::forwarder_socket_path(node_.directory(), *port_id), arrival);
+    return base::close_descriptor(arrival.descriptor);
+  }
+
   const bool is_http = raft::net::is_http(arrival.first_bytes);
   if (is_http && node_.settings().addresses.http_at_listen && !arrival.stream.is_encrypted()) {
     http_.take(arrival.descriptor, arrival.first_bytes);

@@ -149,6 +149,25 @@ TEST(ForwardRoutes, launchers_may_use_different_forms) {
   CHECK_FALSE(base::parse_host_and_port(advertise_forward_rules(forward_rules({"80", "25"}))).has_value());
 }
 
+TEST(ForwardRoutes, mapped_ports_of_a_holder_with_tls_are_reached_only_through_its_node) {
+  CHECK(advertise_forward_rules(forward_rules({"80:8000"}), true) == ":80:8000,tls");
+  CHECK(advertise_forward_rules(forward_rules({"25"}), true) == ":25");
+
+  codec::LockAnswer answer = answer_with_holder({10, kOtherClaim}, "b");
+  answer.lock.forward = advertise_forward_rules(forward_rules({"80:8000", "25"}), true);
+  ForwardRouter waiter(forward_rules({"8000", "25", "443:4430"}));
+  waiter.follow(answer, kOwnClaim, true);
+  CHECK(forward_targets(waiter) == "b:9001 b:25 b:9001");
+
+  answer.key = {"/key", true};
+  ForwardRouter holder(forward_rules({"80:8000", "25"}));
+  holder.follow(answer, kOtherClaim, false);
+  CHECK(holder.advertisement() == answer.lock.forward);
+  CHECK(holder.routes()[0].own_port_id == waiter.routes()[0].target.tls_port_id);
+  CHECK(holder.routes()[0].own_port_id != waiter.routes()[2].target.tls_port_id);
+  CHECK(waiter.routes()[1].target.tls_port_id == 0);
+}
+
 TEST(ForwardRoutes, holder_is_reached_where_the_node_has_last_reached_it) {
   codec::LockAnswer answer = answer_with_holder({10, kOtherClaim}, "b");
   answer.holder_endpoint = "[fd00::2]:9001";

@@ -6,6 +6,7 @@ The first line of a connection is a command. The server answers with its name in
     echo        returns each byte at once
     checksum    reads to the end, and returns the length and the CRC-32
     send COUNT  sends COUNT zero bytes
+    store       reads to the end, and writes the bytes, or else `reset`, to the file `stored`
     listen      ends its own stream, reads to the end, and writes the bytes to the file `heard`
     reset       resets the connection after the next byte
     refuse      has closed the listener
@@ -43,6 +44,12 @@ def serve(name, listener, connection):
         elif command == "send":
             for sent in range(0, int(argument), CHUNK):
                 connection.sendall(bytes(min(CHUNK, int(argument) - sent)))
+        elif command == "store":
+            try:
+                content = b"".join(chunks)
+            except ConnectionResetError:
+                content = b"reset"
+            pathlib.Path("stored").write_bytes(content)
         elif command == "listen":
             connection.shutdown(socket.SHUT_WR)
             pathlib.Path("heard").write_bytes(b"".join(chunks))

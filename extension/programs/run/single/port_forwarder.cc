@@ -177,17 +177,18 @@ void PortForwarder::start_relay() {
   if (forked->child == 0) {
     die_with_parent(supervisor);
     give_up_descriptors({forked->socket});
-    run_relay_process(forked->socket, router_.rules(), barrier_path_);
+    run_relay_process(forked->socket, router_.rules(), directory_, barrier_path_);
   }
   pid_ = forked->child;
   socket_ = forked->socket;
 }
 
-bool PortForwarder::send_command(const RelayCommand& command) {
+bool PortForwarder::send_command(RelayCommand command) {
   if (pid_ == 0) return false;
 
   // Unread reports could leave no room for a confirmation.
   read_reports(Clock::now());
+  command.key_path = router_.key_path();
   const Bytes packet = write_fields(command);
   return ::send(socket_, packet.data(), packet.size(), MSG_DONTWAIT | MSG_NOSIGNAL) > 0;
 }

@@ -21,12 +21,12 @@ Status check_forward_permission(const std::vector<ForwardRule>& rules);
 class PortForwarder {
  public:
   // Without rules, no call has an effect.
-  // `barrier_path` is as for run_relay_process.
-  PortForwarder(std::vector<ForwardRule> rules, std::string barrier_path)
-      : router_(std::move(rules)), barrier_path_(std::move(barrier_path)) {}
+  // `directory` and `barrier_path` are as for run_relay_process.
+  PortForwarder(std::vector<ForwardRule> rules, std::string directory, std::string barrier_path)
+      : router_(std::move(rules)), directory_(std::move(directory)), barrier_path_(std::move(barrier_path)) {}
 
   // Returns where other launchers forward to while this one runs the program, or an empty text.
-  [[nodiscard]] std::string program_address() const { return advertise_forward_rules(router_.rules()); }
+  [[nodiscard]] std::string program_address() const { return router_.advertisement(); }
   // Returns why connections could not be passed on at the last call of `follow`, or an empty text.
   [[nodiscard]] const std::string& problem() const { return state_.problem; }
   // False while a port that this launcher should have cannot be bound. True if it leaves the port to a program, or has not tried yet.
@@ -62,12 +62,13 @@ class PortForwarder {
 
  private:
   void start_relay();
-  [[nodiscard]] bool send_command(const RelayCommand& command);
+  [[nodiscard]] bool send_command(RelayCommand command);
   bool read_reports(Deadline deadline);
   void kill_relay();
   void forget_relay();
 
   ForwardRouter router_;
+  const std::string directory_;
   const std::string barrier_path_;
   pid_t pid_ = 0;
   int socket_ = -1;

@@ -27,6 +27,9 @@ constexpr std::chrono::seconds kClientCloseTime{1};
 constexpr std::chrono::seconds kRouteDelay{2};
 // The release that lists a returned connection may take three seconds, and then reaches this relay with its next route.
 constexpr std::chrono::milliseconds kReturnListTimeout{4000};
+// A forwarder sends its request when its own side of the handshake is complete. If this were shorter than its timeout, that request
+// could be lost.
+constexpr std::chrono::seconds kClientHandshakeTimeout = 2 * kTargetHandshakeTimeout;
 // After this many system calls, the other connections have their turn.
 constexpr int kRelayCallsPerTurn = 16;
 
@@ -50,9 +53,21 @@ void RelayConnection::watch(int socket) const {
   watch_socket(epoll_, socket, EPOLLIN | EPOLLOUT | EPOLLET, client_);
 }
 
+void RelayConnection::begin_handshake(SharedKeyring keyring, ByteView first_bytes) {
+  is_in_handshake_ = true;
+  client_stream_.accept(std::move(keyring), base::SocketAddress::remote_end(client_), first_bytes);
+}
+
+// Returns false if the connection has ended.
+bool RelayConnection::continue_handshake() {
+  const int error = client_stream_.continue_handshake(client_);
+  is_in_handshake_ = error != 0;
+  return error == 0 || error == EINPROGRESS;
+}
+
 // --- reaching the program ---
 
-void RelayConnection::connect(OutgoingSocket attempt, const ForwardRoute& route,
+void RelayConnection::connect(TargetSocket attempt, const ForwardRoute& route,
                               std::shared_ptr<RelayBarrier> barrier) {
   barrier_ = std::move(barrier);
   // After a switchover, the former holder's relay takes a shared port back from its program.
@@ -66,7 +81,7 @@ void RelayConnection::connect(OutgoingSocket attempt, const ForwardRoute& route,
 std::optional<Deadline> RelayConnection::finish_attempt(Deadline now) {
   if (is_established_ || !target_) return std::nullopt;
 
-  const int error = target_->connect_result(now);
+  const int error = target_->continue_attempt(now);
   is_established_ = error == 0;
   if (error == 0 || error == EINPROGRESS) return std::nullopt;
 
@@ -80,7 +95,7 @@ bool RelayConnection::check_first_response(int target, Deadline now) {
   if (awaits_return_until_) return request_.is_repeatable && now < awaits_return_until_;
 
   char first = 0;
-  const ssize_t size = ::recv(target, &first, 1, MSG_PEEK);
+  const ssize_t size = stream_of(target).receive(target, {&first, 1}, MSG_PEEK);
   if (size < 0 && errno == EAGAIN) return true;
 
   // A send may have taken the error of the reset.
@@ -130,6 +145,8 @@ uint64_t RelayConnection::give_back() const {
 // --- passing bytes on ---
 
 bool RelayConnection::handle_event(Deadline now) {
+  if (is_in_handshake_) return continue_handshake();
+
   const int target = target_ ? target_->descriptor() : -1;
   if (is_established_ && may_be_held_by_target_ && !check_first_response(target, now)) return false;
   if (is_held()) return (ready_events_of(client_) & (POLLERR | POLLHUP)) == 0;
@@ -158,15 +175,18 @@ void RelayConnection::transfer(Flow& flow, int source, int sink, const Flow& rev
     if (&flow == &response_ && is_awaiting_files()) return;
 
     if (flow.has_read_end) {
-      flow.state = Flow::State::kEnded;
-      set_reset_on_close(sink, false);
-      ::shutdown(sink, SHUT_WR);
+      if (stream_of(sink).end(sink)) {
+        flow.state = Flow::State::kEnded;
+      } else if (errno != EAGAIN) {
+        flow.state = Flow::State::kSinkFailed;
+      }
       return;
     }
-    if (calls == kRelayCallsPerTurn) return watch(flow.begin < flow.end ? sink : source);
+    // The source's socket would report no event for the bytes that its stream has already decrypted.
+    if (calls == kRelayCallsPerTurn) return watch(sink);
 
     if (flow.begin < flow.end) {
-      const ssize_t sent = ::send(sink, &flow.buffer[flow.begin], flow.end - flow.begin, MSG_NOSIGNAL);
+      const ssize_t sent = stream_of(sink).send(sink, {&flow.buffer[flow.begin], flow.end - flow.begin});
       if (sent < 0 && errno != EAGAIN) flow.state = Flow::State::kSinkFailed;
       if (sent < 0) return;
 
@@ -178,7 +198,7 @@ void RelayConnection::transfer(Flow& flow, int source, int sink, const Flow& rev
     if (flow.end == flow.buffer.size()) flow.is_repeatable = false;
     if (!flow.is_repeatable) flow.begin = flow.end = 0;
 
-    const ssize_t size = ::recv(source, &flow.buffer[flow.end], flow.buffer.size() - flow.end, 0);
+    const ssize_t size = stream_of(source).receive(source, std::span(flow.buffer).subspan(flow.end));
     if (size < 0 && errno == EAGAIN) return;
     receive(flow, source, reverse, size, now);
   }
@@ -289,6 +309,7 @@ void RelayConnection::note_delivery(Deadline now) {
 
 bool RelayConnection::must_end(Deadline now) {
   const bool is_exiting = exit_began_at_.has_value();
+  if (is_in_handshake_ && now >= accepted_at_ + kClientHandshakeTimeout) return true;
   if (is_held()) return now >= accepted_at_ + (is_exiting ? kFormerHolderTimeout : kRelayHoldTimeout);
   if (awaits_return_until_) return is_exiting;  // no further route will arrive
   if (wait_ != nullptr) return now >= waits_since_ + kRelayHoldTimeout;

@@ -8,6 +8,9 @@
 // *returns* the connections that it has not passed on: it resets them, and its launcher lists them in the release of the lock. A
 // relay that finds its connection in that list holds it again, if the whole request is still in its buffer.
 //
+// With TLS, the handshake with the target is a part of the attempt, and the buffer keeps the request in plain text for the next one.
+// A client that is another forwarder reaches no target before it has proved its key.
+//
 // A request that has reached the program is never repeated, because a reset does not tell whether the program has acted on it.
 // relay_port.h therefore keeps new connections away from a program that stops.
 #pragma once
@@ -20,6 +23,7 @@
 #include "codec/base/clock.h"
 #include "extension/programs/run/single/relay_barrier.h"
 #include "extension/programs/run/single/relay_sockets.h"
+#include "extension/programs/run/single/relay_stream.h"
 #include "extension/programs/run/single/relay_traffic.h"
 
 namespace dqlite::launcher {
@@ -32,8 +36,10 @@ class RelayConnection {
   RelayConnection(const RelayConnection&) = delete;
   RelayConnection& operator=(const RelayConnection&) = delete;
 
+  // Called first if the client is another forwarder. The arguments are as for RelayStream::accept.
+  void begin_handshake(SharedKeyring keyring, ByteView first_bytes);
   // Takes an attempt to reach the target of `route`. The connection must be held. Responses wait for `barrier`, unless that is null.
-  void connect(OutgoingSocket attempt, const ForwardRoute& route, std::shared_ptr<RelayBarrier> barrier);
+  void connect(TargetSocket attempt, const ForwardRoute& route, std::shared_ptr<RelayBarrier> barrier);
   // Checks the attempt that is under way, if any. Returns its start if it has failed.
   std::optional<Deadline> finish_attempt(Deadline now);
   // Returns false if the connection has ended.
@@ -47,6 +53,7 @@ class RelayConnection {
   [[nodiscard]] uint64_t give_back() const;
 
   [[nodiscard]] bool is_held() const { return !is_established_; }
+  [[nodiscard]] bool is_in_handshake() const { return is_in_handshake_; }
   [[nodiscard]] bool is_connecting() const { return is_held() && target_.has_value(); }
   // True if `handle_event` must be called even without an event.
   [[nodiscard]] bool needs_tick() const { return is_connecting() || awaits_return_until_ || has_finished(); }
@@ -77,6 +84,8 @@ class RelayConnection {
   };
 
   void watch(int socket) const;
+  bool continue_handshake();
+  RelayStream& stream_of(int socket) { return socket == client_ ? client_stream_ : target_->stream; }
   bool check_first_response(int target, Deadline now);
   bool hold_again();
   void transfer(Flow& flow, int source, int sink, const Flow& reverse, Deadline now);
@@ -89,7 +98,9 @@ class RelayConnection {
   const int epoll_;
   const int client_;
   const Deadline accepted_at_;
-  std::optional<OutgoingSocket> target_;
+  RelayStream client_stream_;
+  bool is_in_handshake_ = false;
+  std::optional<TargetSocket> target_;
   bool is_established_ = false;
   bool has_client_ended_first_ = false;
   Deadline holder_changed_at_ = Deadline::max();

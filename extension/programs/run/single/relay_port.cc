@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "codec/base/text/lists.h"
+#include "codec/forwarder_socket.h"
 #include "extension/programs/run/messages.h"
 #include "extension/programs/run/supervisor/process_setup.h"
 
@@ -17,6 +18,8 @@ namespace {
 
 // Further connections wait in the listener's backlog.
 constexpr size_t kMaxHeldConnections = 1024;
+// If this were as large, peers without the key could keep all visitors in that backlog.
+constexpr size_t kMaxHeldForwarders = kMaxHeldConnections / 2;
 // Fewer failures are no reason for a warning, because a program that has just lost its lock may still be exiting.
 constexpr int kListenFailuresBeforeWarning = 5;
 // Both count from the beginning of a stop. Most programs have closed their port two seconds after SIGTERM, and have said goodbye on
@@ -90,6 +93,11 @@ void RelayPort::follow(const ForwardRoute& route, const std::vector<uint64_t>& r
   }
   listen_on(route.listen);
 
+  // Between two runs, another launcher of this machine may have taken the inlet's path.
+  const bool takes_tls = route.own_port_id != 0 && context_.key.keyring() != nullptr;
+  if (!takes_tls || route.epoch != previous.epoch) inlet_.close();
+  if (takes_tls) inlet_.open(codec::forwarder_socket_path(context_.directory, route.own_port_id));
+
   if (needs_reset) {
     for (const int client : held_) target_.note_client(client);
   }
@@ -104,6 +112,7 @@ void RelayPort::reset_target() {
 
 void RelayPort::stop(std::vector<uint64_t>& returned) {
   listen_on({});
+  inlet_.close();
   for (const int client : has_no_program() ? std::exchange(held_, {}) : std::set<int>()) {
     returned.push_back(connections_.at(client).give_back());
     erase(connections_.find(client));
@@ -114,6 +123,7 @@ void RelayPort::stop(std::vector<uint64_t>& returned) {
 
 void RelayPort::handle_event(int socket) {
   if (socket == RelayBarrier::kEventKey) return read_barriers();
+  if (socket == RelayInlet::kEventKey) return inlet_.note_event();
   if (socket == listener_) may_accept_ = true;
   if (connections_.contains(socket)) advance(socket);
   if (target_.is_probe(socket)) connect_held();
@@ -140,7 +150,7 @@ void RelayPort::tick() {
 }
 
 bool RelayPort::needs_ticks() const {
-  return has_connections() || may_accept_ || target_.is_probing() || !waits_.empty();
+  return has_connections() || may_accept_ || inlet_.may_take() || target_.is_probing() || !waits_.empty();
 }
 
 bool RelayPort::has_settled() const {
@@ -180,9 +190,11 @@ void RelayPort::advance(int client) {
   if (const std::optional<Deadline> began_at = connection.finish_attempt(context_.now))
     target_.note_failure(*began_at);
 
+  const bool was_in_handshake = connection.is_in_handshake();
   const bool is_open = connection.handle_event(context_.now);
   if (is_open && connection.is_held()) {
     held_.insert(client);
+    if (was_in_handshake && !connection.is_in_handshake()) connect_held();
     return;
   }
   held_.erase(client);
@@ -202,21 +214,20 @@ void RelayPort::connect_held() {
 
   if (stopping_since_ && (held_.empty() || context_.now < *stopping_since_ + kStopHoldTime)) return;
 
-  std::optional<OutgoingSocket> probe = target_.probe(!held_.empty(), context_.now);
+  std::optional<TargetSocket> probe = target_.probe(!held_.empty(), context_.now);
   const std::optional<base::SocketAddress>& address = target_.open_address();
   if (!address) return;
 
   for (const int client : held_) {
     RelayConnection& connection = connections_.at(client);
-    if (connection.is_connecting()) continue;
+    if (connection.is_connecting() || connection.is_in_handshake()) continue;
 
     if (!probe) probe.emplace(target_.connect(*address, context_.now));
     connection.connect(std::move(*probe), route_, barrier_);
     probe.reset();
   }
 
-  // Many servers log a reset as an error.
-  if (probe) set_reset_on_close(probe->descriptor(), false);
+  if (probe) probe->end_unused();
 }
 
 void RelayPort::report_target() {
@@ -235,7 +246,7 @@ void RelayPort::report_target() {
 }
 
 const std::string& RelayPort::problem() const {
-  if (rule_.is_mapped() && !listen_problem_.empty()) return listen_problem_;
+  if (rule_.is_mapped() && !listen_problem().empty()) return listen_problem();
   return target_problem_;
 }
 
@@ -246,7 +257,7 @@ void RelayPort::report_waits() {
   LongWaits responses(context_.now);
   size_t streams = 0;
   for (const auto& [client, connection] : connections_) {
-    if (connection.is_held()) held.add(connection.accepted_at());
+    if (connection.is_held() && !connection.is_in_handshake()) held.add(connection.accepted_at());
     if (const std::optional<Deadline> since = connection.awaits_files_since()) responses.add(*since);
     if (connection.is_open_stream()) streams++;
   }
@@ -351,6 +362,23 @@ void RelayPort::accept_connections() {
   const size_t held_before = held_.size();
   accept_up_to(kMaxHeldConnections);
   if (held_.size() > held_before) connect_held();
+  accept_forwarders();
+}
+
+void RelayPort::accept_forwarders() {
+  while (held_.size() < kMaxHeldForwarders && context_.connections < context_.max_connections) {
+    const std::optional<RelayInlet::Arrival> arrival = inlet_.take();
+    if (!arrival) return;
+
+    add_connection(arrival->socket).begin_handshake(context_.key.keyring(), arrival->first_bytes);
+  }
+}
+
+RelayConnection& RelayPort::add_connection(int client) {
+  context_.connections++;
+  held_.insert(client);
+  target_.note_client(client);
+  return connections_.try_emplace(client, context_.epoll, client, context_.now).first->second;
 }
 
 void RelayPort::accept_up_to(size_t max_held) {
@@ -362,10 +390,7 @@ void RelayPort::accept_up_to(size_t max_held) {
       return;
     }
 
-    connections_.try_emplace(client, context_.epoll, client, context_.now);
-    context_.connections++;
-    held_.insert(client);
-    target_.note_client(client);
+    add_connection(client);
   }
 }
 

@@ -13,6 +13,8 @@
 
 #include "codec/base/net/socket_address.h"
 #include "extension/programs/run/single/relay_connection.h"
+#include "extension/programs/run/single/relay_inlet.h"
+#include "extension/programs/run/single/relay_key.h"
 #include "extension/programs/run/single/relay_target.h"
 
 namespace dqlite::launcher {
@@ -27,7 +29,9 @@ struct RelayContext {
   int epoll = -1;
   size_t descriptor_limit = 0;
   size_t max_connections = 0;  // of all ports together
+  std::string directory{};
   std::string barrier_path{};
+  RelayKey key{};
   Deadline now{};
   base::SocketAddresses listeners{};
   size_t connections = 0;
@@ -36,7 +40,10 @@ struct RelayContext {
 class RelayPort {
  public:
   RelayPort(ForwardRule rule, RelayContext& context)
-      : rule_(std::move(rule)), context_(context), target_(context.epoll, context.listeners) {}
+      : rule_(std::move(rule)),
+        context_(context),
+        inlet_(context.epoll),
+        target_(context.epoll, context.listeners, context.key) {}
 
   // `returned` is LockView::returned.
   void follow(const ForwardRoute& route, const std::vector<uint64_t>& returned);
@@ -57,7 +64,9 @@ class RelayPort {
   // Returns the text for `status`, which is empty if the port works.
   [[nodiscard]] const std::string& problem() const;
   // Returns an empty text unless the port should be open, and several attempts in a row have failed.
-  [[nodiscard]] const std::string& listen_problem() const { return listen_problem_; }
+  [[nodiscard]] const std::string& listen_problem() const {
+    return listen_problem_.empty() ? inlet_.problem() : listen_problem_;
+  }
 
  private:
   using Connections = std::map<int, RelayConnection>;  // by the client's socket
@@ -71,6 +80,8 @@ class RelayPort {
   Status open_listener();
   void close_listener();
   void accept_up_to(size_t max_held);
+  void accept_forwarders();
+  RelayConnection& add_connection(int client);
   void advance(int client);
   void connect_held();
   void report_target();
@@ -94,6 +105,7 @@ class RelayPort {
   int listen_failures_ = 0;
   bool has_warned_of_port_ = false;
   std::string listen_problem_;
+  RelayInlet inlet_;
 
   RelayTarget target_;
   std::shared_ptr<RelayBarrier> barrier_;  // of the target's run, if that is on this machine and has --files

@@ -20,6 +20,8 @@ namespace {
 
 // Held connections are retried, and timeouts are checked, this often.
 constexpr std::chrono::milliseconds kRelayTick{100};
+// Without ticks, the relay wakes up this often for its key. Otherwise the first visitor after a rotation would meet the old one.
+constexpr std::chrono::milliseconds kKeyCheckInterval{1000};
 
 // Each connection counts with two descriptors, because held connections could otherwise take them all.
 size_t max_relayed_connections(size_t descriptor_limit, size_t ports) {
@@ -29,10 +31,12 @@ size_t max_relayed_connections(size_t descriptor_limit, size_t ports) {
 
 class RelayLoop {
  public:
-  RelayLoop(int supervisor, int epoll, const std::vector<ForwardRule>& rules, const std::string& barrier_path)
+  RelayLoop(int supervisor, int epoll, const std::vector<ForwardRule>& rules, const std::string& directory,
+            const std::string& barrier_path)
       : supervisor_(supervisor),
         context_{.epoll = epoll,
                  .descriptor_limit = static_cast<size_t>(raise_descriptor_limit()),
+                 .directory = directory,
                  .barrier_path = barrier_path} {
     context_.max_connections = max_relayed_connections(context_.descriptor_limit, rules.size());
     watch_socket(epoll, supervisor_, EPOLLIN, supervisor_);
@@ -42,9 +46,7 @@ class RelayLoop {
   void run() {
     while (!has_finished()) {
       std::array<epoll_event, 64> events{};
-      const bool needs_ticks = std::ranges::any_of(ports_, &RelayPort::needs_ticks);
-      const int timeout_ms = needs_ticks ? static_cast<int>(kRelayTick.count()) : -1;
-      const int count = ::epoll_wait(context_.epoll, events.data(), events.size(), timeout_ms);
+      const int count = ::epoll_wait(context_.epoll, events.data(), events.size(), timeout_ms());
       context_.now = Clock::now();
 
       for (const epoll_event& event : std::span(events.data(), static_cast<size_t>(std::max(count, 0))))
@@ -58,6 +60,11 @@ class RelayLoop {
  private:
   [[nodiscard]] bool has_finished() const {
     return is_stopping_ && std::ranges::none_of(ports_, &RelayPort::has_connections);
+  }
+
+  [[nodiscard]] int timeout_ms() const {
+    if (std::ranges::any_of(ports_, &RelayPort::needs_ticks)) return static_cast<int>(kRelayTick.count());
+    return context_.key.is_needed() ? static_cast<int>(kKeyCheckInterval.count()) : -1;
   }
 
   void handle_event(int socket) {
@@ -74,6 +81,7 @@ class RelayLoop {
 
   void tick() {
     next_tick_at_ = context_.now + kRelayTick;
+    context_.key.check_files(context_.now);
     for (RelayPort& port : ports_) port.tick();
   }
 
@@ -101,13 +109,16 @@ class RelayLoop {
       return send_report(true, std::move(returned));
     }
 
+    context_.key.use(command.key_path, context_.now);
     size_t index = 0;
     for (RelayPort& port : ports_) port.follow(command.routes.at(index++), command.returned);
     if (command.action == RelayCommand::Action::kYield) send_report(true);
   }
 
   [[nodiscard]] RelayState state() const {
-    RelayState state{.has_settled = std::ranges::all_of(ports_, &RelayPort::has_settled)};
+    RelayState state{.problem = context_.key.problem(),
+                     .listen_problem = context_.key.problem(),
+                     .has_settled = std::ranges::all_of(ports_, &RelayPort::has_settled)};
     for (const RelayPort& port : ports_) {
       if (state.problem.empty()) state.problem = port.problem();
       if (state.listen_problem.empty()) state.listen_problem = port.listen_problem();
@@ -136,13 +147,13 @@ class RelayLoop {
 
 }  // namespace
 
-void run_relay_process(int supervisor, const std::vector<ForwardRule>& rules,
+void run_relay_process(int supervisor, const std::vector<ForwardRule>& rules, const std::string& directory,
                        const std::string& barrier_path) {
   ::prctl(PR_SET_NAME, "dqlite-forward");
   const int epoll = ::epoll_create1(EPOLL_CLOEXEC);
   if (epoll < 0) ::_exit(1);
 
-  RelayLoop(supervisor, epoll, rules, barrier_path).run();
+  RelayLoop(supervisor, epoll, rules, directory, barrier_path).run();
   ::_exit(0);
 }
 

@@ -20,13 +20,14 @@ struct RelayCommand {
   Action action = Action::kFollow;
   std::vector<ForwardRoute> routes{};  // one for each rule, except in kStop
   std::vector<uint64_t> returned{};    // as in LockView
+  std::string key_path{};              // empty if no connection needs TLS
 
-  static void fields(auto& m, auto& each) { each(m.action, m.routes, m.returned); }
+  static void fields(auto& m, auto& each) { each(m.action, m.routes, m.returned, m.key_path); }
 };
 
 struct RelayState {
   std::string problem{};         // of the first port that has one
-  std::string listen_problem{};  // of the first port that cannot be bound
+  std::string listen_problem{};  // of the key, or of the first port that cannot be bound
   std::string waits{};           // of all ports
   bool has_settled = false;      // true if the program stops, and all ports have settled
 
@@ -44,8 +45,8 @@ struct RelayReport {
 };
 
 // `supervisor` is the socket for both kinds of packets. All signals must be blocked. With --files, the answers of a program on this
-// machine wait for the base::FileBarrier at `barrier_path`, which is otherwise empty.
+// machine wait for the base::FileBarrier at `barrier_path`, which is otherwise empty. `directory` is that of the node's databases.
 [[noreturn]] void run_relay_process(int supervisor, const std::vector<ForwardRule>& rules,
-                                    const std::string& barrier_path);
+                                    const std::string& directory, const std::string& barrier_path);
 
 }  // namespace dqlite::launcher

@@ -7,6 +7,8 @@
 #include <cerrno>
 #include <utility>
 
+#include "codec/forwarder_socket.h"
+
 namespace dqlite::launcher {
 namespace {
 
@@ -77,15 +79,24 @@ std::optional<base::SocketAddress> RelayTarget::remote_source(const base::Socket
   return is_usable(*visited_address_) ? visited_address_ : std::nullopt;
 }
 
+TargetSocket RelayTarget::connect(const base::SocketAddress& address, Deadline now) {
+  if (target_.tls_port_id == 0) return open_socket(address, now);
+  if (key_.keyring() == nullptr) return {ForwardFailure::kNoKey, now};
+
+  TargetSocket socket = open_socket(address, now);
+  socket.stream.connect(key_.keyring(), address, codec::forwarder_preamble(target_.tls_port_id));
+  return socket;
+}
+
 // The kernel would not choose a port in TIME_WAIT, so that 470 connections a second would take them all. It lets a bound socket replace
 // one, if TCP timestamps make that safe.
-OutgoingSocket RelayTarget::connect(const base::SocketAddress& address, Deadline now) {
+TargetSocket RelayTarget::open_socket(const base::SocketAddress& address, Deadline now) {
   const std::optional<base::SocketAddress> source =
       target_.needs_source ? remote_source(address) : address.wildcard();
   if (!source) return {ForwardFailure::kNoSource, now};
 
   if (!closed_ports_.empty() && now >= closed_ports_.front().second + kPortReuseDelay) {
-    OutgoingSocket socket(address, now, source->with_port(closed_ports_.front().first));
+    TargetSocket socket(address, now, source->with_port(closed_ports_.front().first));
     closed_ports_.pop_front();
     if (socket.descriptor() >= 0) return socket;
   }
@@ -97,7 +108,7 @@ void RelayTarget::note_failure(Deadline began_at) {
   if (!closed_since_) closed_since_ = began_at;
 }
 
-std::optional<OutgoingSocket> RelayTarget::probe(bool has_clients, Deadline now) {
+std::optional<TargetSocket> RelayTarget::probe(bool has_clients, Deadline now) {
   if (open_address_ || !target_.is_set()) return std::nullopt;
 
   const auto interval = has_clients ? kProbeInterval : kProbeIntervalWithoutClients;
@@ -107,7 +118,7 @@ std::optional<OutgoingSocket> RelayTarget::probe(bool has_clients, Deadline now)
     if (!probe_) {
       probe_.emplace(connect(untried_.front(), now));
       awaits_accept_ = false;
-      watch_socket(epoll_, probe_->descriptor(), EPOLLOUT | EPOLLET, probe_->descriptor());
+      watch_socket(epoll_, probe_->descriptor(), EPOLLIN | EPOLLOUT | EPOLLET, probe_->descriptor());
     }
 
     const int error = probe_result(now);
@@ -134,7 +145,7 @@ std::optional<OutgoingSocket> RelayTarget::probe(bool has_clients, Deadline now)
 // Returns 0 if the target is open, EINPROGRESS during the attempt, and otherwise the error.
 int RelayTarget::probe_result(Deadline now) {
   if (!awaits_accept_) {
-    const int error = probe_->connect_result(now);
+    const int error = probe_->continue_attempt(now);
     if (error != 0 || !must_accept_) return error;
 
     ::shutdown(probe_->descriptor(), SHUT_WR);
@@ -153,7 +164,7 @@ void RelayTarget::prefer_first_address(Deadline now) {
   if (!target_.needs_source || !has_equal_ends || *open_address_ == first_address_) return;
 
   // The kernel completes a local connection at once.
-  OutgoingSocket first = connect(first_address_, now);
+  TargetSocket first = connect(first_address_, now);
   if (first.connect_result(now) != 0) return;
 
   set_reset_on_close(probe_->descriptor(), false);

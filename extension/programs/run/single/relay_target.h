@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "codec/base/net/socket_address.h"
+#include "extension/programs/run/single/relay_key.h"
 #include "extension/programs/run/single/relay_sockets.h"
 
 namespace dqlite::launcher {
@@ -15,7 +16,8 @@ namespace dqlite::launcher {
 class RelayTarget {
  public:
   // The probe reports its events to `epoll`. `listeners` are the addresses of this process, to which it must not connect.
-  RelayTarget(int epoll, const base::SocketAddresses& listeners) : epoll_(epoll), listeners_(listeners) {}
+  RelayTarget(int epoll, const base::SocketAddresses& listeners, const RelayKey& key)
+      : epoll_(epoll), listeners_(listeners), key_(key) {}
 
   // With `must_accept`, the target counts as open only when it has accepted and closed an empty connection. The kernel alone would
   // complete connections for a program that has stopped accepting, and reset them at its exit.
@@ -27,13 +29,13 @@ class RelayTarget {
   // Returns the address that has accepted the last probe, or nothing if the target must be probed.
   [[nodiscard]] const std::optional<base::SocketAddress>& open_address() const { return open_address_; }
   // Begins a connection to an address of the target.
-  OutgoingSocket connect(const base::SocketAddress& address, Deadline now);
+  TargetSocket connect(const base::SocketAddress& address, Deadline now);
   // Called when a connection has left its source port in TIME_WAIT.
   void note_closed(uint16_t port, Deadline now) { closed_ports_.emplace_back(port, now); }
   // Called when a connection to the open address, which began at `began_at`, has failed.
   void note_failure(Deadline began_at);
   // Continues to probe. Returns the probe once it is connected, if a held client can use it.
-  std::optional<OutgoingSocket> probe(bool has_clients, Deadline now);
+  std::optional<TargetSocket> probe(bool has_clients, Deadline now);
   [[nodiscard]] bool is_probe(int socket) const { return probe_ && probe_->descriptor() == socket; }
   [[nodiscard]] bool is_probing() const { return closed_since_.has_value(); }
 
@@ -41,6 +43,7 @@ class RelayTarget {
   [[nodiscard]] std::optional<ForwardFailure> lasting_failure(Deadline now) const;
 
  private:
+  TargetSocket open_socket(const base::SocketAddress& address, Deadline now);
   std::optional<base::SocketAddress> remote_source(const base::SocketAddress& address);
   int probe_result(Deadline now);
   void prefer_first_address(Deadline now);
@@ -49,6 +52,7 @@ class RelayTarget {
 
   const int epoll_;
   const base::SocketAddresses& listeners_;
+  const RelayKey& key_;
 
   ForwardTarget target_;
   bool must_accept_ = false;
@@ -65,7 +69,7 @@ class RelayTarget {
   bool has_round_failed_ = false;
   base::SocketAddress first_address_;
   base::SocketAddresses untried_;  // begins with the address of the probe
-  std::optional<OutgoingSocket> probe_;
+  std::optional<TargetSocket> probe_;
   bool awaits_accept_ = false;  // true if the probe is connected, and has sent its end
 };
 

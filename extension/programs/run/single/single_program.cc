@@ -71,7 +71,8 @@ SingleProgram::SingleProgram(SingleOptions options, const NodeTask& task,
       directory_(task.directory),
       may_be_script_(task.may_be_script),
       execute_(std::move(execute)),
-      forwarder_(options_.forward, files ? files->state_path(base::kBarrierSocketEnding) : ""),
+      forwarder_(options_.forward, task.directory,
+                 files ? files->state_path(base::kBarrierSocketEnding) : ""),
       inputs_(files ? files->inputs : UnitInputs()),
       report_(options_.name),
       timer_(::timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC)),
@@ -325,6 +326,7 @@ void SingleProgram::send_request() {
   if (!request) return;
 
   request->unix_time_ms = static_cast<uint64_t>(extension::archive::utc_now().time_since_epoch().count());
+  request->forward = forwarder_.program_address();
   request->forward_problem = forwarder_.problem();
   request->returned = forwarder_.returned();
   request->details.obstacle =
@@ -410,7 +412,6 @@ void SingleProgram::begin_claim() {
   claimant_.emplace(codec::LockRequest{.name = options_.name,
                                        .fence = {0, claim.is_ok() ? *claim : 0},
                                        .takeover_ms = options_.takeover_ms,
-                                       .forward = forwarder_.program_address(),
                                        .details = {.is_tool = options_.is_tool}},
                     boot_time(), options_.stop_timeout, std::move(service));
   if (!claim.is_ok()) fail(claim.status().message());

@@ -14,6 +14,11 @@ std::string selected_name(const std::string& database) {
   return path.has_filename() ? base::locate_database(path).name : "";
 }
 
+Status malformed_answer() {
+  return {Code::kRefused,
+          "malformed answer from the node: use the same version of dqlite in all its processes"};
+}
+
 }  // namespace
 
 Bytes encode_claim_packet(const ClaimPacket& claim) {
@@ -30,38 +35,50 @@ std::optional<ClaimPacket> decode_claim_packet(ByteView packet) {
 codec::LockAnswer decode_claim_answer(ByteView packet) {
   uint8_t tag = 0;
   codec::LockAnswer answer;
-  if (read_fields(packet, tag, answer)) return answer;
-  return {{Code::kRefused,
-           "malformed answer from the node: use the same version of dqlite in all its processes"}};
+  if (read_fields(packet, tag, answer, answer.key)) return answer;
+  return {malformed_answer()};
 }
 
 ClaimRelay::ClaimRelay(std::string directory, const std::string& database)
     : directory_(std::move(directory)), name_(selected_name(database)) {}
 
-Result<Bytes> ClaimRelay::call_node(const ClaimPacket& claim) {
+Result<codec::LockAnswer> ClaimRelay::call_node(const ClaimPacket& claim) {
   if (!memory_.is_connected()) DQLITE_TRY(memory_.connect(":memory:"));
 
-  Bytes answer;
+  codec::LockAnswer answer;
   const Bytes request = write_fields(claim.request);
   const Bytes details = write_fields(claim.request.details);
   const Status asked = memory_.run("SELECT dqlite_run_claim(?, ?, ?, ?, ?, ?)",
                                    {directory_, name_, int64_t{claim.timeout_ms}, ByteView(request),
                                     static_cast<int64_t>(claim.files), ByteView(details)},
                                    [&answer](const SqlRow& row) {
-                                     const ByteView bytes = row.bytes(0);
-                                     answer.assign(bytes.begin(), bytes.end());
+                                     if (!read_fields(row.bytes(0), answer)) answer = {malformed_answer()};
                                    });
   if (!asked.is_ok())
     return Status(Code::kFull, "cannot ask the node: its process lacks memory, or has an older dqlite.so");
   return answer;
 }
 
-Bytes ClaimRelay::ask(const ClaimPacket& claim) {
-  Result<Bytes> answer = call_node(claim);
-  if (!answer.is_ok()) return write_fields(kClaimTag, codec::LockAnswer{answer.status()});
+// Fails only while no key is known, because the launcher would then take the cluster for one without TLS.
+Status ClaimRelay::update_key(int32_t timeout_ms) {
+  const Status asked = memory_.run("SELECT dqlite_run_key(?, ?)", {directory_, int64_t{timeout_ms}},
+                                   [this](const SqlRow& row) {
+                                     if (codec::NodeKey key; read_fields(row.bytes(0), key))
+                                       key_ = std::move(key);
+                                   });
+  if (key_) return Status::ok();
+  return {Code::kBusy, "cannot ask the node for the path of its key: " + asked.message()};
+}
 
-  answer->insert(answer->begin(), kClaimTag);
-  return std::move(*answer);
+Bytes ClaimRelay::ask(const ClaimPacket& claim) {
+  Result<codec::LockAnswer> called = call_node(claim);
+  codec::LockAnswer answer = called.is_ok() ? std::move(*called) : codec::LockAnswer{called.status()};
+
+  // The node may have restarted with other parameters since the last request.
+  const bool forwards =
+      claim.request.action == codec::LockRequest::Action::kClaim && !claim.request.forward.empty();
+  if (answer.status.is_ok() && forwards) answer.status = update_key(claim.timeout_ms);
+  return write_fields(kClaimTag, answer, key_.value_or(codec::NodeKey{}));
 }
 
 }  // namespace dqlite::launcher

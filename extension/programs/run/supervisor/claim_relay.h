@@ -1,7 +1,7 @@
 // Carries the lock requests of `--single` from the supervisor to the node. The supervisor keeps the lock's clock, because it can
 // end the program whatever happens to the node process.
 //
-// A request is a packet with kClaimTag and a ClaimPacket. Its answer is a packet with kClaimTag and a codec::LockAnswer.
+// A request is a packet with kClaimTag and a ClaimPacket. Its answer is a packet with kClaimTag, a codec::LockAnswer and its key.
 #pragma once
 
 #include <optional>
@@ -41,11 +41,13 @@ class ClaimRelay {
   Bytes ask(const ClaimPacket& claim);
 
  private:
-  Result<Bytes> call_node(const ClaimPacket& claim);
+  Result<codec::LockAnswer> call_node(const ClaimPacket& claim);
+  Status update_key(int32_t timeout_ms);
 
   const std::string directory_;
   const std::string name_;  // of the database; empty if a directory is selected
   SqliteClient memory_;
+  std::optional<codec::NodeKey> key_;
 };
 
 }  // namespace dqlite::launcher
