@@ -21,10 +21,6 @@ bool lacks_mutexes() {
   return sqlite3_api->mutex_try == nullptr;
 }
 
-bool lacks_complete() {
-  return sqlite3_api->complete == nullptr;
-}
-
 std::string why_no_tables() {
   return was_omitted(sqlite3_api->create_module_v2 == nullptr ? " SQLITE_OMIT_VIRTUALTABLE" : "");
 }

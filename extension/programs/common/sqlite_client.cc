@@ -217,15 +217,4 @@ void SqliteClient::set_progress_handler(ProgressHandler handler) {
   define(handle_.get(), "dqlite_progress", 2, SQLITE_UTF8, callbacks_.get(), pass_on, nullptr, nullptr);
 }
 
-// A SQLite that was built with SQLITE_OMIT_COMPLETE cannot tell where a trigger ends.
-bool is_complete_sql(const std::string& sql) {
-  const auto complete = DQLITE_SQLITE(complete);
-  if (complete != nullptr) return complete(sql.c_str()) != 0;
-
-  const size_t last = sql.find_last_not_of(" \t\r\n");
-  return last != std::string::npos && sql[last] == ';';
-}
-
-#undef DQLITE_SQLITE
-
 }  // namespace dqlite::launcher

@@ -118,7 +118,4 @@ class SqliteClient {
   int last_code_ = SQLITE_OK;
 };
 
-// True if `sql` ends with a complete statement. A connection must have been opened before.
-bool is_complete_sql(const std::string& sql);
-
 }  // namespace dqlite::launcher

@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <initializer_list>
 
+#include "codec/base/text/sql_statements.h"
 #include "codec/base/text/sql_words.h"
-#include "vfs/os/sqlite_api.h"
 #include "vfs/sqlite/sqlite_handle.h"
 
 namespace dqlite::extension {
@@ -20,31 +20,6 @@ bool mentions(const std::string& sql, std::initializer_list<std::string_view> wo
   });
 }
 
-// Returns the offset of the next semicolon from `at` on that is outside literals, names and comments.
-size_t next_semicolon(std::string_view sql, size_t at) {
-  while (at < sql.size() && sql[at] != ';') {
-    const char c = sql[at];
-    if (c == '\'' || c == '"' || c == '`') {
-      at = sql.find(c, at + 1);
-    } else if (c == '[') {
-      at = sql.find(']', at);
-    } else if (sql.substr(at, 2) == "--") {
-      at = sql.find('\n', at);
-    } else if (sql.substr(at, 2) == "/*") {
-      at = sql.find("*/", at + 2);
-      if (at != std::string_view::npos) at++;
-    }
-    if (at == std::string_view::npos) return at;
-    at++;
-  }
-  return at < sql.size() ? at : std::string_view::npos;
-}
-
-// Semicolons within a trigger end no statement. If SQLite cannot tell (SQLITE_OMIT_COMPLETE), every one does.
-bool ends_statement(std::string_view sql, size_t semicolon) {
-  return vfs::lacks_complete() || sqlite3_complete(std::string(sql.substr(0, semicolon + 1)).c_str()) != 0;
-}
-
 }  // namespace
 
 bool is_blank(std::string_view sql) {
@@ -52,10 +27,7 @@ bool is_blank(std::string_view sql) {
 }
 
 std::string_view first_statement(std::string_view sql) {
-  size_t end = next_semicolon(sql, 0);
-  while (end != std::string_view::npos && !ends_statement(sql, end)) end = next_semicolon(sql, end + 1);
-  if (end == std::string_view::npos) return sql;
-  return sql.substr(0, end + 1);
+  return sql.substr(0, base::StatementEnds().next(sql).value_or(sql.size()));
 }
 
 bool may_write(const std::string& sql) {

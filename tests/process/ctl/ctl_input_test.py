@@ -45,6 +45,42 @@ class InputTest(ControllingTest):
             self.assertIn("a statement exceeds the limit of 100 MB", done.stderr)
         self.assertEqual([1, 2], self.host.rows())
 
+    def test_an_endless_script_is_refused_within_the_memory_limit_of_its_cgroup(self):
+        limits = "mkdir memory && echo 60000000 | tee memory.max >memory/memory.limit_in_bytes"
+        self.mount_all(["mount -t tmpfs none /sys/fs/cgroup", f"(cd /sys/fs/cgroup && {limits})"], "no mount namespace", as_user=True)
+        script = 'ulimit -v 2000000; yes "DELETE FROM t;" | "$0" sql --database "$1"'
+        done = subprocess.run([*self.inside, "sh", "-c", script, CTL, self.directory / "n1/app.db"], capture_output=True, text=True)
+        self.assertRegex(done.stderr, "exceeds the limit of (19|20).* MB, which is a third of the memory")
+        self.assertEqual([1, 2], self.host.rows())
+
+    def run_bytes(self, script, *arguments):
+        return subprocess.run([CTL, "sql", *arguments], cwd=self.directory, input=script, capture_output=True)
+
+    def test_a_script_that_is_not_utf_8_is_refused(self):
+        script = "DELETE FROM t;\nINSERT INTO t VALUES('café €');"
+        for place in self.here("n1"), self.there("n1"):
+            for done in self.run_bytes(script.encode("cp1252"), *place), self.run_bytes(b"", script.encode("cp1252"), *place):
+                self.assertEqual(2, done.returncode)
+                self.assertRegex(done.stderr.decode(), "line 2 is not valid UTF-8.*iconv -f WINDOWS-1252")
+        self.assertEqual([1, 2], self.host.rows())
+
+        self.assertEqual(b"", self.run_bytes(script.encode(), *self.here("n1")).stderr)
+        self.assertEqual(["café €"], self.host.rows())
+
+    def test_a_dump_keeps_texts_that_are_not_utf_8(self):
+        self.stock("old.db", "CREATE TABLE u(x); INSERT INTO u VALUES(CAST(x'636166e9' AS TEXT))")
+        dump = subprocess.run(["sqlite3", self.directory / "old.db", ".dump"], capture_output=True, check=True).stdout
+        for place in self.here("n1"), self.there("n1"):
+            done = self.run_bytes(dump, *place)
+            self.assertEqual(0, done.returncode, done.stderr)
+            self.assertRegex(done.stderr.decode(), "warning: .*line 4 is not valid UTF-8")
+            self.assertEqual(["636166E9"], self.host.sql("SELECT hex(x) FROM u"))
+            self.host.sql("DROP TABLE u")
+
+    def test_a_long_trigger_reaches_the_leader_as_one_statement(self):
+        self.ctl("sql", *self.there("n1"), input=f"CREATE TRIGGER a AFTER DELETE ON t BEGIN {'SELECT 1; ' * 20000} END; INSERT INTO t VALUES(3)")
+        self.assertEqual([1, 2, 3], self.host.rows())
+
     def test_a_script_may_be_longer_than_a_statement(self):
         script = f"SELECT 1 WHERE 'x' = '{';' * (1 << 20)}';\n" * 110 + "DELETE FROM t"
         self.ctl("sql", *self.here("n1"), input=script)

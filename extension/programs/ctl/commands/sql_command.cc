@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "codec/base/text/quoting.h"
+#include "codec/base/text/sql_words.h"
 #include "codec/options/parameter_values.h"
 #include "extension/programs/ctl/shell/shell.h"
 #include "extension/programs/ctl/subcommand.h"
@@ -36,6 +37,30 @@ Status check_line_ends(std::string_view sql) {
           "tr '\\r' '\\n', or write char(13) for that character in a text"};
 }
 
+// True if `sql` begins like the output of the sqlite3 shell's .dump.
+bool is_dump(std::string_view sql) {
+  base::SqlWords words(sql);
+  for (const char* word : {"pragma", "foreign_keys", "=", "off", ";", "begin", "transaction", ";"}) {
+    if (words.next() != word) return false;
+  }
+  return true;
+}
+
+// SQLite stores the bytes of a literal as they are, and most drivers then fail to read that row. A dump reproduces what its database had.
+Status check_encoding(std::string_view sql) {
+  const std::optional<size_t> line = first_line_without_utf8(sql);
+  if (!line) return Status::ok();
+
+  const std::string cause = "line " + std::to_string(*line) + " is not valid UTF-8";
+  const std::string remedy =
+      "if its encoding is Windows-1252 or Latin-1, convert it with: iconv -f WINDOWS-1252 -t UTF-8";
+  if (!is_dump(codec::trimmed(sql)))
+    return {Code::kInvalid, "the script was not run: " + cause + "; " + remedy};
+
+  std::cerr << "warning: the dump's texts are stored unchanged, although " + cause + "; " + remedy + "\n";
+  return Status::ok();
+}
+
 Result<std::string> statements_of(const Invocation& invocation) {
   const bool is_argument = !invocation.arguments.empty() && invocation.arguments[0] != "-";
   if (!is_argument && can_ask()) std::cerr << "Enter SQL, and end it with Ctrl-D.\n";
@@ -55,6 +80,7 @@ Result<std::string> statements_of(const Invocation& invocation) {
         "'" + one_line(sql.substr(0, sql.find_first_of(" \r\n"))) +
             "' is a command of the sqlite3 shell, not SQL; for the tables, run: SELECT name, sql FROM sqlite_schema");
   DQLITE_TRY(check_line_ends(*input));
+  DQLITE_TRY(check_encoding(*input));
 
   // Leading blank lines stay, because they count in line numbers.
   input->resize(static_cast<size_t>(sql.data() - input->data()) + sql.size());

@@ -20,7 +20,6 @@ namespace dqlite::ctl {
 Status load_sqlite();
 
 using launcher::file_uri;
-using launcher::is_complete_sql;
 
 class SqlConnection : public launcher::SqliteClient {
  public:

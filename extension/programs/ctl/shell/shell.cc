@@ -10,6 +10,7 @@
 
 #include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
+#include "codec/base/text/sql_statements.h"
 #include "codec/base/text/sql_words.h"
 #include "extension/programs/ctl/shell/shell_session.h"
 #include "extension/programs/ctl/terminal/line_input.h"
@@ -38,20 +39,15 @@ constexpr std::chrono::milliseconds kPauseAfterError{100};
 // The rest of a stopped script may pause for this long before a single line is taken for a typed one.
 constexpr std::chrono::milliseconds kPauseInScript{1000};
 
-// True if `sql` has only spaces, semicolons and complete comments.
-bool has_no_statement(const std::string& sql) {
-  return base::SqlWords(sql).skip_empty_statements() && is_complete_sql(sql + "\n;");
-}
-
-std::vector<std::string> split_statements(const std::string& sql) {
+// Omits empty statements.
+std::vector<std::string> split_statements(std::string_view sql) {
   std::vector<std::string> statements;
+  base::StatementEnds ends;
   size_t begin = 0;
-  for (size_t end = sql.find(';'); end != std::string::npos; end = sql.find(';', end + 1)) {
-    std::string statement = sql.substr(begin, end + 1 - begin);
-    if (!is_complete_sql(statement)) continue;
-
-    begin = end + 1;
-    if (!has_no_statement(statement)) statements.push_back(std::move(statement));
+  while (const std::optional<size_t> end = ends.next(sql)) {
+    const std::string_view statement = sql.substr(begin, *end - begin);
+    if (!base::SqlWords(statement).skip_empty_statements()) statements.emplace_back(statement);
+    begin = *end;
   }
   return statements;
 }
@@ -145,6 +141,7 @@ class Shell {
 
   void handle_line(const std::string& line) {
     if (typed_.empty()) {
+      typed_ends_ = {};
       const std::vector<std::string> words = base::parts_of(line, " \t\r\n;");
       const bool is_bare_command =
           words.size() == 1 && (words[0] == "help" || words[0] == "quit" || words[0] == "exit");
@@ -153,7 +150,8 @@ class Shell {
     }
 
     typed_ += line;
-    if (!is_complete_sql(typed_) && !has_no_statement(typed_)) return;
+    while (typed_ends_.next(typed_)) continue;
+    if (!typed_ends_.is_between_statements(typed_)) return;
 
     const std::string sql = std::exchange(typed_, "");
     if (is_stopped_) return discard_statements(sql);
@@ -170,10 +168,9 @@ class Shell {
   }
 
   void discard_statements(const std::string& sql) {
-    if (has_no_statement(sql)) return;
-
-    for (const std::string& statement : split_statements(sql)) session_.discard(statement);
-    report_discarded();
+    const std::vector<std::string> statements = split_statements(sql);
+    for (const std::string& statement : statements) session_.discard(statement);
+    if (!statements.empty()) report_discarded();
   }
 
   // The first error is repeated, because the echo of a long script pushes it off the screen.
@@ -268,11 +265,12 @@ class Shell {
 
   const Invocation& invocation_;
   ShellSession session_;
-  std::string typed_;           // the lines of an incomplete statement
-  std::string last_error_;      // empty if the last statement that was run has succeeded
-  bool was_waiting_ = false;    // true if the present statement had begun to arrive before its prompt
-  bool has_new_error_ = false;  // true from an error until the next line
-  bool is_stopped_ = false;     // true while statements are discarded
+  std::string typed_;               // the lines of an incomplete statement
+  base::StatementEnds typed_ends_;  // of `typed_`
+  std::string last_error_;          // empty if the last statement that was run has succeeded
+  bool was_waiting_ = false;        // true if the present statement had begun to arrive before its prompt
+  bool has_new_error_ = false;      // true from an error until the next line
+  bool is_stopped_ = false;         // true while statements are discarded
   bool has_quit_ = false;
 };
 

@@ -16,6 +16,7 @@
 #include <string_view>
 
 #include "extension/programs/ctl/terminal/keyboard.h"
+#include "extension/programs/ctl/terminal/script_input.h"
 #include "extension/programs/ctl/terminal/standard_streams.h"
 #include "extension/programs/ctl/terminal/terminal_guard.h"
 
@@ -37,6 +38,9 @@ Status discarded_line(const std::string& cause) {
 
 Result<LineInput::Line> checked_line(LineInput::Line line) {
   if (line.text.contains('\0')) return discarded_line("it contains a NUL byte");
+  if (first_line_without_utf8(line.text))
+    return Status(Code::kInvalid,
+                  "the line was discarded: it is not valid UTF-8; set the terminal's encoding to UTF-8");
   return line;
 }
 

@@ -1,12 +1,13 @@
 #include "extension/programs/ctl/terminal/script_input.h"
 
-#include <unistd.h>
-
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
 #include <new>
 
+#include "codec/base/system/memory_budget.h"
+#include "codec/base/text/utf8.h"
 #include "extension/programs/ctl/terminal/standard_streams.h"
 #include "extension/programs/ctl/terminal/table.h"
 
@@ -38,10 +39,9 @@ size_t end_of_last_statement(const std::string& sql, size_t begin) {
   return end;
 }
 
-// The text needs up to three times its size while it grows. Beyond the machine's memory, the kernel might kill the node instead.
+// The text needs up to three times its size while it grows. Beyond the limit of the machine or the cgroup, the kernel might kill the node instead.
 uint64_t longest_script() {
-  return static_cast<uint64_t>(::sysconf(_SC_PHYS_PAGES)) * static_cast<uint64_t>(::sysconf(_SC_PAGESIZE)) /
-         3;
+  return base::read_memory_limit() / 3;
 }
 
 Status script_too_long(const std::string& cause) {
@@ -63,7 +63,7 @@ Result<std::string> read_limited_script() {
     script += *part;
     if (script.size() > script_limit)
       return script_too_long("it exceeds the limit of " + size_text(script_limit) +
-                             ", which is a third of this machine's memory");
+                             ", which is a third of the memory of this machine or cgroup");
 
     if (script.size() - statement_begin <= kLongestStatement) continue;
     statement_begin = end_of_last_statement(script, statement_begin);
@@ -74,6 +74,15 @@ Result<std::string> read_limited_script() {
 }
 
 }  // namespace
+
+std::optional<size_t> first_line_without_utf8(std::string_view text) {
+  for (size_t at = 0; at < text.size();) {
+    const size_t length = static_cast<uint8_t>(text[at]) < 0x80 ? 1 : base::utf8_length(text.substr(at));
+    if (length == 0) return static_cast<size_t>(std::ranges::count(text.substr(0, at), '\n')) + 1;
+    at += length;
+  }
+  return std::nullopt;
+}
 
 Result<std::string> read_script() {
   try {

@@ -2,35 +2,11 @@
 
 #include <CppUTest/TestHarness.h>
 
-#include <cstring>
-
-#include "vfs/os/sqlite_api.h"
+#include <string>
 
 using namespace dqlite::extension;
 
-namespace {
-
-// Does what sqlite3_complete does, as far as these tests need it: a trigger ends with END.
-int complete(const char* sql) {
-  const size_t size = std::strlen(sql);
-  return std::strstr(sql, "TRIGGER") == nullptr || (size > 4 && std::strcmp(sql + size - 4, "END;") == 0) ? 1
-                                                                                                          : 0;
-}
-
-}  // namespace
-
-TEST_GROUP(SqlText) {
-  const sqlite3_api_routines* const before = sqlite3_api;
-  sqlite3_api_routines api{};
-
-  void setup() override {
-    api.complete = complete;
-    dqlite::vfs::set_sqlite_api(&api);
-  }
-  void teardown() override {
-    dqlite::vfs::set_sqlite_api(before);
-  }
-};
+TEST_GROUP(SqlText){};
 
 TEST(SqlText, what_only_reads_is_known_by_its_words) {
   for (const char* sql : {"SELECT 1", " -- why\n select 'insert'", "VALUES(1)", "EXPLAIN DELETE FROM t",
@@ -57,10 +33,12 @@ TEST(SqlText, one_statement_or_several) {
   }
 }
 
-TEST(SqlText, a_sqlite_that_cannot_tell_where_a_trigger_ends) {
-  api.complete = nullptr;
-  CHECK(has_several_statements("SELECT 1; SELECT 2"));
-  CHECK_FALSE(has_several_statements("SELECT 1;"));
+// Reading the trigger again for each semicolon would take an hour.
+TEST(SqlText, a_long_trigger_is_read_once) {
+  std::string trigger = "CREATE TRIGGER a INSERT ON t BEGIN ";
+  for (int i = 0; i < 200000; i++) trigger += "SELECT CASE x WHEN 1 THEN 2 END;";
+  trigger += "END;";
+  CHECK_EQUAL(trigger.size(), first_statement(trigger + "SELECT 1;").size());
 }
 
 TEST(SqlText, what_may_leave_a_transaction_open) {
