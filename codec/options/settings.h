@@ -10,7 +10,8 @@
 
 namespace dqlite::codec {
 
-// dqlite-run sets this variable for a program whose exit ends the node. It is no parameter.
+// dqlite-run sets this variable for a program whose exit ends the node. It is no parameter. The value is the node's directory and a slash
+// if the program may be killed all the same, because the launcher restarts it or it is a job. Otherwise the value is 1.
 constexpr const char* kLauncherNodeSetting = "run_node";
 // dqlite-run sets this variable in a helper process that uses the node briefly, and without most of the program's parameters.
 constexpr const char* kLauncherHelperSetting = "run_helper";

@@ -187,8 +187,10 @@ std::string database_to_serve(const Options& options) {
   return node_directory_of(options) + "/";
 }
 
-// An archive needs a process that outlives the program, which a signal or _exit() may end at any time.
-Status start_node_processes(const Options& options, const std::string& extension, Reach reach) {
+// An archive needs a process that outlives the program, which a signal or _exit() may end at any time. Returns the exit
+// status from `execute`, which runs the program.
+Result<int> start_with_node_processes(const Options& options, const std::string& extension, Reach reach,
+                                      const std::function<int()>& execute) {
   const bool may_host =
       !codec::means_off(codec::lower_case(codec::settings_in(environ)["may_host"])) && reach != kUnreachable;
   const bool serves = options.serves || (may_host && must_host_for_secrets());
@@ -197,7 +199,7 @@ Status start_node_processes(const Options& options, const std::string& extension
   if (reach != kUnreachable && !serves) DQLITE_TRY(launcher::maybe_import_first(options.database, extension));
 
   const bool archives = launcher::names_archive("archive") && may_host;
-  if (!serves && !archives) return Status::ok();
+  if (!serves && !archives) return execute();
 
   const std::string directory = node_directory_of(options);
   const bool joins = !codec::settings_in(environ)["join"].empty();
@@ -206,21 +208,24 @@ Status start_node_processes(const Options& options, const std::string& extension
                                 .extension = extension,
                                 .serves = serves,
                                 .may_be_script = launcher::may_run_shell(options.program),
-                                .delays_statements = serves && joins};
+                                .delays_statements = serves && joins,
+                                .restarts_program = options.serves && !options.tool};
   if (serves) {
-    DQLITE_TRY(launcher::start_supervisor(task, Status::ok));
-    launcher::note_archive_compared(directory);
-    launcher::note_import_done();
-    if (archives && variable("DQLITE_ARCHIVE_KEY").empty())
-      ::setenv("DQLITE_RUN_KEYLESS", options.database.c_str(), 1);
-    return Status::ok();
+    return launcher::start_supervisor(task, Status::ok, [&] {
+      launcher::note_archive_compared(directory);
+      launcher::note_import_done();
+      if (archives && variable("DQLITE_ARCHIVE_KEY").empty())
+        ::setenv("DQLITE_RUN_KEYLESS", options.database.c_str(), 1);
+      return execute();
+    });
   }
 
   if (const Status found = launcher::open_system_sqlite().status(); !found.is_ok()) {
     print_warning("the last transactions are archived only if the program calls exit(): " + found.message());
-    return Status::ok();
+    return execute();
   }
-  return launcher::start_supervisor(task, [&] { return launcher::restore_first(directory, extension); });
+  return launcher::start_supervisor(
+      task, [&] { return launcher::restore_first(directory, extension); }, execute);
 }
 
 // Returns only if the program cannot be run.
@@ -294,6 +299,13 @@ launcher::SingleOptions single_options_of(const Options& options) {
   single.preserves_runtime_directory = !options.unit || options.unit->preserves_runtime_directory;
   single.is_tool = options.tool.has_value();
   single.program = options.program[0];
+
+  // A job's lock may guard a step of a service whose store takes care of the file.
+  const bool is_only_protection =
+      !options.files && (single.is_files_off || launcher::is_service_launcher(options));
+  single.imports_late = is_only_protection && !single.is_tool &&
+                        variable("DQLITE_ALLOW_UNREPLICATED") != "1" &&
+                        codec::without_links(options.database).has_filename();
   return single;
 }
 
@@ -321,7 +333,8 @@ int supervise_with_lock(const Options& options, const std::string& extension, Pa
                                 .extension = extension,
                                 .serves = true,
                                 .claims = true,
-                                .may_be_script = !options.unit && launcher::may_run_shell(options.program)};
+                                .may_be_script = !options.unit && launcher::may_run_shell(options.program),
+                                .restarts_program = launcher::is_service_launcher(options)};
   std::optional<launcher::files::FilesTask> files = files_task_of(options, extension, paging);
   // The output of a tool may be its result, such as an export.
   if (files) files->keeps_output_local = !options.tool;
@@ -405,9 +418,10 @@ int run_tool_with_lock(const Options& options, const std::string& extension, con
 // Returns only if the program cannot be run.
 int become_without_lock(const Options& options, const std::string& extension, const std::string& library,
                         const Reachability& reach) {
-  if (const Status started = start_node_processes(options, extension, reach.reach); !started)
-    return fail(1, started.message());
-  return become_with_preload(options, library, reach.accepts_preload != 0);
+  const Result<int> status = start_with_node_processes(options, extension, reach.reach, [&] {
+    return become_with_preload(options, library, reach.accepts_preload != 0);
+  });
+  return status.is_ok() ? *status : fail(1, status.status().message());
 }
 
 // The part of `dqlite-ctl run` that follows its choice of the service. Returns only if the tool cannot be run.

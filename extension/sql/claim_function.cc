@@ -10,6 +10,7 @@
 #include "extension/server/gateway/client_rights.h"
 #include "extension/server/process/node_registry.h"
 #include "extension/sql/connection_node.h"
+#include "extension/sql/import_functions.h"
 
 namespace dqlite::extension {
 namespace {
@@ -77,6 +78,20 @@ void node_key_function(sqlite3_context* context, int, sqlite3_value** values) {
   }
 }
 
+void late_import_function(sqlite3_context* context, int, sqlite3_value** values) {
+  if (is_client_connection(sqlite3_context_db_handle(context)))
+    return sqlite3_result_error(context, "not authorized", -1);
+
+  try {
+    const Result<size_t> count = import_for_launcher(bytes_of_value(values[0]), bytes_of_value(values[1]),
+                                                     sqlite3_value_int(values[2]) != 0);
+    if (!count.is_ok()) return sqlite3_result_error(context, count.status().message().c_str(), -1);
+    sqlite3_result_int64(context, static_cast<int64_t>(*count));
+  } catch (const std::exception& error) {
+    sqlite3_result_error(context, error.what(), -1);
+  }
+}
+
 void claim_function(sqlite3_context* context, int, sqlite3_value** values) {
   if (is_client_connection(sqlite3_context_db_handle(context)))
     return sqlite3_result_error(context, "not authorized", -1);
@@ -108,6 +123,7 @@ int register_claim_function(sqlite3* handle) {
   if (code == SQLITE_OK) code = define("dqlite_run_files_details", 2, files_function<kFilesDetailsCommand>);
   if (code == SQLITE_OK) code = define("dqlite_run_files_pages", 2, files_function<kFilesPagesCommand>);
   if (code == SQLITE_OK) code = define("dqlite_run_files_plain", 2, files_function<kFilesPlainCommand>);
+  if (code == SQLITE_OK) code = define("dqlite_run_import", 3, late_import_function);
   return code;
 }
 

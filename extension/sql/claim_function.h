@@ -9,6 +9,7 @@
 //   dqlite_run_files_details(directory, lock)                          returns encoded codec::FilesDetails
 //   dqlite_run_files_pages(directory, lock)                            returns a codec::PagesAnswer, after raising the feature level
 //   dqlite_run_files_plain(directory, lock)                            returns the members without a launcher and a database of their own
+//   dqlite_run_import(directory, database, imports)                    see import_for_launcher
 #pragma once
 
 struct sqlite3;

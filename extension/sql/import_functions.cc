@@ -116,6 +116,17 @@ Status import_at_start(const std::string& directory) {
   return imported;
 }
 
+Result<size_t> import_for_launcher(const std::string& directory, const std::string& name, bool imports) {
+  const vfs::Selection selection{.directory = directory, .names = {name}};
+  const size_t found = vfs::find_unreplicated_files(selection).size();
+  if (found == 0 || !imports) return found;
+
+  DQLITE_TRY_VALUE(const ImportReport report, order_import(directory, {name_of_scope(selection.scope), name},
+                                                           vfs::report_progress_to_launcher, {}));
+  if (!report.problems.empty()) return Status(Code::kRefused, report.problems.front());
+  return report.imported;
+}
+
 Result<SqlRows> import_for_ctl(sqlite3* handle, const SqlRow& arguments) {
   InterruptProbe probe(handle);
   DQLITE_TRY_VALUE(const ImportReport report,

@@ -14,6 +14,10 @@ namespace dqlite::extension {
 // A file that cannot be imported is a warning. It then calls await_first_readiness (start_wait.h).
 Status import_at_start(const std::string& directory);
 
+// dqlite_run_import(directory, name, imports): returns 1 if that database is a plain file with data, and otherwise 0. With `imports`, it
+// imports the file, or fails. Only the import opens the node.
+Result<size_t> import_for_launcher(const std::string& directory, const std::string& name, bool imports);
+
 // dqlite_ctl_import(directory, scope, name): returns {"imported": 2, "problems": ["..."]}.
 Result<SqlRows> import_for_ctl(sqlite3* handle, const SqlRow& arguments);
 

@@ -600,11 +600,15 @@ mutation("a transaction requests a lease after its reservation has expired", "vf
          "&& !is_write) return grant;", "&& !is_write) {}")
 mutation("a ROLLBACK tells of rows that may never be", WRITE, "  await_reads();\n", "")
 mutation("a constraint error from a lost row is returned", "vfs/sqlite/connection.cc", "  if (write_.owes_error()) fail_unconfirmed();\n", "")
-mutation("a process is killed although it runs a node", "vfs/sqlite/connection.cc", "return prepare_kill();", "return true;",
+mutation("a process is killed although it runs a node", "vfs/sqlite/connection.cc", "return prepare_kill(request_.path.directory);", "return true;",
          process_test="test_a_guest_that_hosts_another_node_is_not_killed")
 mutation("a program is killed although the node of its launcher ends with it", "vfs/sqlite/sqlite_vfs.cc",
-         "!environment_variables().contains(codec::kLauncherNodeSetting) && ", "",
-         process_test="test_a_program_is_not_killed_if_the_node_of_its_launcher_would_end")
+         'launcher->second == directory + "/" && ', "",
+         process_test="test_a_program_is_not_killed_if_its_node_would_end_and_nothing_restarts_it")
+mutation("a program is restarted after any kill", "extension/programs/run/supervisor/kill_restarts.cc", " || note == note_at_start_", "",
+         process_test="test_a_kill_by_somebody_else_causes_no_restart")
+mutation("a program commits to the file that an import has replaced", "extension/programs/run/single/late_import.cc", "    lock_replaced_file();\n", "",
+         process_test="test_a_running_program_is_locked_out_or_stopped")
 mutation("a guest continues with an ID that was never stored", "vfs/sqlite/unchecked_commit.cc", "  if (ends_process) kill_own_process();\n", "",
          process_test="test_a_guest_is_killed_in_its_reset")
 mutation("a replicated database has a shared cache", "vfs/sqlite/sqlite_vfs.cc", "mark_path(resolved, size);", "")

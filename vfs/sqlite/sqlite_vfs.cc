@@ -556,8 +556,13 @@ Result<OpenedNode> open_node(const std::string& directory) {
   return node ? node : naming_variable(node.status(), request);
 }
 
-bool prepare_kill() {
-  return !environment_variables().contains(codec::kLauncherNodeSetting) && node_provider->prepare_kill();
+bool prepare_kill(const std::string& directory) {
+  const codec::Settings variables = environment_variables();
+  const auto launcher = variables.find(codec::kLauncherNodeSetting);
+  if (launcher == variables.end()) return node_provider->prepare_kill("");
+
+  // If this process is the host, the launcher's node process takes the node over.
+  return launcher->second == directory + "/" && node_provider->prepare_kill(directory);
 }
 
 bool exit_may_stop_node(bool has_own_timeout) {

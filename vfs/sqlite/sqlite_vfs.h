@@ -43,8 +43,8 @@ class NodeProvider {
   virtual bool runs(const std::string& directory) { return find(directory) != nullptr; }
   // True if `path` is a database of a node that this process has ended because it was unused.
   virtual bool has_ended_node_with(const std::string& /*path*/) { return false; }
-  // Returns false if this process runs any node, or is about to. After true, it starts no node any more.
-  virtual bool prepare_kill() { return false; }
+  // Returns false if this process runs any node, or is about to, except in the directory `kept`. After true, it starts no node any more.
+  virtual bool prepare_kill(const std::string& /*kept*/) { return false; }
   // True if this process runs any node, is about to, or is the only one that could.
   virtual bool exit_stops_node() { return true; }
   // True if this process may host, and is in the process group of a host, like the workers of one server.
@@ -69,9 +69,9 @@ int register_vfs(NodeProvider& provider);
 // for `size` bytes. Returns a result code of SQLite.
 int accept_full_pathname(const char* name, int size, char* resolved);
 
-// Returns false if a node may stop when this process exits: its own, or that of the dqlite-run which has started it. After true,
-// the process starts no node any more, and the caller must kill it.
-bool prepare_kill();
+// Returns false if a node may stop when this process exits: its own, or that of the dqlite-run which has started it. The node
+// of `directory` does not count if its launcher expects the kill. After true, the process starts no node any more, and the caller must kill it.
+bool prepare_kill(const std::string& directory);
 // True if a failure of this process may stop a node, so that its first read must wait for a majority without a time limit. A server
 // may stop all its workers if one of them fails, so these count too, unless they have chosen a `timeout`.
 bool exit_may_stop_node(bool has_own_timeout);

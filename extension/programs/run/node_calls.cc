@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <cstdlib>
+#include <vector>
 
 #include "codec/base/io/node_names.h"
 #include "codec/base/text/key_text.h"
@@ -13,6 +14,7 @@
 #include "extension/programs/common/installed_files.h"
 #include "extension/programs/common/sqlite_client.h"
 #include "extension/programs/run/messages.h"
+#include "extension/sql/claim_function.h"
 
 namespace dqlite::launcher {
 
@@ -52,6 +54,19 @@ Status load_with_only(const std::string& extension, std::initializer_list<std::s
   ::setenv(codec::variable_of(codec::kLauncherHelperSetting).c_str(), "1", 1);
   silence_node_warnings();  // the program prints them
   return load_system_sqlite(extension);
+}
+
+void clear_settings_for_helper() {
+  // The variables describe the program's databases. With DQLITE_DATABASE, the file of AppliedState might be replicated.
+  std::vector<std::string> names;
+  for (char** each = environ; *each != nullptr; each++) {
+    const std::string name(*each, std::string_view(*each).find('='));
+    if (codec::lower_case(std::string(codec::trimmed(name))).starts_with("dqlite_")) names.push_back(name);
+  }
+  for (const std::string& name : names) ::unsetenv(name.c_str());
+
+  ::setenv(extension::kClaimVariable, "1", 1);
+  silence_node_warnings();
 }
 
 bool names_archive(const char* parameter) {

@@ -18,6 +18,9 @@ Status start_briefly(const std::string& directory, const std::string& extension,
                      std::initializer_list<std::string_view> kept);
 // The part of `start_briefly` that precedes `start_directory`.
 Status load_with_only(const std::string& extension, std::initializer_list<std::string_view> kept);
+// Prepares a child process of a launcher to load the extension without the program's settings, and with the functions of
+// extension/sql/claim_function.h.
+void clear_settings_for_helper();
 
 // True if the name of a file of the node begins with `prefix`. extension/node/README.md lists the files.
 bool has_node_file(const std::filesystem::path& directory, std::string_view prefix);

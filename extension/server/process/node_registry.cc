@@ -457,11 +457,11 @@ bool NodeRegistry::runs(const std::string& directory) {
   return entry != nullptr && entry->is_in_place() && !entry->has_left();
 }
 
-// The count is raised first. So a start that has not seen it is itself seen by `exit_stops_node`.
-bool NodeRegistry::prepare_kill() {
+// The count is raised first. So a start that has not seen it is itself seen by `exit_stops_node_except`.
+bool NodeRegistry::prepare_kill(const std::string& kept) {
   pending_kills_++;
   try {
-    if (!exit_stops_node()) return true;
+    if (!exit_stops_node_except(kept)) return true;
   } catch (const std::exception&) {
     // Memory has run out, so the answer is unknown.
   }
@@ -475,8 +475,9 @@ NodeRegistry::Entries NodeRegistry::all_entries() {
   return entries_;
 }
 
-bool NodeRegistry::exit_stops_node() {
-  return std::ranges::any_of(all_entries(), [](const std::shared_ptr<NodeEntry>& entry) {
+bool NodeRegistry::exit_stops_node_except(const std::string& directory) {
+  return std::ranges::any_of(all_entries(), [&](const std::shared_ptr<NodeEntry>& entry) {
+    if (entry->directory() == directory) return false;
     if (entry->access() == nullptr) return true;  // its first open may be starting the node
     if (entry->is_guest() && entry->watcher()->exit_stops_node()) return true;
     // A host that resigns is a guest before its node has stopped.

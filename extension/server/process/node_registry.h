@@ -32,8 +32,8 @@ class NodeRegistry : public vfs::NodeProvider {
   base::Path split_at_node(const std::string& path) override;
   bool runs(const std::string& directory) override;
   bool has_ended_node_with(const std::string& path) override;
-  bool prepare_kill() override;
-  bool exit_stops_node() override;
+  bool prepare_kill(const std::string& kept) override;
+  bool exit_stops_node() override { return exit_stops_node_except(""); }
   bool has_host_in_group() override;
   bool has_other_members(const std::string& directory) override;
 
@@ -70,6 +70,7 @@ class NodeRegistry : public vfs::NodeProvider {
   void resign(NodeEntry& entry, NodeServer& server, ResignationCause cause);
   void stop(NodeEntry& entry, Deadline deadline);
   Entries all_entries();
+  bool exit_stops_node_except(const std::string& directory);
 
   // --- nodes that dqlite_stop() has stopped ---
   Status allow_restart(const std::string& directory);

@@ -97,6 +97,18 @@ TEST(DropIn, a_new_input_is_a_change) {
                   changed_setting(drop_in, service_with("ExecStart=/a\nEnvironmentFile=/b")).c_str());
 }
 
+TEST(DropIn, a_killed_service_is_restarted_but_no_job) {
+  constexpr const char* kSetting = "\nRestartForceExitStatus=SIGKILL 137\n";
+  Service service = service_with("ExecStart=/a\nRestart=no");
+  STRCMP_CONTAINS(kSetting, single_drop_in(service).c_str());
+  STRCMP_CONTAINS(kSetting,
+                  drop_in_text(Setup{"app.service"}, service, {"/bin/dqlite-run", "/data", {}}).c_str());
+
+  service.has_timer = true;
+  for (const Service& job : {service, service_with("ExecStart=/a\nType=oneshot")})
+    CHECK_FALSE(single_drop_in(job).contains("RestartForceExitStatus"));
+}
+
 TEST(DropIn, a_timers_job_runs_if_the_service_is_active_and_a_migration_runs_everywhere) {
   Service job = service_with("ExecStart=/job");
   job.name = "job.service";

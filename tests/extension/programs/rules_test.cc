@@ -142,6 +142,17 @@ TEST(SupervisorRules, stable_run_resets_the_restarts) {
   }
 }
 
+TEST(SupervisorRules, a_killed_program_is_restarted_three_times_in_any_ten_minutes) {
+  KillLimit limit;
+  const auto admits_at = [&limit](int minute) {
+    return limit.admit(Clock::time_point() + std::chrono::minutes(minute));
+  };
+  for (const int minute : {0, 4, 8}) CHECK(admits_at(minute));
+  CHECK_FALSE(admits_at(9));
+  CHECK(admits_at(10));
+  CHECK_FALSE(admits_at(13));
+}
+
 TEST(SupervisorRules, ancestors_identify_a_container) {
   const struct {
     std::vector<std::string> ancestors;

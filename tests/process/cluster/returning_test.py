@@ -182,16 +182,9 @@ class ReturningTest(SharingTest):
         guest.run(take_first_row, "randomblob(20000000)")
         self.check_reported(guest)
 
-    def test_a_program_is_not_killed_if_the_node_of_its_launcher_would_end(self):
-        for options in ["--serve"], ["--single", "--files=off"]:
-            launcher = self.start(lose_large_row, URI, prefix=[RUN, "--database", "n1/app.db", *options, "--"])
-            output = launcher.stdout.read()
-            self.assertEqual(0, launcher.wait(), output)
-            self.assertIn(FAILURE, output)
-
     def test_a_program_is_killed_if_its_launcher_may_not_host(self):
         host = self.found()
-        for options in [], ["--single", "--files=off"]:
+        for options in [], ["--single=job"]:
             launcher = self.start(lose_large_row, URI, prefix=[RUN, "--database", "n1/app.db", "--may-host=0", *options, "--"])
             self.assertIn(KILLED, launcher.stdout.read())
             self.assertEqual(-signal.SIGKILL, launcher.wait())

@@ -323,6 +323,10 @@ UnitSettings DropIn::service_settings() const {
       std::filesystem::path(service_.commands.at("ExecStart").front().program).filename();
   if (service_.setting("SyslogIdentifier").empty()) settings.push_back({"SyslogIdentifier", program});
 
+  // The library kills a program whose driver would hide a failed commit, and a script reports that with 137. A job must not be repeated, and
+  // older versions of systemd refuse this setting with Type=oneshot.
+  if (!service_.is_job()) settings.push_back({"RestartForceExitStatus", "SIGKILL 137"});
+
   std::ranges::copy(node_access_settings(setup_), std::back_inserter(settings));
   if (has_launcher()) std::ranges::copy(launcher_settings(), std::back_inserter(settings));
   return settings;

@@ -16,7 +16,7 @@
 #include "codec/options/path_values.h"
 #include "extension/programs/common/installed_files.h"
 #include "extension/programs/run/messages.h"
-#include "extension/sql/claim_function.h"
+#include "extension/programs/run/node_calls.h"
 
 namespace dqlite::launcher::files {
 namespace {
@@ -60,17 +60,8 @@ std::string FilesTask::database_directory() const {
 }
 
 Status load_extension_for_files(const FilesTask& task, const codec::Fence& fence) {
-  // The variables describe the program's databases. With DQLITE_DATABASE, the file of AppliedState might be replicated.
-  std::vector<std::string> names;
-  for (char** each = environ; *each != nullptr; each++) {
-    const std::string name(*each, std::string_view(*each).find('='));
-    if (codec::lower_case(std::string(codec::trimmed(name))).starts_with("dqlite_")) names.push_back(name);
-  }
-  for (const std::string& name : names) ::unsetenv(name.c_str());
-
-  ::setenv(extension::kClaimVariable, "1", 1);
+  clear_settings_for_helper();
   if (fence.is_set()) export_fence(task.directory, fence);
-  silence_node_warnings();
   return load_system_sqlite(task.extension);
 }
 

@@ -16,7 +16,7 @@ class Lifecycle {
     kWaiting,
     kPreparing,  // the lock is held, and the files are being compared
     kRunning,    // lasts until all processes of the program have ended
-    kFlushing,   // the lock is kept until the last changes of the files are stored
+    kFlushing,   // the lock is kept until the last changes are stored or imported
     kReleasing,  // the launcher waits again afterwards
 
     // From here on, the launcher must exit.

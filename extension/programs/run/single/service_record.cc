@@ -40,7 +40,11 @@ void ServiceRecord::follow(const codec::RunReport& holder) {
 }
 
 void ServiceRecord::begin_run(Deadline now) {
-  if (is_service()) judged_at_ = serves_since_ = check_.at = port_.at = now;
+  if (!is_service()) return;
+
+  // A program that is restarted under the same claim gets its start period again.
+  check_ = port_ = {false, now};
+  judged_at_ = serves_since_ = now;
 }
 
 void ServiceRecord::note_check(const std::string& failure, Deadline now) {

@@ -27,6 +27,7 @@ struct SingleOptions {
   bool is_forward_off = false;
   std::optional<HealthCheck> health_check{};
   HealthLimits health_limits{};
+  bool imports_late = false;  // see late_import.h
   // These repeat other options of dqlite-run.
   bool is_unit = false;
   bool is_tool = false;

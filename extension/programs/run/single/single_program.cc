@@ -1,6 +1,5 @@
 #include "extension/programs/run/single/single_program.h"
 
-#include <fcntl.h>
 #include <sys/timerfd.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -42,24 +41,6 @@ constexpr std::chrono::seconds kDrainMargin{1};
 constexpr const char* kLastChangesMissing =
     "the last changes of the files may not be stored; this machine will keep them, in place or in dqlite-node/files-aside";
 
-// A container's stop signal comes from outside, which appears as process 0, or through its init.
-bool shares_terminal_with(pid_t sender) {
-  if (sender <= 1 || ::getsid(sender) != ::getsid(0)) return false;
-
-  const int terminal = ::open("/dev/tty", O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-  if (terminal >= 0) ::close(terminal);
-  return terminal >= 0;
-}
-
-// An ignored signal, as under nohup, stays ignored.
-bool ends_the_wait(const signalfd_siginfo& signal) {
-  const int number = static_cast<int>(signal.ssi_signo);
-  struct sigaction action {};
-  if (::sigaction(number, nullptr, &action) != 0 || action.sa_handler == SIG_IGN) return false;
-  if (signal.ssi_code > 0) return stops_launcher(number, Sender::kKernel, false);
-  return stops_launcher(number, Sender::kProcess, shares_terminal_with(static_cast<pid_t>(signal.ssi_pid)));
-}
-
 }  // namespace
 
 SingleProgram::SingleProgram(SingleOptions options, const NodeTask& task,
@@ -78,6 +59,8 @@ SingleProgram::SingleProgram(SingleOptions options, const NodeTask& task,
       timer_(::timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC)),
       tool_waits_until_(Clock::now() + kToolWaitTime) {
   if (files) files_.emplace(*files);
+  if (options_.imports_late) import_.emplace(task);
+  if (task.restarts_program) restarts_.emplace(task.directory);
   begin_claim();
 }
 
@@ -87,7 +70,7 @@ void SingleProgram::handle_signal(const signalfd_siginfo& signal) {
   const int number = static_cast<int>(signal.ssi_signo);
   if (child_) {
     if (delayed_signal_ && number != SIGCHLD) pass_stop_on();  // so that the signals keep their order
-    if (!ends_the_wait(signal)) return child_->handle_signal(signal);
+    if (!asks_launcher_to_stop(signal)) return child_->handle_signal(signal);
 
     begin_exit();
     if (number != SIGTERM && number != SIGINT) return child_->handle_signal(signal);
@@ -103,7 +86,7 @@ void SingleProgram::handle_signal(const signalfd_siginfo& signal) {
     return deliver_pending(SIGTSTP);
   }
   if (number == SIGINT && lifecycle_.must_exit()) forwarder_.end_drain();
-  if (!ends_the_wait(signal) || lifecycle_.must_exit()) return;
+  if (!asks_launcher_to_stop(signal) || lifecycle_.must_exit()) return;
 
   // An exit status of 0 would tell a script that the program has run.
   exit_status_ = number;  // the wait status of a process that this signal has killed
@@ -113,6 +96,7 @@ void SingleProgram::handle_signal(const signalfd_siginfo& signal) {
 void SingleProgram::handle_child(pid_t child, int status) {
   if (!WIFSTOPPED(status) && forwarder_.handle_exit(child, status)) return;
   if (files_ && files_->handle_exit(child, status)) return;
+  if (import_ && import_->handle_exit(child, status)) return;
   if (!child_) return;
 
   // After a pause of this process, the program may have exited because it was fenced.
@@ -122,6 +106,9 @@ void SingleProgram::handle_child(pid_t child, int status) {
   if (child != child_->pid() || WIFSTOPPED(status)) return;
 
   exit_status_ = status;
+  is_restart_due_ = may_restart_program() && restarts_->admit(status);
+  if (is_restart_due_) return;
+
   if (!claimant_->has_ended_program()) handle(Event::kStop);
   claimant_->program_exited(status == 0, boot_time());
 }
@@ -188,6 +175,21 @@ void SingleProgram::handle_files_reports() {
   }
 }
 
+void SingleProgram::advance_import() {
+  if (lifecycle_.phase() == Phase::kRunning) {
+    if (const Status possible = import_->advance(); !possible.is_ok()) fail(possible.message());
+  }
+
+  if (!import_->is_finishing()) return handle(Event::kFilesFlushed);
+  if (!claimant_->may_store(boot_time())) handle(Event::kKill);
+}
+
+// The next run keeps the lock and the fence. If the run is ending anyway, the launcher exits or waits for the lock again.
+bool SingleProgram::may_restart_program() const {
+  return restarts_ && lifecycle_.phase() == Phase::kRunning &&
+         claimant_->state() == Claimant::State::kRunning;
+}
+
 void SingleProgram::handle_program_end() {
   // The exit ends a container or a service, and so the program. An orderly exit would release the lock before that.
   if (child_->is_out_of_reach()) ::_exit(1);
@@ -204,8 +206,11 @@ void SingleProgram::handle_program_end() {
   if (files_) files_->note_ended_program();
   if (options_.is_tool && claimant_->has_ended_program()) fail(run_ended_before_tool().message());
 
-  const bool may_flush =
-      files_ && files_->phase() == FilesPhase::kPrepared && claimant_->may_store(boot_time());
+  if (std::exchange(is_restart_due_, false) && may_restart_program()) return start_program();
+
+  const bool has_changes =
+      files_ ? files_->phase() == FilesPhase::kPrepared : import_ && import_->is_pending();
+  const bool may_flush = has_changes && claimant_->may_store(boot_time());
 
   // The program may have succeeded before its other processes were killed. An exit status of 0 would say that its files are safe.
   if (files_ && !may_flush && lifecycle_.must_exit() && exit_status_ == 0) fail(kLastChangesMissing);
@@ -286,10 +291,10 @@ bool SingleProgram::has_ended(pid_t node) {
   if (node_.has_failed()) end_as_failed();
   if (options_.is_tool && is_waiting()) limit_wait_of_tool();
   maybe_pass_stop_on();
-  if (child_ && child_->has_ended_except({node, forwarder_.relay(), files_ ? files_->pid() : 0}))
-    handle_program_end();
+  if (child_ && child_->has_ended_except({node, forwarder_.relay(), storing_process()})) handle_program_end();
   if (options_.is_tool && child_ && child_->has_exited() && exit_status_ == 0) warn_of_tool_leftovers();
   if (files_) handle_files_reports();
+  if (import_) advance_import();
 
   // The ports are closed first, because the last release must list the connections that this returns.
   if (lifecycle_.phase() == Phase::kLastRelease) close_ports();
@@ -369,6 +374,7 @@ void SingleProgram::handle(Event event) {
       return notify_service_manager("READY=1");
     case kPrepare:
       forwarder_.yield_port();
+      if (import_) import_->begin_run();
       if (!files_) return handle(Event::kFilesCompared);
       return files_->prepare(claimant_->fence());
     case kStartProgram:
@@ -390,7 +396,7 @@ void SingleProgram::handle(Event event) {
       if (child_->is_out_of_reach()) return;
       return print_problem(LOG_WARNING, "killed the program: its files can no longer be stored");
     case kFlush:
-      return files_->finish();
+      return files_ ? files_->finish() : import_->finish();
     case kEndRun:
       return end_run();
     case kWithdraw:
@@ -419,6 +425,7 @@ void SingleProgram::begin_claim() {
 
 void SingleProgram::start_program() {
   if (!options_.is_tool) report_.report_start(claimant_->fence().epoch);
+  if (restarts_) restarts_->begin_run();
   runtime_directories_.begin_run();
   tool_began_ns_ = files::file_clock_ns();
 
@@ -461,6 +468,10 @@ void SingleProgram::end_run() {
     print_problem(LOG_ERR, kLastChangesMissing);
     if (lifecycle_.must_exit()) has_failed_ = true;
   }
+  if (const Status imported = import_ ? import_->end_run() : Status::ok(); !imported.is_ok()) {
+    print_problem(LOG_ERR, imported.message());
+    if (lifecycle_.must_exit()) has_failed_ = true;
+  }
   if (options_.is_tool && is_syncing_files()) {
     const Status stored = files::check_tool_changes(files_->task(), tool_began_ns_);
     if (!stored.is_ok()) print_problem(LOG_ERR, stored.message());
@@ -475,6 +486,12 @@ void SingleProgram::end_run() {
 
 bool SingleProgram::is_syncing_files() const {
   return files_ && files_->phase() == FilesPhase::kSyncing;
+}
+
+// Returns the child process that stores the files or imports the database, or 0.
+pid_t SingleProgram::storing_process() const {
+  if (files_) return files_->pid();
+  return import_ ? import_->pid() : 0;
 }
 
 Program::Wait SingleProgram::next_wait() const {

@@ -10,6 +10,7 @@
 #include "extension/programs/common/active_run.h"
 #include "extension/programs/run/files/files_keeper.h"
 #include "extension/programs/run/single/claimant.h"
+#include "extension/programs/run/single/late_import.h"
 #include "extension/programs/run/single/lifecycle.h"
 #include "extension/programs/run/single/port_forwarder.h"
 #include "extension/programs/run/single/service_command.h"
@@ -18,6 +19,7 @@
 #include "extension/programs/run/single/successor_check.h"
 #include "extension/programs/run/single/wait_report.h"
 #include "extension/programs/run/supervisor/child_program.h"
+#include "extension/programs/run/supervisor/kill_restarts.h"
 #include "extension/programs/run/supervisor/node_keeper.h"
 #include "extension/programs/run/unit/runtime_directories.h"
 
@@ -46,6 +48,7 @@ class SingleProgram : public Program {
   void handle_answer(const codec::LockAnswer& answer);
   void handle_decision(Claimant::Action decision);
   void handle_files_reports();
+  void advance_import();
   void handle_program_end();
   void fail(const std::string& message);
   void begin_exit();
@@ -69,7 +72,9 @@ class SingleProgram : public Program {
   void end_run();
 
   [[nodiscard]] std::string long_waits() const;
+  [[nodiscard]] bool may_restart_program() const;
   [[nodiscard]] bool is_syncing_files() const;
+  [[nodiscard]] pid_t storing_process() const;
   [[nodiscard]] Clock::duration drain_time() const;
   [[nodiscard]] bool is_waiting() const { return claimant_->state() == Claimant::State::kWaiting; }
 
@@ -81,6 +86,8 @@ class SingleProgram : public Program {
   const Execute execute_;
   PortForwarder forwarder_;
   std::optional<files::FilesKeeper> files_;
+  std::optional<LateImport> import_;      // never set together with `files_`
+  std::optional<KillRestarts> restarts_;  // set for a service
   const UnitInputs inputs_;
   WaitReport report_;
   SuccessorCheck successor_check_{options_};
@@ -99,6 +106,7 @@ class SingleProgram : public Program {
 
   std::optional<signalfd_siginfo> delayed_signal_;
   bool is_termination_delayed_ = false;
+  bool is_restart_due_ = false;             // true while the remaining processes of a killed program end
   std::optional<Deadline> stop_passed_at_;  // by Clock; set from then until the program has ended
 
   std::optional<Deadline> drain_until_;  // by Clock; set when a signal or a failure has begun the exit

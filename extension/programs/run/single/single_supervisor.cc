@@ -24,7 +24,8 @@ void export_single_variables(const RunDetails& run) {
   note_import_done();
 
   export_run(run);
-  export_launcher_node();  // reads the launcher's may_host, which the next line replaces
+  // A service is restarted, and the node of a job ends with that job anyway. This reads the launcher's may_host, which the next line replaces.
+  export_launcher_node(run.directory, /*expects_kill=*/true);
   // The node must survive when the program is killed.
   ::setenv("DQLITE_MAY_HOST", "0", 0);
   // The service goes on waiting after the program has stopped, so only the launcher notifies systemd.

@@ -1,5 +1,6 @@
 #include "extension/programs/run/supervisor/child_program.h"
 
+#include <fcntl.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -17,12 +18,19 @@ namespace {
 constexpr int kEndingPollMs = 100;
 // The time between SIGTERM and SIGKILL for a program whose node keeps failing.
 constexpr std::chrono::seconds kFailedProgramTimeout{10};
-// Shells report a program that a signal has ended with this plus its number.
-constexpr int kSignalExitBase = 128;
 
 Sender sender_of(const signalfd_siginfo& signal) {
   if (signal.ssi_code > 0) return Sender::kKernel;
   return static_cast<pid_t>(signal.ssi_pid) == ::getpid() ? Sender::kSupervisor : Sender::kProcess;
+}
+
+// A container's stop signal comes from outside, which appears as process 0, or through its init.
+bool shares_terminal_with(pid_t sender) {
+  if (sender <= 1 || ::getsid(sender) != ::getsid(0)) return false;
+
+  const int terminal = ::open("/dev/tty", O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+  if (terminal >= 0) ::close(terminal);
+  return terminal >= 0;
 }
 
 bool is_continued() {
@@ -32,6 +40,15 @@ bool is_continued() {
 }
 
 }  // namespace
+
+// An ignored signal, as under nohup, stays ignored.
+bool asks_launcher_to_stop(const signalfd_siginfo& signal) {
+  const int number = static_cast<int>(signal.ssi_signo);
+  struct sigaction action {};
+  if (::sigaction(number, nullptr, &action) != 0 || action.sa_handler == SIG_IGN) return false;
+  if (signal.ssi_code > 0) return stops_launcher(number, Sender::kKernel, false);
+  return stops_launcher(number, Sender::kProcess, shares_terminal_with(static_cast<pid_t>(signal.ssi_pid)));
+}
 
 void begin_as_child_program(pid_t supervisor) {
   die_with_parent(supervisor);

@@ -17,6 +17,8 @@
 
 namespace dqlite::launcher {
 
+// True if no further run of the program may follow this signal to its parent.
+bool asks_launcher_to_stop(const signalfd_siginfo& signal);
 // Called in the process that is to become the program.
 void begin_as_child_program(pid_t supervisor);
 // Ends this process as a child with this result of waitpid() has ended.
@@ -43,6 +45,8 @@ class ChildProgram : public Program {
   void resume() { signal_group(SIGCONT); }
   // Kills the program and all its processes.
   void kill();
+  // Has the effect of `ends_all_processes`.
+  void end_all_processes() { ends_container_ = true; }
   // Like `has_ended`, for a launcher that has more processes than the node.
   bool has_ended_except(const LauncherProcesses& own);
 
@@ -72,7 +76,7 @@ class ChildProgram : public Program {
   void stop_with_program(pid_t target, int signal);
 
   const pid_t pid_;
-  const bool ends_container_;
+  bool ends_container_;
   Terminal terminal_;
   Leftovers leftovers_;
   GroupWitness witness_;

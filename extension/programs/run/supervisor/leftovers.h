@@ -16,7 +16,7 @@ namespace dqlite::launcher {
 struct LauncherProcesses {
   pid_t node = 0;
   pid_t relay = 0;  // of --forward
-  pid_t files = 0;
+  pid_t files = 0;  // stores the files, or imports the database
 };
 
 class Leftovers {

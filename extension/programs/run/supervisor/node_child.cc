@@ -7,6 +7,7 @@
 #include <thread>
 #include <utility>
 
+#include "codec/fields.h"
 #include "extension/programs/run/messages.h"
 #include "extension/programs/run/node_process.h"
 #include "extension/programs/run/supervisor/claim_relay.h"
@@ -43,7 +44,12 @@ void outlast_program(
 }
 
 void wait_for_end_of_program(WatchedProgram program, int socket) {
-  if (receive_byte(socket) == 0) outlast_program(program);
+  for (Bytes packet = receive_packet(socket); !packet.empty(); packet = receive_packet(socket)) {
+    int32_t restarted = 0;
+    if (!read_fields(packet, restarted)) return;
+    program.pid = restarted;
+  }
+  outlast_program(program);
 }
 
 // The supervisor gives up its release if the request before it stays open for too long. The node must still remember it.

@@ -1,7 +1,7 @@
 // The main function of the node process, which is the supervisor's child in a session of its own.
 //
-// It ignores signals, and exits when it gets a byte on its socket. If the socket ends without a byte, the supervisor has
-// been killed, and the node process waits for the program itself.
+// It ignores signals, and exits when it gets a byte on its socket. A longer packet is a lock request, or the process ID of a restarted program.
+// If the socket ends without a byte, the supervisor has been killed, and the node process waits for the program itself.
 #pragma once
 
 #include <chrono>
@@ -23,6 +23,8 @@ struct NodeTask {
   bool may_be_script = false;
   // True if the statements of the program wait for the first start of the node (extension/sql/start_wait.h).
   bool delays_statements = false;
+  // True if the program is a service, which its parent starts again if the library has killed it (kill_restarts.h).
+  bool restarts_program = false;
 };
 
 // Sends the values of NodeProgress to `socket`. Starts the node after `pause`. Prints the cause of a failure.

@@ -7,6 +7,7 @@
 #include <cstring>
 #include <utility>
 
+#include "codec/fields.h"
 #include "extension/programs/run/first_import.h"
 #include "extension/programs/run/first_restore.h"
 #include "extension/programs/run/messages.h"
@@ -50,6 +51,20 @@ void NodeKeeper::read_reports() {
     if (report.front() == kClaimTag && std::exchange(is_claim_open_, false))
       answer_ = decode_claim_answer(report);
   }
+  announce_program();
+}
+
+void NodeKeeper::set_program(pid_t program) {
+  program_.pid = program;
+  announce_program();
+}
+
+// Each lock request names the program. Before the node runs, any packet would end its start.
+void NodeKeeper::announce_program() {
+  if (task_.claims || !running_since_ || announced_program_ == program_.pid) return;
+
+  announced_program_ = program_.pid;
+  send_packet(socket_, write_fields(int32_t{program_.pid}));
 }
 
 void NodeKeeper::send_claim(const codec::LockRequest& request, std::chrono::milliseconds timeout,
@@ -88,6 +103,7 @@ void NodeKeeper::spawn(std::chrono::milliseconds pause) {
 
   if (forked->child == 0) run_node_child(task_, program_, forked->socket, pause);
   pid_ = forked->child;
+  announced_program_ = program_.pid;
   socket_ = forked->socket;
 }
 

@@ -22,6 +22,8 @@ class NodeKeeper {
   void read_reports();
   // `status` is the result of waitpid() for pid().
   void handle_exit(int status);
+  // Names the program that the node process kills if the supervisor is killed; 0 for none.
+  void set_program(pid_t program);
 
   // --- with --single ---
   // True if the node runs, and no request is open.
@@ -30,8 +32,6 @@ class NodeKeeper {
   void send_claim(const codec::LockRequest& request, std::chrono::milliseconds timeout,
                   codec::FilesReadiness files);
   std::optional<codec::LockAnswer> take_answer() { return std::exchange(answer_, std::nullopt); }
-  // Names the program that the node process kills if the supervisor is killed; 0 for none.
-  void set_program(pid_t program) { program_.pid = program; }
 
   [[nodiscard]] pid_t pid() const { return pid_; }
   [[nodiscard]] int socket() const { return socket_; }
@@ -43,6 +43,7 @@ class NodeKeeper {
   void spawn(std::chrono::milliseconds pause);
   void restart(const std::string& failure);
   void flush_if_needed();
+  void announce_program();
   void close_socket();
   void take_start_lock();
   void release_start_lock();
@@ -52,6 +53,7 @@ class NodeKeeper {
   RestartPolicy restarts_;
 
   pid_t pid_ = 0;
+  pid_t announced_program_ = 0;  // the one that the node process knows
   int socket_ = -1;
   int start_lock_ = -1;  // see extension/sql/start_wait.h
   std::optional<Clock::time_point> running_since_;

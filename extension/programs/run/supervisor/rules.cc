@@ -1,5 +1,7 @@
 #include "extension/programs/run/supervisor/rules.h"
 
+#include <sys/wait.h>
+
 #include <algorithm>
 #include <csignal>
 
@@ -113,6 +115,19 @@ std::optional<std::chrono::milliseconds> RestartPolicy::after_failure(Clock::dur
   if (uptime >= kStableTime) restarts_ = 0;
   if (restarts_ == kMaxRestarts) return std::nullopt;
   return kFirstRestartPause * (1 << restarts_++);
+}
+
+bool is_kill_status(int status) {
+  if (WIFSIGNALED(status)) return WTERMSIG(status) == SIGKILL;
+  return WIFEXITED(status) && WEXITSTATUS(status) == kSignalExitBase + SIGKILL;
+}
+
+bool KillLimit::admit(Clock::time_point now) {
+  std::erase_if(restarts_, [now](Clock::time_point restart) { return now - restart >= kPeriod; });
+  if (restarts_.size() == kMaxRestarts) return false;
+
+  restarts_.push_back(now);
+  return true;
 }
 
 bool is_shell(std::string_view command) {

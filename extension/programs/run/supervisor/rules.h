@@ -100,6 +100,26 @@ class RestartPolicy {
   int restarts_ = 0;
 };
 
+// --- restarts of a program that the library has killed ---
+
+// Shells report a program that a signal has ended with this plus its number.
+inline constexpr int kSignalExitBase = 128;
+
+// True if this result of waitpid() is that of a process that SIGKILL has ended, or of a script that reports such an end.
+bool is_kill_status(int status);
+
+class KillLimit {
+ public:
+  static constexpr size_t kMaxRestarts = 3;
+  static constexpr std::chrono::minutes kPeriod{10};
+
+  // True if the program may be restarted now. The restart is then counted.
+  bool admit(Clock::time_point now);
+
+ private:
+  std::vector<Clock::time_point> restarts_;
+};
+
 // --- containers ---
 
 bool is_shell(std::string_view command);

@@ -12,6 +12,7 @@
 #include "extension/programs/run/messages.h"
 #include "extension/programs/run/supervisor/child_program.h"
 #include "extension/programs/run/supervisor/process_setup.h"
+#include "extension/programs/run/supervisor/restarted_program.h"
 #include "extension/programs/run/supervisor/service_program.h"
 #include "extension/programs/run/supervisor/supervisor_loop.h"
 #include "extension/sql/start_wait.h"
@@ -21,7 +22,7 @@ namespace {
 
 // Both functions return only in the future program, with its socket to the supervisor.
 
-Result<int> supervise_as_parent(const NodeTask& task, int signals) {
+Result<int> supervise_as_parent(const NodeTask& task, int signals, const std::function<int()>& restart) {
   const pid_t supervisor = ::getpid();
   const std::vector<ProcessInfo> lineage = own_lineage();
   std::vector<ProcessInfo> inherited = own_children().value_or(std::vector<ProcessInfo>());
@@ -34,10 +35,17 @@ Result<int> supervise_as_parent(const NodeTask& task, int signals) {
     return forked.socket;
   }
 
+  NodeKeeper node(task, {.pid = forked.child, .owns_group = true, .dies_with_supervisor = true});
+  if (task.restarts_program) {
+    // The inherited descriptors stay open, because the next run needs them.
+    RestartedProgram program(forked.child, lineage, std::move(inherited), task, node, restart);
+    run_supervisor_loop(program, node, signals, forked.socket);
+    program.exit_like_program();
+  }
+
   ChildProgram program(forked.child, lineage, std::move(inherited), is_main_process_of_container(lineage),
                        task.may_be_script);
   give_up_descriptors({signals, forked.socket, program.terminal_descriptor(), program.witness_descriptor()});
-  NodeKeeper node(task, {.pid = forked.child, .owns_group = true, .dies_with_supervisor = true});
   run_supervisor_loop(program, node, signals, forked.socket);
   program.exit_like_program();
 }
@@ -63,37 +71,45 @@ Result<int> supervise_beside_service(const NodeTask& task, int signals) {
   ::_exit(0);
 }
 
-Result<int> fork_supervisor(const NodeTask& task) {
+Result<int> fork_supervisor(const NodeTask& task, bool is_parent, const std::function<int()>& execute) {
   const BlockedSignals blocked;
   const int signals = blocked.descriptor();
   if (signals < 0) return cannot_supervise();
 
+  const auto restart = [&] {
+    blocked.restore();
+    export_launcher_node(task.directory, /*expects_kill=*/true);
+    return execute();
+  };
   Result<int> gate =
-      is_started_as_service() ? supervise_beside_service(task, signals) : supervise_as_parent(task, signals);
+      is_parent ? supervise_as_parent(task, signals, restart) : supervise_beside_service(task, signals);
   blocked.restore();
   return gate;
 }
 
 }  // namespace
 
-Status start_supervisor(const NodeTask& task, const std::function<Status()>& prepare) {
+Result<int> start_supervisor(const NodeTask& task, const std::function<Status()>& prepare,
+                             const std::function<int()>& execute) {
   base::fill_standard_streams();
   warn_if_hidden_behind_shell();
-  DQLITE_TRY_VALUE(const int gate, fork_supervisor(task));
+  const bool is_parent = !is_started_as_service();
+  DQLITE_TRY_VALUE(const int gate, fork_supervisor(task, is_parent, execute));
   DQLITE_TRY(prepare());
 
   send_byte(gate);
   if (receive_byte(gate) == 0) return program_not_started();
 
-  if (task.serves) export_launcher_node();
+  if (task.serves) export_launcher_node(task.directory, is_parent && task.restarts_program);
   if (task.delays_statements) ::setenv(extension::kStartLockVariable, std::to_string(::getpid()).c_str(), 1);
-  return Status::ok();
+  return execute();
 }
 
-void export_launcher_node() {
+void export_launcher_node(const std::string& directory, bool expects_kill) {
   if (codec::means_off(codec::lower_case(codec::settings_in(environ)["may_host"]))) return;
 
-  ::setenv(codec::variable_of(codec::kLauncherNodeSetting).c_str(), "1", 1);
+  const std::string value = expects_kill ? directory + "/" : "1";
+  ::setenv(codec::variable_of(codec::kLauncherNodeSetting).c_str(), value.c_str(), 1);
 }
 
 void warn_if_hidden_behind_shell() {
