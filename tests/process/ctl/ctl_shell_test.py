@@ -265,8 +265,10 @@ class OneNodeTest(ShellTest):
         self.assertEqual("a\n13\n", shell.enter("ELECT 12\x7f3 AS a;\x01S"))
         self.assertEqual("a\n13\n", shell.enter("\x1b[A"))
 
-        text = "é\t€😀\udcff"
-        self.assertIn(text.encode(errors="surrogateescape").hex().upper(), shell.enter(f"SELECT\thex('{text}') AS a;"))
+        self.assertIn("it is not valid UTF-8", shell.enter("INSERT INTO t VALUES('caf\udce9');"))
+        shell.enter("ROLLBACK;")
+        text = "é\t€😀"
+        self.assertIn(text.encode().hex().upper(), shell.enter(f"SELECT\thex('{text}') AS a;"))
         shell.paste("INSERT INTO t VALUES(1);", f"INSERT INTO t VALUES(length('{'x' * 5000}'));")
         self.assertEqual([1, 5000], self.host.rows())
 
