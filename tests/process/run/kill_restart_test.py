@@ -13,6 +13,7 @@ from single import SingleTest, open_plainly
 from supervising import SCRIPT, SERVE, SERVICE, stat_of, stop_process, until
 
 SINGLE = [*SERVE[:-2], "--takeover=60s", "--single", "--files=off", "--"]
+UNIT_WITH_FILES = [*SINGLE[:-2], "--files=n1", "--forward=off", "--unit", "--", "ExecStart="]
 RESTART = "restarting the program"
 
 
@@ -81,7 +82,7 @@ class KillRestartTest(SingleTest):
             self.check_exit(program, 1, status=0)
 
     def test_a_kill_by_somebody_else_causes_no_restart(self):
-        for launcher in SERVE, SINGLE:
+        for launcher in SERVE, SINGLE, UNIT_WITH_FILES:
             program = self.supervised(*launcher)
             self.get_killed(program)
             os.kill(program.run(os.getpid), signal.SIGKILL)

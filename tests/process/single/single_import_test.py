@@ -5,7 +5,7 @@ import contextlib
 from launching import RUN
 from nodes import NODES, TIMEOUT_S
 from processes import free_port
-from single import SingleTest
+from single import CTL, SingleTest
 from static_program import WAL, Client, SqlError, static_server
 from supervising import until
 
@@ -33,7 +33,8 @@ class LateImportTest(SingleTest):
         until((self.directory / active / "app.db.seen").exists, "the tool")
 
         successor = min(set(NODES) - {active})
-        self.assertEqual(0, self.execute(RUN.with_name("dqlite-ctl"), "switchover", self.addresses[successor], "--database", f"{successor}/").returncode)
+        done = self.execute(CTL, "switchover", self.addresses[successor], "--database", f"{successor}/", "--timeout", "60s")
+        self.assertEqual(0, done.returncode, done.stderr + self.errors(active))
         until((self.directory / successor / "app.db.seen").exists, "the next run")
         self.assertEqual(["7"], self.replicated_rows(successor))
         self.assertIn("which was created without the library", self.errors(active))

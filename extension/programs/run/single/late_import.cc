@@ -29,6 +29,8 @@ constexpr std::chrono::seconds kImportDelay{10};
 // Without a WAL, a program locks its file only during a transaction. It is stopped if every attempt meets a lock for this long.
 constexpr std::chrono::seconds kLongestLock{10};
 constexpr std::chrono::seconds kLockedFilePause{1};
+// A waiter is not ready while the database arrives. If the lock were released before its next claim, a switchover would skip it.
+constexpr std::chrono::seconds kWaitersReadyTime{1};
 
 // The exit statuses of the child process. Any other is a failure.
 constexpr int kNothingPlain = 0;
@@ -88,7 +90,7 @@ Status LateImport::advance() {
 
 bool LateImport::is_pending() const {
   if (state_ == State::kUnseen) return pid_ != 0 || has_data();
-  return state_ != State::kReplicated;
+  return state_ != State::kReplicated || Clock::now() < keeps_lock_until_;
 }
 
 void LateImport::finish() {
@@ -172,6 +174,7 @@ void LateImport::handle_outcome(int exit_status) {
     next_attempt_at_ = now;
   } else if (exit_status == kImportedPlain) {
     state_ = State::kReplicated;
+    keeps_lock_until_ = now + kWaitersReadyTime;
     lock_replaced_file();
     print_problem(LOG_NOTICE,
                   "imported " + path_ +

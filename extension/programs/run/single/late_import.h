@@ -29,7 +29,7 @@ class LateImport {
   [[nodiscard]] bool is_pending() const;
   // Called when all processes of the program have ended. Makes a last attempt.
   void finish();
-  [[nodiscard]] bool is_finishing() const { return is_finishing_; }
+  [[nodiscard]] bool is_finishing() const { return is_finishing_ || Clock::now() < keeps_lock_until_; }
   // Ends any attempt. Fails if the file is known to be on this machine only.
   Status end_run();
 
@@ -55,6 +55,7 @@ class LateImport {
   State state_ = State::kUnseen;
   Deadline seen_at_{};
   Deadline next_attempt_at_{};
+  Deadline keeps_lock_until_{};
   bool is_finishing_ = false;
   pid_t pid_ = 0;
   Task task_ = Task::kCheck;  // of `pid_`
