@@ -31,6 +31,11 @@ def call(worker: Process, method: str, *arguments: object) -> Any:
     return json.loads(worker.ask(json.dumps([method, *arguments])))
 
 
+def wait_for_steady_state() -> None:
+    """In the first minute of a run with --files, each response and COMMIT waits for a search of the program's mappings."""
+    time.sleep(60)
+
+
 def create_tables(worker: Process) -> None:
     for statement in ["PRAGMA journal_mode = WAL", *schema("INTEGER").split(";")]:
         call(worker, "sql", statement)

@@ -16,7 +16,7 @@ from collections.abc import Iterator
 from cluster_cases import MACHINES
 from cluster_machines import Network
 from process import REPOSITORY, Process, free_port, scratch, wait_until
-from program import WORKER, Figures, SingleCluster, call, create_tables, threads_of
+from program import WORKER, Figures, SingleCluster, call, create_tables, threads_of, wait_for_steady_state
 from report import Table, ratios
 
 WITH, WITHOUT = "--files", "without"
@@ -125,7 +125,9 @@ class FilesBenchmark:
     def quiet(self) -> None:
         commits: Figures = {WITH: [], WITHOUT: []}
         requests: Figures = {WITH: [], WITHOUT: []}
-        with self._cluster("with", True) as first, self._cluster("without", False) as second:
+        with self._cluster("without", False) as second, self._cluster("with", True) as first:
+            self.table.line("a request in a run's first minute, ms", {WITH: [request_ms(first[1]) for _ in range(self._rounds)]})
+            wait_for_steady_state()
             for name, (cluster, port) in [(WITH, first), (WITHOUT, second)] * self._rounds:
                 commits[name].append(call(cluster.worker, "repeat", "insert", SECONDS)["ms"])
                 requests[name].append(request_ms(port))
@@ -163,6 +165,7 @@ class FilesBenchmark:
         create_files(few, FEW)
         create_files(many, MANY)
         with one_machine(few) as small, one_machine(many) as large:
+            wait_for_steady_state()
             cpu = [change_cpu_ms(large) / change_cpu_ms(small) for _ in range(self._rounds)]
             self.table.require("CPU time of a change, beside few files", cpu, at_most=2)
             call(large, "write_file", "large", LARGE_MB)

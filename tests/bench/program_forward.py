@@ -15,7 +15,7 @@ from collections.abc import Iterator
 
 from cluster_cases import MACHINES
 from process import REPOSITORY, Process, free_port, key_parameter, scratch, wait_until
-from program import threads_of
+from program import threads_of, wait_for_steady_state
 from program_static import in_turn
 from report import Table, ratios
 
@@ -193,6 +193,7 @@ def main() -> None:
         sites = [Site(root / name, build) for name, build in (("new", REPOSITORY / "build"), ("old", options.old)) if build]
         for site in sites:
             stack.callback(site.stop)
+        wait_for_steady_state()
         table.begin()
         compare(table, sites[0], sites[1] if options.old else None, options.rounds)
         stack.close()

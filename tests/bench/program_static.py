@@ -17,7 +17,7 @@ from typing import Any
 
 from cluster_cases import MACHINES
 from process import REPOSITORY, Process, free_port, scratch, wait_until
-from program import Figures, threads_of
+from program import Figures, threads_of, wait_for_steady_state
 from report import Table, ratios
 
 sys.path.insert(0, str(REPOSITORY / "tests" / "process" / "support"))
@@ -245,6 +245,7 @@ def main() -> None:
           filled(root / "large", static_server(), options.large_mb, options.takeover) as large,
           filled(root / "small", static_server(), options.small_mb, options.takeover) as small,
           filled(root / "vfs", dynamic_server(), options.small_mb, options.takeover) as vfs):
+        wait_for_steady_state()
         table.begin()
         compare(table, small, large, vfs, plain_server(root / "plain.db", options.small_mb), options.rounds)
 
