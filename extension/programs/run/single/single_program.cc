@@ -472,7 +472,9 @@ void SingleProgram::end_run() {
     print_problem(LOG_ERR, imported.message());
     if (lifecycle_.must_exit()) has_failed_ = true;
   }
-  if (options_.is_tool && is_syncing_files()) {
+  // The process of the files may have exited already, so its phase does not show that it has stored the changes.
+  const bool has_stored_run = files_ && tool_began_ns_ != 0 && !files_->lacks_last_changes();
+  if (options_.is_tool && has_stored_run) {
     const Status stored = files::check_tool_changes(files_->task(), tool_began_ns_);
     if (!stored.is_ok()) print_problem(LOG_ERR, stored.message());
     has_failed_ |= !stored.is_ok();
