@@ -51,7 +51,7 @@ bool is_beside_named(const std::string& path) {
 
 // The further units of such a service need the second variable.
 bool runs_on_one_machine(const codec::Settings& variables) {
-  return variables.contains("run_fence") || variables.contains("run_single");
+  return variables.contains("run_fence") || variables.contains("run_alone");
 }
 
 // A node that is about to join counts too, because a connection is examined only once.

@@ -281,7 +281,7 @@ Result<std::string> local_database_of(const std::string& typed, const std::strin
 
 // Tells the library which plain databases the program may change (vfs/sqlite/diverging_files.h).
 Status accept_local_databases(const CommandLine& line, Options& options) {
-  if (options.single || options.follows_run()) options.variables.emplace("DQLITE_RUN_SINGLE", "1");
+  if (options.single || options.follows_run()) options.variables.emplace("DQLITE_RUN_ALONE", "1");
   if (options.single || !line.lists.contains("accept_loss")) return Status::ok();
 
   std::string entries;

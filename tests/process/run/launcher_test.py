@@ -49,7 +49,9 @@ class CommandLineTest(LaunchingTest):
             variable = "DQLITE_" + name.replace("-", "_").upper()
             by_option = self.execute(RUN, "--database", "n1/app.db", f"--{name}", "x")
             by_variable = self.execute(RUN, DQLITE_DATABASE="n1/app.db", **{variable: "x"})
-            advised = by_option.stderr.replace("\n", "; if the name belongs to the application, rename it there\n")
+            remedy = "variable belongs to the application, set DQLITE_COMMIT_TIMEOUT=5s" if name == "timeout" else \
+                "name belongs to the application, rename it there"
+            advised = by_option.stderr.replace("\n", f"; if the {remedy}\n")
             self.assertEqual((2, 2, advised), (by_option.returncode, by_variable.returncode, by_variable.stderr.replace(variable, f"--{name}")))
             self.assertRegex(by_option.stderr, f"^dqlite-run: invalid --{name} 'x': expected")
 

@@ -12,7 +12,7 @@ PAGE = "dqlite-run.md"
 TEXT = (REPOSITORY / "docs" / PAGE).read_text()
 # dqlite-run sets these for its own libraries.
 INTERNAL = {"DQLITE_EXTENSION", "DQLITE_RUN_COMPARED", "DQLITE_RUN_FENCE", "DQLITE_RUN_FILES", "DQLITE_RUN_KEYLESS", "DQLITE_RUN_OPTIONS",
-            "DQLITE_RUN_SINGLE", "DQLITE_WATCHED"}
+            "DQLITE_RUN_ALONE", "DQLITE_WATCHED"}
 
 
 def first_column(heading, pattern):

@@ -144,7 +144,7 @@ def exit_after_failure(failure: threading.ExceptHookArgs) -> None:
 
 def main() -> None:
     _, uri, history, generation, seed, start_ns = sys.argv[1:]
-    timeout_ms = int(urllib.parse.parse_qs(uri)["timeout"][0])
+    timeout_ms = int(urllib.parse.parse_qs(uri)["timeout"][0].removesuffix("ms"))
     settings = Settings(pathlib.Path(history), generation, seed, int(start_ns), timeout_ms, threading.Event())
     threading.excepthook = exit_after_failure
     connection = connect(uri, settings, "local")  # it must answer without a majority
