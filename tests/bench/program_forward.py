@@ -11,7 +11,7 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 from cluster_cases import MACHINES
 from process import REPOSITORY, Process, free_port, key_parameter, scratch, wait_until
@@ -170,7 +170,7 @@ def compare(table: Table, site: Site, old: Site | None, rounds: int) -> None:
 def compare_with_tls(table: Table, root: pathlib.Path, old_build: pathlib.Path, rounds: int) -> None:
     option = key_parameter(root).replace("&", "--")
     with contextlib.ExitStack() as stack:
-        measures = {}
+        measures: dict[str, Callable[[], float]] = {}
         for name, build in (NEW, REPOSITORY / "build"), (OLD, old_build):
             site = Site(root / f"tls-{len(measures)}", build, option, has_files=False)
             stack.callback(site.stop)
