@@ -26,10 +26,8 @@ TEST(StatementEnds, only_a_semicolon_outside_quotes_comments_and_triggers_ends_a
        {"a;|;|b", "';' \";\" `;` [;] 'it''s;' /* ; */ /*/;*/ -- ;\n;|", "a;|';", "a;|/* ;", "a - b / c;|d",
         "CREATE TRIGGER a BEGIN b; SELECT CASE 1 WHEN 1 THEN 2 END; END /* c */ ;|d;|",
         "explain query plan create temporary trigger a begin b; 'end'; end_; end;|",
-        "\xEF\xBB\xBF"
-        "CREATE TEMP TRIGGER a; END;|",
-        "CREATE TABLE trigger(x);|END;|", "CREATE TRIGGERS;|", "SELECT 1 AS create_trigger;|",
-        "EXPLAIN SELECT 1;|"}) {
+        "\uFEFFCREATE TEMP TRIGGER a; END;|", "CREATE TABLE trigger(x);|END;|", "CREATE TRIGGERS;|",
+        "SELECT 1 AS create_trigger;|", "EXPLAIN SELECT 1;|"}) {
     std::string sql = expected;
     std::erase(sql, '|');
     STRCMP_EQUAL(expected, with_statement_ends(sql).c_str());

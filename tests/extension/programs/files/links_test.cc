@@ -46,7 +46,7 @@ class RandomLinks : LinkedCluster {
  public:
   explicit RandomLinks(unsigned seed) : random_(seed), name_("seed " + std::to_string(seed)) {}
 
-  void run() {
+  void run_steps() {
     write_file(outside / "file", "old");
     write_file(outside / "db", "old");
     fs::create_directory(outside / "directory");
@@ -123,7 +123,7 @@ TEST_GROUP_BASE(FilesLinks, LinkedCluster){};
 // --- symbolic links ---
 
 TEST(FilesLinks, exactly_the_links_with_written_targets_are_marked) {
-  for (const unsigned seed : seeds()) RandomLinks(seed).run();
+  for (const unsigned seed : seeds()) RandomLinks(seed).run_steps();
 }
 
 TEST(FilesLinks, a_link_to_a_file_is_marked_from_its_first_write_until_it_has_another_target) {
