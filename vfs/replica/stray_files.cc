@@ -140,6 +140,7 @@ Status StrayFiles::move_away(const std::string& name) {
   const std::string path = directory_ + "/" + name;
   const std::string candidate = candidate_path(path);
   const MutexLock moving(moving_);
+  await_completion(name);
   if (is_link(files_, path)) return move_aside(path, path);
   if (auto file = files_.open_database(path, false); file && (*file)->is_open_elsewhere())
     open_files_.push_back(std::move(*file));
@@ -186,7 +187,8 @@ void StrayFiles::dispose_of_candidates() {
       const CommitMark state = database != nullptr ? database->committed().mark : CommitMark();
       if (state.page_count == 0) continue;
 
-      const bool is_large = state.page_count > kMaxSmallCandidatePages || has_unfinished_write(name);
+      const bool is_large = state.page_count > kMaxSmallCandidatePages || completing_.contains(name) ||
+                            has_unfinished_write(candidate_path(directory_ + "/" + name));
       if (is_large && worker_.try_start().is_ok()) {
         candidate.first_state = state;
         candidate.checkpoint_limit = database->limit_checkpoints(state.index);
@@ -217,17 +219,39 @@ std::optional<CommitMark> StrayFiles::first_state_of(const std::string& name) {
   return found == candidates_.end() ? std::nullopt : found->second.first_state;
 }
 
-bool StrayFiles::has_unfinished_write(const std::string& name) {
-  const std::string candidate = candidate_path(directory_ + "/" + name);
-  return complete_write_ &&
-         (is_occupied(files_, candidate + "-wal") || is_occupied(files_, candidate + "-journal"));
+bool StrayFiles::has_unfinished_write(const std::string& path) {
+  return complete_write_ && (is_occupied(files_, path + "-wal") || is_occupied(files_, path + "-journal"));
 }
 
-// After a failure the comparison fails too, and the files are moved aside together.
-void StrayFiles::complete_write(const std::string& name, const Cancel& is_cancelled) {
-  const MutexLock completing(completing_);
-  if (!is_cancelled() && has_unfinished_write(name))
-    (void)complete_write_(candidate_path(directory_ + "/" + name));
+// SQLite finds a -wal and a -journal by their names, so no file of this database may move meanwhile.
+void StrayFiles::complete_write(const std::string& name) {
+  std::string path = directory_ + "/" + name;
+  {
+    const MutexLock moving(moving_);
+    await_completion(name);
+
+    // The node's own file gets content only after its database has an ID.
+    const bool has_content = is_occupied(files_, path);
+    const SharedDatabase database = catalog_.find_name(name);
+    if (!has_content || (database != nullptr && database->id() != 0)) path = candidate_path(path);
+    if (!has_unfinished_write(path)) return;
+    completing_.insert(name);
+  }
+
+  struct Completion {
+    ~Completion() {
+      const MutexLock moving(strays.moving_);
+      strays.completing_.erase(name);
+      strays.completed_.notify_all();
+    }
+    StrayFiles& strays;
+    const std::string& name;
+  } completion{*this, name};
+  (void)complete_write_(path);
+}
+
+void StrayFiles::await_completion(const std::string& name) {
+  while (completing_.contains(name)) completed_.wait(moving_);
 }
 
 Deadline StrayFiles::dispose_of_large_candidates() {
@@ -250,7 +274,7 @@ void StrayFiles::dispose_of_large_candidate(const std::string& name) {
     const std::optional<CommitMark> present = first_state_of(name);
     return worker_.is_stopping() || !present || present->index != state->index;
   };
-  complete_write(name, is_cancelled);
+  if (!is_cancelled()) complete_write(name);
   Result<std::unique_ptr<DatabaseFile>> same = open_if_same(name, *state, is_cancelled);
   const MutexLock moving(moving_);
   if (is_cancelled()) {
@@ -304,9 +328,8 @@ void StrayFiles::move_candidate_aside(const std::string& name) {
 }
 
 void StrayFiles::give_up(const std::string& name) {
-  // SQLite deletes a -wal by its name, which the next candidate could have by then.
-  const MutexLock completing(completing_);
   const MutexLock moving(moving_);
+  await_completion(name);
   move_candidate_aside(name);
   if (!first_state_of(name)) return;
 

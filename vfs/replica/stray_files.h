@@ -21,6 +21,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -61,6 +62,9 @@ class StrayFiles {
   // Finds the candidate of one database before that is adopted or created, because `load` searches only the directories of
   // known databases.
   void find_in_subdirectory(const std::string& name);
+  // Applies the -wal or -journal of the plain file of that name, or else of its candidate. A move of that file waits for this. After a
+  // failure, a comparison fails too.
+  void complete_write(const std::string& name);
   // Frees the name of a database that has no record and no open file. Durable on return.
   Status move_away(const std::string& name);
   // Removes or moves aside the candidates of databases that have pages, and large ones later. Called after each log
@@ -103,8 +107,8 @@ class StrayFiles {
 
   Status load_directory(const std::string& prefix);
   std::optional<CommitMark> first_state_of(const std::string& name);
-  [[nodiscard]] bool has_unfinished_write(const std::string& name);
-  void complete_write(const std::string& name, const Cancel& is_cancelled);
+  [[nodiscard]] bool has_unfinished_write(const std::string& path);
+  void await_completion(const std::string& name) DQLITE_REQUIRES(moving_);
   Deadline dispose_of_large_candidates();
   void dispose_of_large_candidate(const std::string& name);
   // Returns the candidate, locked against other programs, if it has the pages of `state`.
@@ -127,9 +131,10 @@ class StrayFiles {
   AsideNotices notices_{files_, directory_};
   std::atomic<bool> has_candidates_{false};
   CompleteWrite complete_write_;  // set by `load`
-  Mutex comparing_;               // held while a large candidate is compared; taken before `completing_`
-  Mutex completing_;              // held during `complete_write_`; taken before `moving_`
+  Mutex comparing_;               // held while a large candidate is compared; taken before `moving_`
   Mutex moving_;  // held over disk calls; taken after FileWatcher::file_mutex, and before Database::mutex
+  std::set<std::string> completing_ DQLITE_GUARDED_BY(moving_);  // the names in `complete_write`
+  Condition completed_;
   // Moved files that another program may have open.
   std::vector<std::shared_ptr<DataFile>> open_files_ DQLITE_GUARDED_BY(moving_);
   Mutex mutex_;

@@ -44,7 +44,7 @@ ExistingData::ExistingData(vfs::DatabaseDirectory& databases, vfs::Replicator& r
       reserved_files_(databases, reservations_, sync_, [this] { wake(); }) {}
 
 void ExistingData::begin(const Parts& parts, bool awaits_open) {
-  reserved_files_.begin(*parts.adopter, parts.timeout_ms, parts.may_call_sqlite);
+  reserved_files_.begin(*parts.adopter, *parts.strays, parts.timeout_ms, parts.may_call_sqlite);
   if (parts.node->recent_status().members.size() > 1) {
     set(&Shared::are_reservations_complete, true);
     expect_announcement();

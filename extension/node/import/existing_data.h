@@ -21,6 +21,7 @@ class ExistingData : public raft::LocalData {
   struct Parts {
     raft::Node* node = nullptr;
     vfs::Adopter* adopter = nullptr;
+    vfs::StrayFiles* strays = nullptr;
     int timeout_ms = 0;
     bool may_call_sqlite = false;  // true if a thread of the node may
   };

@@ -69,9 +69,11 @@ Result<Answer> inquire_of_holder(raft::Node& node, const Reservations::Machine& 
 
 }  // namespace
 
-void ReservedFiles::begin(vfs::Adopter& adopter, int timeout_ms, bool may_call_sqlite) {
+void ReservedFiles::begin(vfs::Adopter& adopter, vfs::StrayFiles& strays, int timeout_ms,
+                          bool may_call_sqlite) {
   timeout_ms_ = timeout_ms;
   may_call_sqlite_ = may_call_sqlite;
+  strays_ = &strays;
   adopter_ = &adopter;
 }
 
@@ -385,8 +387,11 @@ void ReservedFiles::compute_checksums(const Cancel& is_cancelled) {
   }
 
   for (const std::string& name : names) {
-    if (own_progress(name) == Progress::kPlain)
-      checksums_.compute(own_path(name), may_call_sqlite_, is_cancelled);
+    if (is_cancelled() || own_progress(name) != Progress::kPlain) continue;
+
+    // The applier may move the file at any time, so only StrayFiles can let SQLite change it.
+    strays_->complete_write(name);
+    checksums_.compute(own_path(name), /*may_call_sqlite=*/false, is_cancelled);
   }
 }
 

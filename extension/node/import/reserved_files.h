@@ -17,6 +17,7 @@
 #include "extension/node/import/file_checksums.h"
 #include "extension/node/import/reservation_sync.h"
 #include "vfs/replica/database_directory.h"
+#include "vfs/replica/stray_files.h"
 #include "vfs/sqlite/adopter.h"
 
 namespace dqlite::extension {
@@ -29,7 +30,7 @@ class ReservedFiles {
       : databases_(databases), reservations_(reservations), sync_(sync), wake_(std::move(wake)) {}
 
   // Called once, before `serve_requests` and `choose_own_files`. `may_call_sqlite` is true if a thread of the node may.
-  void begin(vfs::Adopter& adopter, int timeout_ms, bool may_call_sqlite);
+  void begin(vfs::Adopter& adopter, vfs::StrayFiles& strays, int timeout_ms, bool may_call_sqlite);
 
   // Returns kBusy, with the cause, and requests the adoption, if the name is reserved. Never waits.
   Status check(const std::string& name);
@@ -96,7 +97,8 @@ class ReservedFiles {
   Reservations& reservations_;
   ReservationSync& sync_;
   const std::function<void()> wake_;
-  int timeout_ms_ = 0;  // these two are written before `adopter_`
+  vfs::StrayFiles* strays_ = nullptr;  // these three are written before `adopter_`
+  int timeout_ms_ = 0;
   bool may_call_sqlite_ = false;
   std::atomic<vfs::Adopter*> adopter_{nullptr};
   FileChecksums checksums_;

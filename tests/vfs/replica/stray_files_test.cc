@@ -7,6 +7,7 @@
 
 #include "tests/vfs/forwarding_files.h"
 #include "tests/vfs/sharing/machines.h"
+#include "vfs/sqlite/stock_recovery.h"
 
 using namespace dqlite;
 using namespace dqlite::vfs;
@@ -163,6 +164,28 @@ TEST(UnfinishedCandidate, an_equal_copy_with_a_hot_journal_is_removed) {
       "CREATE TABLE t AS SELECT 5 AS k; PRAGMA cache_size = 1; BEGIN; UPDATE t SET k = zeroblob(200000)",
       "-journal", {leader_directory.path(), directory.path()});
   STRCMP_EQUAL("", names_after_adoption().c_str());
+}
+
+TEST(UnfinishedCandidate, a_file_is_not_moved_while_sqlite_applies_its_wal) {
+  copy_while_open("PRAGMA journal_mode = WAL; CREATE TABLE t AS SELECT 5 AS k", "-wal", {directory.path()});
+  std::filesystem::create_directory(directory.path() + "/dqlite-node");
+
+  StrayFiles* strays = nullptr;
+  std::future<Status> moved;
+  Status completed{Code::kRefused, "not called"};
+  const auto complete_during_move = [&](const std::string& file) {
+    moved = std::async(std::launch::async, [&] { return strays->move_away("app.db"); });
+    moved.wait_for(std::chrono::milliseconds(20));  // time in which it would have moved the file
+    return completed = recover_with_sqlite(file);
+  };
+  const auto storage = NodeStorage::open(posix_files(), {directory.path(), directory.path() + "/dqlite-node"},
+                                         {}, kLockTimings, complete_during_move);
+  strays = &(*storage)->database_set().strays();
+  strays->complete_write("app.db");
+
+  CHECK_TRUE(completed.is_ok() && moved.get().is_ok());
+  CHECK_FALSE(std::filesystem::exists(candidate_path(path) + "-wal"));
+  STRCMP_EQUAL("5", Sql(candidate_path(path)).value("SELECT k FROM t").c_str());
 }
 
 TEST(UnfinishedCandidate, a_copy_that_differs_only_in_its_wal_is_moved_aside_with_those_commits) {
