@@ -140,12 +140,12 @@ Status recover_files(vfs::DatabaseSet& set, const std::vector<vfs::SharedDatabas
 }  // namespace
 
 Result<OpenedDatabases> open_databases(const vfs::NodePaths& paths, raft::IdentityFile& identity,
-                                       bool may_call_sqlite) {
+                                       bool may_call_sqlite, bool threads_may_call_sqlite) {
   OpenedDatabases opened;
   const auto recover = [&](vfs::DatabaseSet& set, const std::vector<vfs::SharedDatabase>& unusable) {
     return recover_files(set, unusable, identity, may_call_sqlite, opened);
   };
-  const auto complete_write = may_call_sqlite ? &vfs::recover_with_sqlite : nullptr;
+  const auto complete_write = threads_may_call_sqlite ? &vfs::recover_with_sqlite : nullptr;
   DQLITE_TRY_VALUE(opened.storage, vfs::NodeStorage::open(vfs::posix_files(), paths, recover,
                                                           vfs::kLockTimings, complete_write));
   return opened;

@@ -33,8 +33,9 @@ struct OpenedDatabases {
   std::string refusal{};  // why changed files were not taken over
 };
 
-// Without `may_call_sqlite` nothing is taken over. kRefused: the message says what to do.
+// Without `may_call_sqlite` nothing is taken over. `threads_may_call_sqlite` is true if a thread of the node may do so later.
+// kRefused: the message says what to do.
 Result<OpenedDatabases> open_databases(const vfs::NodePaths& paths, raft::IdentityFile& identity,
-                                       bool may_call_sqlite);
+                                       bool may_call_sqlite, bool threads_may_call_sqlite);
 
 }  // namespace dqlite::extension

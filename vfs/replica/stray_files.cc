@@ -140,7 +140,7 @@ Status StrayFiles::move_away(const std::string& name) {
   const std::string path = directory_ + "/" + name;
   const std::string candidate = candidate_path(path);
   const MutexLock moving(moving_);
-  await_completion(name);
+  cancel_completion(name);
   if (is_link(files_, path)) return move_aside(path, path);
   if (auto file = files_.open_database(path, false); file && (*file)->is_open_elsewhere())
     open_files_.push_back(std::move(*file));
@@ -224,18 +224,19 @@ bool StrayFiles::has_unfinished_write(const std::string& path) {
 }
 
 // SQLite finds a -wal and a -journal by their names, so no file of this database may move meanwhile.
-void StrayFiles::complete_write(const std::string& name) {
+void StrayFiles::complete_write(const std::string& name, const Cancel& is_cancelled) {
   std::string path = directory_ + "/" + name;
+  const std::atomic<bool>* must_move = nullptr;
   {
     const MutexLock moving(moving_);
-    await_completion(name);
+    while (completing_.contains(name)) completed_.wait(moving_);
 
     // The node's own file gets content only after its database has an ID.
     const bool has_content = is_occupied(files_, path);
     const SharedDatabase database = catalog_.find_name(name);
     if (!has_content || (database != nullptr && database->id() != 0)) path = candidate_path(path);
     if (!has_unfinished_write(path)) return;
-    completing_.insert(name);
+    must_move = &completing_[name];
   }
 
   struct Completion {
@@ -247,11 +248,15 @@ void StrayFiles::complete_write(const std::string& name) {
     StrayFiles& strays;
     const std::string& name;
   } completion{*this, name};
-  (void)complete_write_(path);
+  (void)complete_write_(path, [&] { return must_move->load() || is_cancelled(); });
 }
 
-void StrayFiles::await_completion(const std::string& name) {
-  while (completing_.contains(name)) completed_.wait(moving_);
+// The integrity check of a large file takes minutes, for which the applier must not wait.
+void StrayFiles::cancel_completion(const std::string& name) {
+  while (completing_.contains(name)) {
+    completing_[name] = true;
+    completed_.wait(moving_);
+  }
 }
 
 Deadline StrayFiles::dispose_of_large_candidates() {
@@ -274,7 +279,7 @@ void StrayFiles::dispose_of_large_candidate(const std::string& name) {
     const std::optional<CommitMark> present = first_state_of(name);
     return worker_.is_stopping() || !present || present->index != state->index;
   };
-  if (!is_cancelled()) complete_write(name);
+  if (!is_cancelled()) complete_write(name, is_cancelled);
   Result<std::unique_ptr<DatabaseFile>> same = open_if_same(name, *state, is_cancelled);
   const MutexLock moving(moving_);
   if (is_cancelled()) {
@@ -329,7 +334,7 @@ void StrayFiles::move_candidate_aside(const std::string& name) {
 
 void StrayFiles::give_up(const std::string& name) {
   const MutexLock moving(moving_);
-  await_completion(name);
+  cancel_completion(name);
   move_candidate_aside(name);
   if (!first_state_of(name)) return;
 

@@ -21,7 +21,6 @@
 #include <map>
 #include <memory>
 #include <optional>
-#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -48,7 +47,7 @@ bool has_other_names(const std::string& path);
 class StrayFiles {
  public:
   // Applies the -wal or -journal of the plain database at `path`. After a failure, the files are as they were.
-  using CompleteWrite = std::function<Status(const std::string& path)>;
+  using CompleteWrite = std::function<Status(const std::string& path, const Cancel& is_cancelled)>;
 
   StrayFiles(Files& files, std::string directory, std::string node_directory, Catalog& catalog)
       : files_(files),
@@ -62,9 +61,9 @@ class StrayFiles {
   // Finds the candidate of one database before that is adopted or created, because `load` searches only the directories of
   // known databases.
   void find_in_subdirectory(const std::string& name);
-  // Applies the -wal or -journal of the plain file of that name, or else of its candidate. A move of that file waits for this. After a
-  // failure, a comparison fails too.
-  void complete_write(const std::string& name);
+  // Applies the -wal or -journal of the plain file of that name, or else of its candidate. A move of that file cancels this, and
+  // waits for its end. After a failure, a comparison fails too.
+  void complete_write(const std::string& name, const Cancel& is_cancelled);
   // Frees the name of a database that has no record and no open file. Durable on return.
   Status move_away(const std::string& name);
   // Removes or moves aside the candidates of databases that have pages, and large ones later. Called after each log
@@ -108,7 +107,7 @@ class StrayFiles {
   Status load_directory(const std::string& prefix);
   std::optional<CommitMark> first_state_of(const std::string& name);
   [[nodiscard]] bool has_unfinished_write(const std::string& path);
-  void await_completion(const std::string& name) DQLITE_REQUIRES(moving_);
+  void cancel_completion(const std::string& name) DQLITE_REQUIRES(moving_);
   Deadline dispose_of_large_candidates();
   void dispose_of_large_candidate(const std::string& name);
   // Returns the candidate, locked against other programs, if it has the pages of `state`.
@@ -133,7 +132,8 @@ class StrayFiles {
   CompleteWrite complete_write_;  // set by `load`
   Mutex comparing_;               // held while a large candidate is compared; taken before `moving_`
   Mutex moving_;  // held over disk calls; taken after FileWatcher::file_mutex, and before Database::mutex
-  std::set<std::string> completing_ DQLITE_GUARDED_BY(moving_);  // the names in `complete_write`
+  // For each name in `complete_write`, the flag that cancels that call.
+  std::map<std::string, std::atomic<bool>> completing_ DQLITE_GUARDED_BY(moving_);
   Condition completed_;
   // Moved files that another program may have open.
   std::vector<std::shared_ptr<DataFile>> open_files_ DQLITE_GUARDED_BY(moving_);

@@ -17,6 +17,7 @@ namespace dqlite::vfs {
 namespace {
 
 constexpr uint64_t kEmptyWalBytes = 32;
+constexpr int kStepsBetweenCancelChecks = 10'000;
 constexpr int kBusyTimeoutMs = 500;  // how long to wait for programs that have the file open
 
 thread_local bool opens_stock_database = false;
@@ -197,6 +198,15 @@ class StockDatabase {
     return failure();
   }
 
+  // `is_cancelled` must last until this is called with null. It has no effect if SQLite was built without the progress callback.
+  void interrupt_if(const Cancel* is_cancelled) {
+    if (result_ != SQLITE_OK || sqlite3_progress_handler == nullptr) return;
+
+    const auto ask_cancel = [](void* cancel) { return (*static_cast<const Cancel*>(cancel))() ? 1 : 0; };
+    const int steps = is_cancelled != nullptr ? kStepsBetweenCancelChecks : 0;
+    sqlite3_progress_handler(handle_, steps, ask_cancel, const_cast<Cancel*>(is_cancelled));
+  }
+
   [[nodiscard]] std::string error() const { return sqlite3_errmsg(handle_); }
 
  private:
@@ -234,13 +244,16 @@ Status check(StockDatabase& database, const std::string& what) {
   return damage.empty() ? Status::ok() : Status(Code::kRefused, what + ": " + damage);
 }
 
-Status recover(const std::string& path) {
+Status recover(const std::string& path, const Cancel& is_cancelled) {
   DQLITE_TRY(check_wal_has_database(posix_files(), path));
 
   StockDatabase database(path);
+  database.interrupt_if(&is_cancelled);
   Status whole =
       check(database, path + " and its -wal file failed the integrity check and may not belong together");
   if (!whole) return whole;
+
+  database.interrupt_if(nullptr);
   DQLITE_TRY_VALUE(const std::string mode, database.ask("PRAGMA journal_mode = DELETE"));
   if (mode == "delete") return Status::ok();
   return {Code::kRefused,
@@ -284,12 +297,12 @@ Status check_pages(sqlite3* handle) {
 }
 
 // Threads that open the database at the same time wait for the first one, which does the work for all.
-Status recover_with_sqlite(const std::string& path) {
+Status recover_with_sqlite(const std::string& path, const Cancel& is_cancelled) {
   const base::NoFork no_fork;           // a child would inherit the mutex, and what SQLite knows of its locks
   static Mutex& settling = *new Mutex;  // guards no field; it serializes this function
   const MutexLock one_at_a_time(settling);
   const Result<bool> needed = needs_recovery(path);
-  return needed && *needed ? recover(path) : needed.status();
+  return needed && *needed ? recover(path, is_cancelled) : needed.status();
 }
 
 }  // namespace dqlite::vfs

@@ -12,6 +12,7 @@
 #include <string>
 
 #include "codec/base/status.h"
+#include "codec/base/threads/worker.h"
 
 struct sqlite3;
 
@@ -26,7 +27,8 @@ Result<bool> needs_recovery(const std::string& path);
 // Leaves the file complete, in rollback mode, and without a WAL or a journal. Does nothing if neither has
 // content. kBusy: another program has it open. kRefused: it is no whole database, or cannot be written. After
 // an error the file and its WAL are as they were.
-Status recover_with_sqlite(const std::string& path);
+// `is_cancelled` may interrupt the integrity check, which precedes every change.
+Status recover_with_sqlite(const std::string& path, const Cancel& is_cancelled = {});
 
 // Returns kRefused, with what SQLite found, if the database is not whole.
 Status check_with_sqlite(const std::string& path);

@@ -57,7 +57,7 @@ uint64_t FileChecksums::known(const std::string& path) {
 
 bool FileChecksums::compute(const std::string& path, bool may_call_sqlite, const Cancel& is_cancelled) {
   if (is_cancelled() || known(path) != 0) return false;
-  if (may_call_sqlite) (void)vfs::recover_with_sqlite(path);  // the read notices a failure
+  if (may_call_sqlite) (void)vfs::recover_with_sqlite(path, is_cancelled);  // the read notices a failure
 
   const FileVersion version = version_of(path);
   Result<uint64_t> checksum = read_plain_checksum(path, is_cancelled);

@@ -390,7 +390,7 @@ void ReservedFiles::compute_checksums(const Cancel& is_cancelled) {
     if (is_cancelled() || own_progress(name) != Progress::kPlain) continue;
 
     // The applier may move the file at any time, so only StrayFiles can let SQLite change it.
-    strays_->complete_write(name);
+    strays_->complete_write(name, is_cancelled);
     checksums_.compute(own_path(name), /*may_call_sqlite=*/false, is_cancelled);
   }
 }

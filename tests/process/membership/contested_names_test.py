@@ -104,6 +104,19 @@ class ContestedNamesTest(ExistingDataTest):
             wait_until(lambda: not node.status("warning"), "no warning")
         self.assertEqual([], self.files_aside())
 
+    def test_a_host_that_has_taken_over_compares_a_copy_with_its_wal(self):
+        for name in "n1", "n2":
+            self.make(f"{name}/users.db", "same", in_wal=True)
+        self.cluster.form()
+        guest = self.cluster.guest("n2")
+        self.cluster.node("n2").kill()
+        wait_until(lambda: guest.status("process") == "host", "the takeover")
+
+        self.assertEqual(["same"], self.cluster.node("n1").insist(read_without_waiting, "file:n1/users.db?vfs=dqlite&timeout=60s"))
+        self.assertEqual(["same"], guest.insist(read_without_waiting, "file:n2/users.db?vfs=dqlite&timeout=60s"))
+        wait_until(lambda: not list(self.directory.glob("n2/*.dqlite-adopting*")), "the comparison")
+        self.assertEqual([], self.files_aside())
+
     def test_files_that_were_equal_at_the_founding_need_only_the_founder(self):
         for name in NODES:
             self.make(f"{name}/users.db", "same")

@@ -166,26 +166,30 @@ TEST(UnfinishedCandidate, an_equal_copy_with_a_hot_journal_is_removed) {
   STRCMP_EQUAL("", names_after_adoption().c_str());
 }
 
-TEST(UnfinishedCandidate, a_file_is_not_moved_while_sqlite_applies_its_wal) {
-  copy_while_open("PRAGMA journal_mode = WAL; CREATE TABLE t AS SELECT 5 AS k", "-wal", {directory.path()});
+TEST(UnfinishedCandidate, a_move_cancels_the_completion_of_a_write_and_waits_for_its_end) {
+  copy_while_open(
+      "PRAGMA journal_mode = WAL; CREATE TABLE t AS WITH n(k) AS (SELECT 1 UNION ALL SELECT k + 1 FROM n LIMIT 20000) SELECT k FROM n; CREATE INDEX i ON t(k)",
+      "-wal", {directory.path()});
   std::filesystem::create_directory(directory.path() + "/dqlite-node");
 
   StrayFiles* strays = nullptr;
   std::future<Status> moved;
   Status completed{Code::kRefused, "not called"};
-  const auto complete_during_move = [&](const std::string& file) {
+  const auto complete_during_move = [&](const std::string& file, const Cancel& is_cancelled) {
     moved = std::async(std::launch::async, [&] { return strays->move_away("app.db"); });
-    moved.wait_for(std::chrono::milliseconds(20));  // time in which it would have moved the file
-    return completed = recover_with_sqlite(file);
+    eventually(is_cancelled);
+    CHECK_TRUE(std::filesystem::exists(file));
+    return completed = recover_with_sqlite(file, is_cancelled);
   };
   const auto storage = NodeStorage::open(posix_files(), {directory.path(), directory.path() + "/dqlite-node"},
                                          {}, kLockTimings, complete_during_move);
   strays = &(*storage)->database_set().strays();
-  strays->complete_write("app.db");
+  strays->complete_write("app.db", [] { return false; });
 
-  CHECK_TRUE(completed.is_ok() && moved.get().is_ok());
-  CHECK_FALSE(std::filesystem::exists(candidate_path(path) + "-wal"));
-  STRCMP_EQUAL("5", Sql(candidate_path(path)).value("SELECT k FROM t").c_str());
+  STRCMP_CONTAINS("interrupted", completed.message().c_str());
+  CHECK_TRUE(moved.get().is_ok());
+  CHECK_TRUE(std::filesystem::exists(candidate_path(path) + "-wal"));
+  STRCMP_EQUAL("20000", Sql(candidate_path(path)).value("SELECT count(*) FROM t").c_str());
 }
 
 TEST(UnfinishedCandidate, a_copy_that_differs_only_in_its_wal_is_moved_aside_with_those_commits) {
