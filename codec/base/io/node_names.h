@@ -28,6 +28,9 @@ inline constexpr const char* kNestedMarker = "/dqlite-node/nested";
 inline constexpr const char* kInnerNodeNote = "/dqlite-node/inner-node";
 inline constexpr const char* kPendingImportFile = "/dqlite-node/import-pending";
 inline constexpr const char* kUncheckedCommitNote = "/dqlite-node/unchecked-commit";
+// The directory of the scratch node of `dqlite-ctl setup`. A node imports nothing from a directory with this ending. A running launcher, also
+// one of the previous release, neither stores nor touches a name with this beginning.
+inline constexpr const char* kTrialDirectory = "/dqlite-node.trial.part";
 
 // These are in the node's own directory.
 inline constexpr const char* kIdentityFile = "identity";

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <sys/vfs.h>
+#include <unistd.h>
 
 #include <cstdint>
 #include <string>
@@ -35,6 +36,12 @@ inline std::string network_file_system_warning(const std::string& directory) {
 
 // Refuses the directory of a node that has no data yet.
 inline Status check_file_system_of_new_node(const std::string& directory) {
+  // Otherwise `setup` could not be repeated for a node that has data there.
+  const std::string parent = directory.substr(0, directory.rfind('/'));
+  if (directory.ends_with(base::kTrialDirectory) &&
+      ::access(base::node_directory_in(parent).c_str(), F_OK) == 0)
+    return Status::ok();
+
   for (const std::string& path : {directory, base::node_directory_in(directory)}) {
     const std::string warning = network_file_system_warning(path);
     if (!warning.empty()) return {Code::kRefused, "cannot create a node: " + warning};

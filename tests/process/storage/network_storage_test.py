@@ -18,6 +18,16 @@ class NetworkStorageTest(ScratchTest):
             self.assertRegex(done.stdout + done.stderr, "cannot create a node.*is on NFS.*local disk", command)
             self.assertEqual([], list((self.directory / "new").iterdir()), command)
 
+    def test_the_trial_of_setup_is_refused_there_only_without_a_node(self):
+        (self.directory / "n1/dqlite-node.trial.part").mkdir(parents=True)
+        trial = ["env", f"LD_PRELOAD={compiled(C_SOURCES / 'file_system_type.c')}", "FILE_SYSTEM_TYPE=0x6969", self.extension.with_name("dqlite-run"),
+                 "--check", "--database", "n1/dqlite-node.trial.part/app.db"]
+        self.assertIn("is on NFS", subprocess.run(trial, cwd=self.directory, capture_output=True, text=True, timeout=100).stdout)
+
+        self.cluster.node("n1").sql("CREATE TABLE t(x)")
+        done = subprocess.run(trial, cwd=self.directory, capture_output=True, text=True, timeout=100)
+        self.assertEqual(0, done.returncode, done.stdout)
+
     def test_a_node_on_a_network_file_system_works_and_warns_until_it_is_moved(self):
         node = self.cluster.node("n1")
         node.sql("CREATE TABLE t(x)")

@@ -9,6 +9,7 @@
 #include <fstream>
 
 #include "codec/base/io/file_error.h"
+#include "codec/base/io/node_names.h"
 #include "codec/base/io/small_file.h"
 #include "codec/base/text/lists.h"
 #include "codec/options/parameters.h"
@@ -24,9 +25,6 @@ namespace dqlite::ctl {
 namespace {
 
 constexpr const char* kTrialOutput = "/run/dqlite-setup.log";
-// A node imports nothing from a directory with this ending (vfs/sqlite/unreplicated_files.h). A running launcher, also one of the previous
-// release, neither stores nor touches a name with this beginning (files/tree/selection.cc).
-constexpr const char* kScratchName = "/dqlite-node.trial.part";
 // A launcher waits without a limit for an obstacle to end, so only these times make such a trial fail. The longer one is for the trials that
 // examine real data.
 constexpr const char* kScratchTrialTime = "30s";
@@ -64,7 +62,8 @@ constexpr std::string_view kLifeCycleSettings[] = {"BusName",
 // A directory with the owner and the mode of its parent, which is removed with its contents.
 class ScratchDirectory {
  public:
-  explicit ScratchDirectory(const std::string& parent) : parent_(parent), path_(parent + kScratchName) {}
+  explicit ScratchDirectory(const std::string& parent)
+      : parent_(parent), path_(parent + base::kTrialDirectory) {}
   ~ScratchDirectory() { remove(); }
   ScratchDirectory(const ScratchDirectory&) = delete;
   ScratchDirectory& operator=(const ScratchDirectory&) = delete;

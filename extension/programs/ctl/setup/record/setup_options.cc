@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <functional>
 
+#include "codec/base/io/trusted_path.h"
 #include "codec/base/net/address.h"
 #include "codec/base/text/lists.h"
 #include "codec/base/text/utf8.h"
@@ -82,6 +83,8 @@ launcher::CommandSyntax setup_syntax() {
 Result<std::string> with_absolute_path(const std::string& name, const std::string& value) {
   if (name == "database") {
     DQLITE_TRY_VALUE(const std::string path, codec::absolute_database_path(value));
+    DQLITE_TRY(base::check_links(path));
+
     std::error_code ignored;
     const bool lacks_slash = !path.ends_with('/') && std::filesystem::is_directory(path, ignored);
     return codec::normal_path(path) + (lacks_slash ? "/" : "");
