@@ -217,7 +217,7 @@ int shares_node_with_named(const char* path) {
          (is_same_node(database, path) || (resolved && is_same_node(resolved, path)));
 }
 
-/* The named path as it was given, and without links. Only one of the two fields is set. */
+/* The named path as it was given, and without links. `file_name` is null if the whole directory is named. */
 static struct NamedPath {
   char* directory;
   char* file_name;
@@ -227,11 +227,11 @@ static void keep_named_path(const char* path, struct NamedPath* named) {
   struct stat found;
   if (!*name_of(path) || is_directory(path, &found)) {
     named->directory = strdup(path);
-  } else if (wants_subdirectories()) {
-    named->directory = strndup(path, (size_t)(name_of(path) - path));
-  } else {
-    named->file_name = strdup(name_of(path));
+    return;
   }
+
+  named->directory = strndup(path, (size_t)(name_of(path) - path));
+  if (!wants_subdirectories()) named->file_name = strdup(name_of(path));
 }
 
 static void keep_named_paths(void) {
@@ -259,6 +259,8 @@ int may_be_replicated(const char* path) {
   const char* name = name_of(path);
   for (const struct NamedPath* named = named_paths; named != named_paths + 2; named++) {
     if (named->file_name && strcmp(name, named->file_name) == 0) return 1;
+    /* A name without an ending may be that of an imported database, or of a link to the named one. */
+    if (named->file_name && strchr(name, '.')) continue;
     if (named->directory && (*path != '/' || strncmp(path, named->directory, strlen(named->directory)) == 0)) return 1;
   }
   return ends_like_database(name);

@@ -26,7 +26,7 @@ int is_near_named_database(const char* path);
 int shares_node_with_named(const char* path);
 
 /* Returns 1 if `path`, which may be relative to any directory, has the name of the named file, ends like the name of a database,
-   or may be in the named directory. Every open of the program calls this, so it makes no system call. */
+   or may be in the named directory. A name without an ending also counts if it may be beside the named file. Every open of the program calls this, so it makes no system call. */
 int may_be_replicated(const char* path);
 
 /* The next three allocate nothing and take no lock, so they can be called between vfork() and exec(). */

@@ -82,6 +82,10 @@ class CopiedFileTest(LaunchingTest):
     def test_cp(self):
         self.copy_with("cp", "n1/app.db", "copy.db")
 
+    def test_a_link_without_an_ending(self):
+        (self.directory / "current").symlink_to("n1/app.db")
+        self.copy_with("cp", "current", "copy.db")
+
     def test_a_redirection_of_the_shell(self):
         self.copy_with("sh", "-c", "cd n1; exec cat <app.db >../copy.db")
 
