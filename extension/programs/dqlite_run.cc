@@ -203,13 +203,16 @@ Result<int> start_with_node_processes(const Options& options, const std::string&
 
   const std::string directory = node_directory_of(options);
   const bool joins = !codec::settings_in(environ)["join"].empty();
+  // A container's entry point also starts its tools.
+  const bool is_tool = options.tool || !launcher::ctl_run_in(options.program).empty();
   const launcher::NodeTask task{.database = database_to_serve(options),
                                 .directory = directory,
                                 .extension = extension,
                                 .serves = serves,
                                 .may_be_script = launcher::may_run_shell(options.program),
                                 .delays_statements = serves && joins,
-                                .restarts_program = options.serves && !options.tool};
+                                .restarts_program = options.serves && !is_tool,
+                                .is_tool = is_tool};
   if (serves) {
     return launcher::start_supervisor(task, Status::ok, [&] {
       launcher::note_archive_compared(directory);

@@ -9,7 +9,7 @@ import subprocess
 import child
 from launching import RUN
 from nodes import TIMEOUT_S
-from single import SingleTest, open_plainly
+from single import CTL, SingleTest, open_plainly
 from supervising import SCRIPT, SERVE, SERVICE, stat_of, stop_process, until
 
 SINGLE = [*SERVE[:-2], "--takeover=60s", "--single", "--files=off", "--"]
@@ -101,6 +101,20 @@ class KillRestartTest(SingleTest):
         program = self.supervised(*SERVE[:-2], "--single=migrate", "--")
         self.get_killed(program)
         self.check_exit(program, 0)
+
+    def test_a_tool_behind_the_entry_point_of_a_service_is_killed_and_not_repeated(self):
+        program = self.supervised(*SERVE, CTL, "run", "--database", "n1/app.db", "--")
+        self.get_killed(program)
+        self.check_exit(program, 0)
+
+    def test_a_restarted_program_is_not_recorded_as_exited(self):
+        program = self.supervised(*UNIT_WITH_FILES)
+        program.run(os.getpid)
+        record = self.directory / "n1/dqlite-node/files"
+        running = {path.name: path.read_bytes() for path in record.glob("*.not-killed")}
+        self.get_killed(program)
+        program.run(os.getpid)
+        self.assertEqual((1, running), (len(running), {path.name: path.read_bytes() for path in record.glob("*.not-killed")}))
 
     def test_a_program_that_has_taken_the_node_over_is_restarted_too(self):
         program = self.supervised(*SERVE)

@@ -271,7 +271,7 @@ Result<bool> Recorder::read_round(bool wants_silence) {
     handle(key, Event::kFollowEnded, changes_);
   DQLITE_TRY(databases_.read_ahead(has_published_));
 
-  // A smaller file may grow during a round only once it has had its chances to hold still. One chunk is read faster than a round begins.
+  // A smaller file may grow during a round only after kSilentRounds inconsistent rounds. One chunk is read faster than a round begins.
   const PageSettings& settings = databases_.settings();
   open_files_.begin_round({.min_bytes = wants_silence ? settings.large_bytes : kChunkBytes,
                            .large_bytes = settings.large_bytes,

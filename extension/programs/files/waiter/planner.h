@@ -85,7 +85,6 @@ class Planner {
   Plan plan_;
   bool is_waiter_ = false;
   bool discards_marker_ = false;
-  // True if this machine's last run has had no clean stop, and no update has followed.
   int64_t applied_version_ = 0;
   int64_t synced_ns_ = INT64_MIN;  // all earlier changes of the files are on the disk
   int64_t compared_ns_ = 0;        // as in AppliedState

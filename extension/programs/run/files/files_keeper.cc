@@ -116,6 +116,10 @@ void FilesKeeper::finish() {
   send_byte(socket_.get());
 }
 
+void FilesKeeper::note_restart() const {
+  send_byte(socket_.get(), kProgramRestarted);
+}
+
 // The kill may have interrupted a save that SIGTERM had begun.
 void FilesKeeper::note_killed_program() {
   has_killed_program_ = true;

@@ -42,6 +42,8 @@ class FilesKeeper {
   void prepare(const codec::Fence& fence);
   // Called in kPrepared when all processes of the program have ended. The phase is then kFinishing, kSyncing and kIdle.
   void finish();
+  // Called in kPrepared before the program is started again within its run.
+  void note_restart() const;
   // True from `finish` until the last changes are stored, or the next run is prepared.
   [[nodiscard]] bool lacks_last_changes() const { return lacks_last_changes_; }
   // True if an order needs a new run on this machine. It stays true until the launcher waits again.

@@ -147,7 +147,10 @@ class Holder {
                                     pollfd{barrier_.descriptor(), POLLIN, 0},
                                     pollfd{mounts_.get(), POLLPRI, 0}};
       ::poll(watched.data(), watched.size(), static_cast<int>(wait_time().count()));
-      if (watched[0].revents != 0) return finish();
+      if (watched[0].revents != 0) {
+        if (receive_byte(supervisor_) != kProgramRestarted) return finish();
+        startup_ends_at_ = Clock::now() + kStartupTime;
+      }
 
       if (watched[1].revents != 0 || watched[3].revents != 0) barrier_.set_state(base::BarrierState::kBusy);
       if (watched[3].revents != 0) DQLITE_TRY(session_.tree().check_mounts());

@@ -48,6 +48,9 @@ struct FilesTask {
   }
 };
 
+// The supervisor sends this byte to the holder when it starts the program again. Any other byte ends the run.
+inline constexpr char kProgramRestarted = 'r';
+
 // One packet to the supervisor.
 struct FilesReport {
   bool is_ready =

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "codec/base/io/node_files.h"
+#include "codec/base/io/trusted_path.h"
 #include "codec/base/net/unix_socket.h"
 #include "codec/forwarder_socket.h"
 #include "extension/programs/run/messages.h"
@@ -19,7 +20,7 @@ namespace dqlite::launcher {
 void RelayInlet::open(const std::string& path) {
   if (listener_.is_open()) return;
 
-  ::unlink(path.c_str());
+  base::remove_file(path);
   Descriptor socket(::socket(AF_UNIX, SOCK_SEQPACKET | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
   if (!socket.is_open() || base::address_socket(socket.get(), path, ::bind) != 0 ||
       ::listen(socket.get(), SOMAXCONN) != 0) {

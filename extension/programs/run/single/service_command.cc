@@ -57,13 +57,16 @@ bool is_service_launcher(const Options& options) {
          single.health_check;
 }
 
-std::vector<std::string> tool_command_in(const Options& options) {
-  if (!is_service_launcher(options) || options.unit) return {};
-
+std::vector<std::string> ctl_run_in(const std::vector<std::string>& command) {
   const auto is_ctl_run = [](const std::string& first, const std::string& second) {
     return std::filesystem::path(first).filename() == "dqlite-ctl" && second == "run";
   };
-  return {std::ranges::adjacent_find(options.program, is_ctl_run), options.program.end()};
+  return {std::ranges::adjacent_find(command, is_ctl_run), command.end()};
+}
+
+std::vector<std::string> tool_command_in(const Options& options) {
+  if (!is_service_launcher(options) || options.unit) return {};
+  return ctl_run_in(options.program);
 }
 
 ServiceCommand::ServiceCommand(const Options& options, bool is_paged)

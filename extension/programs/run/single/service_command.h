@@ -17,6 +17,8 @@ namespace dqlite::launcher {
 bool is_service_launcher(const Options& options);
 // Returns the words from `dqlite-ctl run` on, if a container's entry point has made them the end of a service's command.
 std::vector<std::string> tool_command_in(const Options& options);
+// Returns the part of `command` that begins with `dqlite-ctl run`, which is empty if there is none.
+std::vector<std::string> ctl_run_in(const std::vector<std::string>& command);
 
 class ServiceCommand {
  public:

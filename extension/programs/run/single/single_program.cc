@@ -203,10 +203,13 @@ void SingleProgram::handle_program_end() {
   runtime_directories_.end_run();
   node_.set_program(0);
   forwarder_.end_run();
-  if (files_) files_->note_ended_program();
   if (options_.is_tool && claimant_->has_ended_program()) fail(run_ended_before_tool().message());
 
-  if (std::exchange(is_restart_due_, false) && may_restart_program()) return start_program();
+  if (std::exchange(is_restart_due_, false) && may_restart_program()) {
+    if (files_) files_->note_restart();
+    return start_program();
+  }
+  if (files_) files_->note_ended_program();
 
   const bool has_changes =
       files_ ? files_->phase() == FilesPhase::kPrepared : import_ && import_->is_pending();
@@ -340,7 +343,7 @@ void SingleProgram::send_request() {
 
   using Readiness = codec::FilesReadiness;
   Readiness files = files_ ? files_->readiness() : Readiness::kUnused;
-  // This machine may have the only copy of a large open file, so it should get the lock again after an outage.
+  // This machine may have the only copy of a held-back file, so it should get the lock again after an outage.
   const bool waits_again = files_ && lifecycle_.phase() == Phase::kReleasing;
   if (waits_again && (claimant_->has_lost_contact() || files_->wants_restart()))
     files = Readiness::kReturning;

@@ -25,6 +25,7 @@ struct NodeTask {
   bool delays_statements = false;
   // True if the program is a service, which its parent starts again if the library has killed it (kill_restarts.h).
   bool restarts_program = false;
+  bool is_tool = false;  // true if the program may be killed although nothing restarts it
 };
 
 // Sends the values of NodeProgress to `socket`. Starts the node after `pause`. Prints the cause of a failure.

@@ -100,7 +100,7 @@ Result<int> start_supervisor(const NodeTask& task, const std::function<Status()>
   send_byte(gate);
   if (receive_byte(gate) == 0) return program_not_started();
 
-  if (task.serves) export_launcher_node(task.directory, is_parent && task.restarts_program);
+  if (task.serves) export_launcher_node(task.directory, is_parent && (task.restarts_program || task.is_tool));
   if (task.delays_statements) ::setenv(extension::kStartLockVariable, std::to_string(::getpid()).c_str(), 1);
   return execute();
 }
