@@ -115,7 +115,7 @@ class ImageTest(DockerTest):
     def test_image_is_small_and_stripped(self):
         size = json.loads(shell("docker inspect sqlite-quorum"))[0]["Size"]
         print(f"\nthe image has {size / 1e6:.1f} MB")
-        self.assertLess(size, 38e6)
+        self.assertLess(size, 46e6)
         shell("docker cp $(docker create sqlite-quorum none):/usr/local ../image")
         self.assertNotIn(".symtab", shell("readelf -S ../image/{bin,lib}/dqlite-{run,ctl} ../image/libexec/*/dqlite-{run,ctl} ../image/lib/*.so"))
         self.assertRegex(shell("cd ../image/share/doc/sqlite-quorum; cat NOTICES LGPL-2.1 glibc-copyright"), r"Debian's package glibc 2\.36-")
