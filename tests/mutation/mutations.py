@@ -7,17 +7,18 @@ belong here.
 
 import collections
 
-Mutation = collections.namedtuple("Mutation", "name file edits process_test sim_group")
+Mutation = collections.namedtuple("Mutation", "name file edits process_test sim_group by_check")
 ALL = []
 
 
-def mutation(name, file, *texts, process_test=None, sim_group=None):
+def mutation(name, file, *texts, process_test=None, sim_group=None, by_check=False):
     """texts: what is there, what takes its place, and again.
 
     process_test: the name of a test in tests/process, which is run instead of the unit tests.
     sim_group: the name of a group in tests/sim, which is run instead of the unit tests.
+    by_check: True if the fault counts as noticed only when the output of a failed test names a failed DQLITE_CHECK.
     """
-    ALL.append(Mutation(name, file, list(zip(texts[::2], texts[1::2])), process_test, sim_group))
+    ALL.append(Mutation(name, file, list(zip(texts[::2], texts[1::2])), process_test, sim_group, by_check))
 
 
 # --- directories that were set back ---
