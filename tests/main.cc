@@ -5,8 +5,13 @@
 //
 // `--part 2/4` as the first option runs every fourth test, beginning with the second. So all parts together run each
 // test exactly once.
+//
+// A test fails if a DQLITE_CHECK fails during it, in any object and on any thread.
 #include <CppUTest/CommandLineTestRunner.h>
+#include <CppUTest/TestFailure.h>
+#include <CppUTest/TestPlugin.h>
 #include <CppUTest/TestRegistry.h>
+#include <CppUTest/TestResult.h>
 
 #include <cstdio>
 #include <cstdlib>
@@ -14,7 +19,23 @@
 #include <string>
 #include <vector>
 
+#include "codec/base/check.h"
+
 namespace {
+
+class FailedCheckPlugin : public TestPlugin {
+ public:
+  FailedCheckPlugin() : TestPlugin("FailedCheck") {}
+
+  void postTestAction(UtestShell& test, TestResult& result) override {
+    const char* const check = dqlite::Checks::take_process_failure();
+    if (check == nullptr) return;
+
+    const std::string message = std::string("internal check failed: ") + check +
+                                "; a test that expects this must call Checks::take_process_failure";
+    result.addFailure(TestFailure(&test, message.c_str()));
+  }
+};
 
 void keep_tests(const std::function<bool(const UtestShell&)>& is_wanted) {
   TestRegistry& registry = *TestRegistry::getCurrentRegistry();
@@ -67,5 +88,8 @@ int main(int argc, char** argv) {
   }
 
   if (const char* names = std::getenv("DQLITE_SKIP")) skip_tests(names);
+
+  FailedCheckPlugin failed_checks;
+  TestRegistry::getCurrentRegistry()->installPlugin(&failed_checks);
   return CommandLineTestRunner::RunAllTests(static_cast<int>(arguments.size()), arguments.data());
 }

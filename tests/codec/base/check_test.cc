@@ -17,6 +17,9 @@ TEST_GROUP(Checks) {
   void setup() override {
     checks.on_failure([this](const Status& reason) { reported.push_back(reason); });
   }
+  void teardown() override {
+    CHECK_EQUAL(checks.has_failed(), Checks::take_process_failure() != nullptr);
+  }
 };
 
 TEST(Checks, a_condition_that_holds_reports_nothing) {

@@ -83,6 +83,7 @@ TEST(LeaseStateTable, every_cell_is_as_in_the_header) {
       const std::string cell = "row " + std::to_string(row) + ", column " + std::to_string(column);
       CHECK_TEXT(rows[row].cells[column] == (world.checks.has_failed() ? kBug : std::optional(phase)),
                  cell.c_str());
+      CHECK_EQUAL_TEXT(world.checks.has_failed(), Checks::take_process_failure() != nullptr, cell.c_str());
       LONGS_EQUAL_TEXT(phase >= kGranted ? 7 : 0, world.lease.grant().lease, cell.c_str());
     }
   }

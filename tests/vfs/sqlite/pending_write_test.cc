@@ -176,6 +176,7 @@ TEST(PendingWrite, an_invalid_change_of_phase_fails_the_node_and_not_the_process
   CHECK_EQUAL(codec::kNodeFailed, own.write.begin(own.acquire(), std::nullopt));
   const char* text = "internal check failed: is_valid_phase_change at pending_write.cc:";
   STRCMP_CONTAINS(text, node->cluster().difference().c_str());  // the argument of Replicator::fail
+  CHECK(Checks::take_process_failure() != nullptr);
   CHECK_EQUAL(codec::kNodeFailed, application.attempt("COMMIT"));
   STRCMP_CONTAINS(text, application.message().c_str());
   CHECK_EQUAL(proposals, node->cluster().proposals());

@@ -181,6 +181,7 @@ TEST(Formation, a_member_that_becomes_new_fails_the_check) {
   node.emplace(Start{.voters = 3}, own);
   step(Observed{.state = State::kNew});
   CHECK(own.has_failed());
+  CHECK(Checks::take_process_failure() != nullptr);
 }
 
 }  // namespace dqlite::extension::formation
