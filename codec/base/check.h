@@ -40,17 +40,12 @@ class Checks {
                                  "; restart the process, and report this as a bug"};
   }
   // Returns the first check that has failed in this process since the previous call, or null. A unit test fails unless it takes that.
-  static const char* take_process_failure() { return process_failure().exchange(nullptr); }
+  static const char* take_process_failure() { return process_failure.exchange(nullptr); }
 
  private:
-  static std::atomic<const char*>& process_failure() {
-    static std::atomic<const char*> text{nullptr};
-    return text;
-  }
-
   // Not inlined, so that `verify` is.
   [[gnu::noinline]] void report(const char* text) noexcept {
-    if (process_failure().load() == nullptr) process_failure().store(text);
+    if (process_failure.load() == nullptr) process_failure.store(text);
 
     const char* none = nullptr;
     if (!first_.compare_exchange_strong(none, text) || !handler_) return;
@@ -61,6 +56,7 @@ class Checks {
     }
   }
 
+  static inline std::atomic<const char*> process_failure{nullptr};
   std::atomic<const char*> first_{nullptr};
   std::function<void(const Status&)> handler_;
 };
