@@ -69,6 +69,17 @@ class RootAndLinksTest(LaunchingTest):
         self.link(self.database, self.private / "app.db")
         self.assert_all_refuse(f"app.db {NOT_FOLLOWED}")
 
+    def test_setup_checks_the_links_in_its_paths(self):
+        """No service is named, so a command whose paths are accepted ends before it looks for systemd."""
+        cases = (("--database", "n1/app.db"), ("--database", "n1/"), ("--node-directory", "n1/node"))
+        self.move_to_root(self.database.parent)
+        for option, path in cases:
+            self.assertRegex(self.execute(CTL, "setup", option, path).stderr, f"n1 {NOT_FOLLOWED}.*chown -h")
+
+        os.lchown(self.database.parent, 0, 0)
+        for option, path in cases:
+            self.assertIn("no service was specified", self.execute(CTL, "setup", option, path).stderr)
+
     def test_a_link_at_any_other_file_of_the_node(self):
         shutil.copytree(self.directory / "n1", self.directory / "saved", ignore=shutil.ignore_patterns("door"))
         names = [path.name for path in self.node.iterdir() if path.is_file()]
