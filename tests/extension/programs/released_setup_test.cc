@@ -4,6 +4,7 @@
 #include "codec/base/io/small_file.h"
 #include "extension/programs/ctl/setup/drop_in.h"
 #include "extension/programs/ctl/setup/record/token.h"
+#include "tests/extension/programs/model_machine.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -76,6 +77,33 @@ TEST(ReleasedSetup, the_token_has_the_units_the_shared_options_and_the_key) {
                  joined_unit_words(token->options).c_str());
     STRCMP_EQUAL(released_file(each, "app.key").c_str(), token->key.c_str());
     CHECK(token->first_machine == setup.first_machine && token->layout == setup.layout);
+  }
+}
+
+TEST(ReleasedSetup, a_repeated_setup_keeps_the_key_and_an_undo_removes_all_files) {
+  for (const ReleasedCase& each : kReleasedCases) {
+    ModelMachine machine;
+    machine.has_node = machine.has_cluster_data = true;
+    const std::string key = released_file(each, "app.key");
+    machine.files[kKeyPath] = {kKeyPath, key, 33};
+    machine.files[kNodeUnitPath] = {kNodeUnitPath, released_file(each, "dqlite-app.service")};
+    for (const std::string& unit : released_setup(each).units()) {
+      machine.units[unit] = released_service(each, unit);
+      machine.files[drop_in_path(unit)] = {drop_in_path(unit),
+                                           released_file(each, unit + ".d/zz-dqlite.conf")};
+    }
+
+    // The older release did not require these choices.
+    machine.given.can_ask = true;
+    machine.given.choices = {{"files", request_of("--files=off").options},
+                             {"forward", request_of("--forward=off").options}};
+    ModelMachine repeated = machine;
+    const SetupPlan plan = repeated.set_up("app.service");
+    CHECK(plan.origin == SetupPlan::Origin::kEarlierSetup && plan.key == key);
+    CHECK(plan.setup.options.value("node_directory") == released_setup(each).options.value("node_directory"));
+
+    machine.undo();
+    CHECK(machine.files.empty());
   }
 }
 

@@ -203,6 +203,8 @@ std::vector<std::string> DropIn::commands(const std::string& setting) const {
     options.add("if_active", setup_.options.lock_name());
   } else if (setting == "ExecStartPre" || (setting == "ExecStart" && service_.precedes_service)) {
     options.add("single", kMigrationLock);
+  } else if (is_single()) {
+    options.add("accept_loss", machine_.directory);
   } else {
     options = options.with(setup_.options.for_commands_without_lock());
   }

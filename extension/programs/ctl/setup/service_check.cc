@@ -188,7 +188,7 @@ void UnitsCheck::check_database_users(const std::string& unit) {
         " without the node, so its writes fail: " +
         (cause.empty()
              ? "it has not loaded the library, as happens to a setuid program or one with file capabilities"
-             : cause + "; " + remedy_for_unreachable(setup_)));
+             : cause + "; " + remedy_for_unreachable(data_.directory())));
   }
 
   if (!opened.empty())
@@ -313,9 +313,9 @@ void store_setup_warning(const Setup& setup, const std::string& warning) {
   ::close(file);
 }
 
-std::string remedy_for_unreachable(const Setup& setup) {
+std::string remedy_for_unreachable(const std::string& directory) {
   return "or set the service up with these options, which store the database page by page: --single --files " +
-         shell_word(ServiceData(setup.options).directory()) + " --forward PORT:PROGRAM_PORT --paged";
+         shell_word(directory) + " --forward PORT:PROGRAM_PORT --paged";
 }
 
 std::string tool_command(const Setup& setup) {

@@ -30,8 +30,8 @@ std::string changed_units_warning(const Setup& setup);
 // Stores that warning for the node, or removes it.
 void store_setup_warning(const Setup& setup, const std::string& warning);
 
-// Returns the remedy for a program that has the database open without the library.
-std::string remedy_for_unreachable(const Setup& setup);
+// Returns the remedy for a program that has the database open without the library. `directory` is the database's. Pure.
+std::string remedy_for_unreachable(const std::string& directory);
 // Returns the beginning of a command that runs a tool on the database.
 std::string tool_command(const Setup& setup);
 

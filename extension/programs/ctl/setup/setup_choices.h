@@ -1,5 +1,5 @@
-// Gets the operator's choices for --files and --forward, which --single requires (extension/programs/run/required_choices.h).
-// Nothing is guessed. Main thread; reads the terminal.
+// The operator's choices for --files and --forward, which --single requires (extension/programs/run/required_choices.h).
+// Nothing is guessed. Pure.
 #pragma once
 
 #include <string>
@@ -9,13 +9,26 @@
 
 namespace dqlite::ctl {
 
+// The texts for one option.
+struct Choice {
+  std::string name;
+  std::string requirement;  // with what would be lost
+  std::string facts;        // about this service
+  std::string question;
+  std::string purpose;  // of `example`
+  std::string example;
+  std::string condition_for_off;
+};
+
 // Returns "files" or "forward" if that option needs a choice, and otherwise an empty text.
 std::string missing_choice(const RunOptions& options);
 
-// Lists the files beside the database or the service's `ports`, and asks for each missing choice. With --yes, with a token or without a
-// terminal, it returns kInvalid instead, with the same lists and a command for each choice.
-Result<RunOptions> with_required_choices(RunOptions options, const SetupRequest& request,
-                                         const std::vector<std::string>& ports);
+// `names` are those of the other files in the database's `directory`, and `ports` are those on which the service listens.
+Choice files_choice(const RunOptions& options, const std::string& directory,
+                    const std::vector<std::string>& names, const std::vector<std::string>& ports);
+Choice forward_choice(const std::vector<std::string>& ports);
+// Returns kInvalid, with the facts of the choice and a command for each answer.
+Status refuse_without(const Choice& choice, const SetupRequest& request);
 
 // Fails if `given` has an `off` that would override a choice of the token.
 Status check_choices_beside_token(const RunOptions& token, const RunOptions& given);

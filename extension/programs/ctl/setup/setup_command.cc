@@ -4,7 +4,6 @@
 #include <algorithm>
 #include <iostream>
 
-#include "codec/base/io/small_file.h"
 #include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
 #include "codec/base/text/url_secrets.h"
@@ -13,10 +12,8 @@
 #include "extension/programs/common/rollback_journal.h"
 #include "extension/programs/ctl/setup/cron_jobs.h"
 #include "extension/programs/ctl/setup/final_check.h"
-#include "extension/programs/ctl/setup/inotify_limits.h"
-#include "extension/programs/ctl/setup/node_unit.h"
 #include "extension/programs/ctl/setup/service_check.h"
-#include "extension/programs/ctl/setup/setup_plan.h"
+#include "extension/programs/ctl/setup/setup_inspection.h"
 #include "extension/programs/ctl/setup/stop_order.h"
 #include "extension/programs/ctl/setup/systemd.h"
 #include "extension/programs/ctl/setup/token_input.h"
@@ -31,10 +28,6 @@ using Origin = SetupPlan::Origin;
 
 constexpr size_t kMaxShownDatabases = 5;
 
-bool must_be_enabled(const Service& service) {
-  return service.property("UnitFileState") == "disabled" && service.triggers().empty() && !service.is_job();
-}
-
 // The plan may go into a log, and the query of a health check may contain a key.
 std::string without_health_query(std::string unit) {
   constexpr std::string_view kOption = "--health-check=";
@@ -48,78 +41,56 @@ std::string without_health_query(std::string unit) {
 
 class ServiceSetup {
  public:
-  ServiceSetup(const SetupRequest& request, SetupPlan& plan)
-      : request_(request), plan_(plan), setup_(plan.setup), data_(plan.setup.options) {}
+  explicit ServiceSetup(const SetupRequest& request) : request_(request) {}
 
   Status run();
 
  private:
-  [[nodiscard]] bool changes_behavior(const std::string& path) const;
-  [[nodiscard]] bool restarts_node() const {
-    return changes_behavior(setup_.node_unit_path()) || changes_behavior(setup_.key_path());
-  }
-  [[nodiscard]] bool restarts(const Service& service) const {
-    return restarts_node() || changes_behavior(drop_in_path(service.name));
-  }
-  [[nodiscard]] bool is_running() const;
   [[nodiscard]] bool changes_files() const;
 
-  void show_changes() const;
+  void show_changes(const std::vector<Service>& stopped) const;
   void show_consequences() const;
-  Status change_files();
-  [[nodiscard]] Result<Target> start_units() const;
-  [[nodiscard]] Status check_unchanged() const;
-  void retire_former_service(Target& node) const;
+  Status check_unchanged(StepRunner& runner) const;
   [[nodiscard]] Status with_remedy(const Status& failure) const;
   void show_next_steps() const;
   void show_cron_jobs() const;
   void show_token() const;
 
   const SetupRequest& request_;
-  SetupPlan& plan_;
-  const Setup& setup_;
-  const ServiceData data_;
+  SetupFacts facts_;
+  CreatedDirectories directories_;
+  SetupPlan plan_;
+  const Setup& setup_ = plan_.setup;
 };
 
 Status ServiceSetup::run() {
-  if (plan_.changes.empty() && is_running()) {
+  if (request_.reads_token) {
+    DQLITE_TRY_VALUE(facts_.token, read_token());
+  }
+  DQLITE_TRY_VALUE(plan_, make_plan(request_, facts_, directories_));
+  const SetupSteps steps = plan_steps(plan_, facts_);
+  StepRunner runner(setup_);
+
+  if (steps.change.empty()) {
     store_setup_warning(setup_, "");
     std::cerr << setup_.service << " is set up already; nothing was changed.\n";
-    const Status checked = check_unchanged();
+    const Status checked = check_unchanged(runner);
     show_next_steps();
     return with_remedy(checked);
   }
 
-  show_changes();
+  show_changes(steps.stopped);
   show_consequences();
   DQLITE_TRY(confirm(request_.is_confirmed, "Make these changes?"));
-  DQLITE_TRY(with_remedy(change_files()));
-  Result<Target> node = start_units();
-  DQLITE_TRY(with_remedy(node.status()));
+  directories_.keep();
+  DQLITE_TRY(with_remedy(runner.run(steps.change, "stopping " + setup_.service)));
+  DQLITE_TRY(with_remedy(runner.run(steps.start)));
 
   // The other machines need the token even if the service fails here.
-  const Status checked = check_started_units(setup_, *node, {.may_need_more_steps = changes_files()});
-  retire_former_service(*node);
+  const Status checked = check_started_units(setup_, runner.node(), {.may_need_more_steps = changes_files()});
+  DQLITE_TRY(runner.run(steps.finish));
   show_next_steps();
   return with_remedy(checked);
-}
-
-// A change of the record alone needs no restart.
-bool ServiceSetup::changes_behavior(const std::string& path) const {
-  const auto file = std::ranges::find(plan_.changes, path, &SetupFile::path);
-  if (file == plan_.changes.end()) return false;
-  return file->reader ||
-         without_record(file->content) != without_record(base::read_text_file(path).value_or(""));
-}
-
-bool ServiceSetup::is_running() const {
-  const auto needs_start = [](const Service& service) {
-    const bool is_down = service.is_stopped() || service.property("ActiveState") == "failed";
-    return (is_down && !service.is_job()) || must_be_enabled(service);
-  };
-  return is_unit_started(setup_.node_unit()) &&
-         unit_properties(setup_.node_unit())["UnitFileState"] == "enabled" &&
-         std::ranges::none_of(plan_.services, needs_start);
 }
 
 // True if an existing setup gets other options for --files.
@@ -133,29 +104,30 @@ bool ServiceSetup::changes_files() const {
 
 // --- the plan ---
 
-void ServiceSetup::show_changes() const {
+void ServiceSetup::show_changes(const std::vector<Service>& stopped) const {
   for (const SetupFile& file : plan_.changes)
     std::cerr << "=== " << file.path << "\n"
               << (file.reader ? "(the cluster key)\n" : without_health_query(file.content)) << "\n";
 
-  std::vector<std::string> stopped;
+  std::vector<std::string> names;
   std::vector<std::string> companions;
-  std::vector<std::string> started{setup_.node_unit()};
-  for (const Service& service : plan_.services) {
-    if (!service.is_job()) started.push_back(service.name);
-    if (!restarts(service)) continue;
-
-    stopped.push_back(service.name);
+  for (const Service& service : stopped) {
+    names.push_back(service.name);
     companions.insert(companions.end(), service.companions.begin(), service.companions.end());
+  }
+
+  std::vector<std::string> started{setup_.node_unit()};
+  for (const Service& service : facts_.services) {
+    if (!service.is_job()) started.push_back(service.name);
   }
 
   if (!plan_.changes.empty())
     std::cerr << "These files will be written"
-              << (stopped.empty() ? "" : ", and " + listed(stopped, "and") + " will be stopped") << ".\n";
+              << (names.empty() ? "" : ", and " + listed(names, "and") + " will be stopped") << ".\n";
   if (!companions.empty())
     std::cerr << "These units will be restarted with it: " << listed(companions, "and") << "\n";
-  if (!plan_.directories.paths().empty())
-    std::cerr << "These directories will be created: " << one_line(listed(plan_.directories.paths(), "and"))
+  if (!directories_.paths().empty())
+    std::cerr << "These directories will be created: " << one_line(listed(directories_.paths(), "and"))
               << "\n";
   if (plan_.switches_to_wal) {
     std::cerr
@@ -168,7 +140,7 @@ void ServiceSetup::show_changes() const {
 
 void ServiceSetup::show_consequences() const {
   std::vector<std::string> databases;
-  for (const std::string& path : data_.databases())
+  for (const std::string& path : ServiceData(setup_.options).databases())
     databases.push_back(path + " (" + size_text(size_of_file(path)) + ")");
   const std::string listed_databases = one_line(base::name_list(databases, kMaxShownDatabases));
 
@@ -199,69 +171,20 @@ void ServiceSetup::show_consequences() const {
   const std::string database = setup_.options.value("database");
   const bool keeps_database =
       setup_.options.has("paged") && !plan_.replaces_databases() && !plan_.switches_to_wal;
-  if (keeps_database && launcher::has_rollback_journal(database))
+  if (keeps_database && facts_.has_rollback_journal)
     std::cerr << "note: " << one_line(launcher::rollback_journal_notice(database)) << "\n";
   for (const std::string& warning : plan_.warnings) std::cerr << "warning: " << one_line(warning) << "\n";
 }
 
-// --- changes ---
-
-Status ServiceSetup::change_files() {
-  plan_.directories.keep();
-  const Progress progress("stopping " + setup_.service);
-  const bool stops_node = plan_.installed && restarts_node();
-  for (auto service = plan_.services.rbegin(); service != plan_.services.rend(); ++service) {
-    if (restarts(*service)) DQLITE_TRY(stop_service(*service));
-  }
-  if (stops_node) DQLITE_TRY(systemctl({"stop"}, {setup_.node_unit()}));
-
-  // The setup works with a rollback journal too, so a failure here must not leave the service stopped.
-  if (const Status switched = plan_.switches_to_wal ? data_.switch_to_wal() : Status::ok(); !switched.is_ok())
-    std::cerr << "warning: the database keeps its rollback journal: " << one_line(switched.message()) << "\n";
-
-  // From its drop-in on, a unit cannot create another plain database. From the node's unit on, the node may start.
-  for (const SetupFile& file : plan_.changes) {
-    if (plan_.replaces_databases() && file.path == setup_.node_unit_path())
-      DQLITE_TRY(data_.rename_databases(setup_.kept_suffix));
-    DQLITE_TRY(install_file(file));
-    if (file.path.ends_with(kDropInName)) DQLITE_TRY(systemctl({"daemon-reload"}));
-  }
-  store_setup_warning(setup_, "");
-
-  const std::string note = setup_.options.is_on("files") ? raise_inotify_limits() : "";
-  if (!note.empty()) std::cerr << "note: " << one_line(note) << "\n";
-  return Status::ok();
-}
-
-// `enable` also makes systemd read the new files.
-Result<Target> ServiceSetup::start_units() const {
-  std::vector<std::string> units{setup_.node_unit()};
-  for (const Service& service : plan_.services) {
-    if (must_be_enabled(service)) units.push_back(service.name);
-  }
-  DQLITE_TRY(systemctl({"enable"}, units));
-
-  Result<Target> node = start_node_unit(setup_);
-  DQLITE_TRY(node);
-  for (const Service& service : plan_.services) DQLITE_TRY(start_service(service));
-  return node;
-}
+// --- the result ---
 
 // The token may be needed to repair a cluster, so it does not wait for the service.
-Status ServiceSetup::check_unchanged() const {
+Status ServiceSetup::check_unchanged(StepRunner& runner) const {
   if (!setup_.options.has("single") || request_.prints_token)
     return print_report(setup_, check_units(setup_));
 
-  DQLITE_TRY_VALUE(Target node, start_node_unit(setup_));
-  return check_started_units(setup_, node, {.is_new_run = false});
-}
-
-// Otherwise, the cluster would report the former lock as a stopped service for ever.
-void ServiceSetup::retire_former_service(Target& node) const {
-  if (!plan_.installed || !plan_.installed->options.has("single")) return;
-
-  const std::string lock = plan_.installed->options.lock_name();
-  if (!setup_.options.has("single") || setup_.options.lock_name() != lock) retire_service(node, lock);
+  DQLITE_TRY(runner.run({{Action::kStartNode}}));
+  return check_started_units(setup_, runner.node(), {.is_new_run = false});
 }
 
 Status ServiceSetup::with_remedy(const Status& failure) const {
@@ -301,7 +224,7 @@ void ServiceSetup::show_next_steps() const {
 
 // Only the places are shown, because a job's command may contain a password.
 void ServiceSetup::show_cron_jobs() const {
-  const std::vector<std::string> places = cron_jobs_of(setup_, package_files_of(plan_.services.front()));
+  const std::vector<std::string> places = cron_jobs_of(setup_, package_files_of(facts_.services.front()));
   if (places.empty()) return;
 
   std::cerr << "These cron jobs seem to belong to " << setup_.service << ":\n";
@@ -350,18 +273,7 @@ Status set_up_service(const SetupRequest& request) {
         "--join A,B,C', and give --token on the others"};
   }
   DQLITE_TRY(begin_managing_units());
-
-  std::optional<Token> token;
-  if (request.reads_token) {
-    DQLITE_TRY_VALUE(token, read_token());
-  }
-
-  SetupPlan plan;
-  DQLITE_TRY(make_plan(request, token, plan));
-  if (request.prints_token && !plan.setup.options.has("join"))
-    return {Code::kInvalid, "there is no token: " + plan.setup.service +
-                                " is set up for a single machine; add --join with all machines"};
-  return ServiceSetup(request, plan).run();
+  return ServiceSetup(request).run();
 }
 
 // It runs while `setup` waits for the service, so it takes no lock.

@@ -1,6 +1,6 @@
 #include "extension/programs/ctl/setup/takeover.h"
 
-#include <unistd.h>
+#include <algorithm>
 
 #include "codec/base/io/database_path.h"
 #include "codec/base/io/node_names.h"
@@ -62,37 +62,24 @@ RunOptions stored_options(const std::string& directory) {
 
 }  // namespace
 
-Result<RunOptions> options_of_own_launcher(const Service& service, const RunOptions& given) {
-  const std::string failure = "cannot take over the node of " + service.name;
+Result<OwnLauncher> read_own_launcher(const Service& service, const RunOptions& given) {
   DQLITE_TRY_VALUE(const ExpandedCommand command,
                    expand_as_service(service, service.launcher_options.value_or("")));
 
-  Words variables = options_in_variables(command.environment);
-  const bool has_key_in_variable = std::erase(variables, std::string("--tls=") + base::kKeyInVariable) != 0;
-  if (has_key_in_variable)
-    return Status(
-        Code::kRefused,
-        failure +
-            ": DQLITE_TLS has the key itself; save the key in a file, and set the variable to its path");
+  const Words variables = options_in_variables(command.environment);
+  if (std::ranges::contains(variables, std::string("--tls=") + base::kKeyInVariable))
+    return OwnLauncher{.has_key_in_variable = true};
 
   const Result<RunOptions> inherited = read_service_options(variables, command.directory);
   const Result<RunOptions> written = read_service_options(command.arguments, command.directory);
-  if (!inherited.is_ok() || !written.is_ok())
-    return (written.is_ok() ? inherited : written).status().in(failure);
+  if (!written.is_ok()) return OwnLauncher{.options = written};
+  if (!inherited.is_ok()) return OwnLauncher{.options = inherited};
 
-  RunOptions options = inherited->with(*written).with(given);
+  OwnLauncher own{.options = inherited->with(*written)};
+  const RunOptions options = own.options->with(given);
   const std::string directory = ServiceData(options).node_directory();
-  if (!options.has("database") || !base::has_node(directory)) return options;
-
-  if (options.has("join") && !options.has("listen"))
-    return Status(Code::kInvalid,
-                  failure + ": its address is unknown; add --listen with the address that the node has now");
-
-  options = stored_options(directory).with(options);
-  if (options.needs_key())
-    return Status(Code::kRefused,
-                  failure + ": it has no key; repeat the setup with " + codec::kStepForKeylessMember);
-  return options;
+  if (options.has("database") && base::has_node(directory)) own.stored = stored_options(directory);
+  return own;
 }
 
 }  // namespace dqlite::ctl

@@ -5,8 +5,8 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <csignal>
 #include <fstream>
+#include <thread>
 
 #include "codec/base/io/file_error.h"
 #include "codec/base/io/node_names.h"
@@ -14,21 +14,31 @@
 #include "codec/base/text/lists.h"
 #include "codec/options/parameters.h"
 #include "codec/options/settings.h"
-#include "extension/open_plan.h"
+#include "extension/programs/ctl/setup/listed_machines.h"
 #include "extension/programs/ctl/setup/local_processes.h"
 #include "extension/programs/ctl/setup/record/setup_files.h"
 #include "extension/programs/ctl/setup/systemd.h"
+#include "extension/programs/ctl/setup/trial_verdict.h"
 #include "extension/programs/ctl/terminal/table.h"
+#include "extension/programs/ctl/terminal/terminal.h"
 #include "extension/programs/run/single/single_options.h"
 
 namespace dqlite::ctl {
 namespace {
+
+using launcher::HealthResult;
 
 constexpr const char* kTrialOutput = "/run/dqlite-setup.log";
 // A launcher waits without a limit for an obstacle to end, so only these times make such a trial fail. The longer one is for the trials that
 // examine real data.
 constexpr const char* kScratchTrialTime = "30s";
 constexpr const char* kDataTrialTime = "2min";
+
+constexpr std::chrono::seconds kHealthAnswerTime{10};
+constexpr std::chrono::milliseconds kHealthAnswerInterval{20};
+// A program that has just started may open its ports one after another, or answer before it has its routes.
+constexpr std::chrono::seconds kHealthRetryTime{3};
+constexpr std::chrono::milliseconds kHealthRetryInterval{500};
 
 // The beginnings of the settings that control a service's life cycle, or claim something that the running service has.
 constexpr std::string_view kLifeCycleSettings[] = {"BusName",
@@ -93,21 +103,6 @@ class ScratchDirectory {
   const std::string path_;
 };
 
-std::string explain_trial_failure(const std::string& unit) {
-  std::string output = as_error_lines(base::read_text_file(kTrialOutput).value_or(""));
-  std::map<std::string, std::string> properties = unit_properties(unit);
-  if (properties["Result"] == "exit-code" && !output.empty()) return output;
-
-  if (properties["Result"] == "timeout")
-    return output +
-           as_error_lines(
-               "the trial has timed out; remove the cause that its output names, and repeat the setup");
-
-  const bool was_filtered = properties["ExecMainStatus"] == std::to_string(SIGSYS);
-  const std::string hint = "its SystemCallFilter= has killed the process; allow at least @system-service";
-  return output + (was_filtered ? as_error_lines(hint) : journal_lines(unit));
-}
-
 // Runs the commands in the settings as a unit that looks like `service` to its specifiers, with its instance. Returns their output.
 Result<std::string> run_trial_unit(const std::string& service, UnitSettings settings,
                                    const std::string& failure, const char* time_limit) {
@@ -125,8 +120,12 @@ Result<std::string> run_trial_unit(const std::string& service, UnitSettings sett
   DQLITE_TRY(install_file({kTrialOutput, "", 0}));
 
   Status outcome = systemctl({"start"}, {unit}).status();
-  if (!outcome.is_ok()) outcome = {Code::kRefused, failure + explain_trial_failure(unit)};
   std::string output = base::read_text_file(kTrialOutput).value_or("");
+  if (!outcome.is_ok()) {
+    const Service failed{unit, unit_properties(unit)};
+    outcome = {Code::kRefused,
+               failure + explain_trial_failure(failed, as_error_lines(output), journal_lines(unit))};
+  }
 
   (void)systemctl({"reset-failed"}, {unit});
   ::unlink(file.path.c_str());
@@ -264,17 +263,18 @@ Result<std::vector<std::string>> try_files(const Setup& setup, const Service& se
   if (!has_new_files) added.push_back({"SuccessExitStatus", "1"});  // wrong usage has the status 2
   const RunOptions options = setup.options.for_single().with(setup.options.for_connections());
   DQLITE_TRY_VALUE(const std::string output, check_launcher(service, machine, options, added));
+  return warnings_in(output);
+}
 
-  constexpr std::string_view kOrigin = "dqlite-run: ";
-  constexpr std::string_view kWarning = "warning: ";
-  std::vector<std::string> warnings;
-  for (std::string line : base::parts_of(output, "\n")) {
-    if (!line.starts_with(kOrigin)) continue;
-
-    line.erase(0, kOrigin.size());
-    warnings.push_back(line.starts_with(kWarning) ? line.substr(kWarning.size()) : line);
+HealthResult attempt_health_check(const launcher::HealthCheck& check,
+                                  const base::SocketAddresses& addresses) {
+  launcher::HealthAttempt attempt(check, addresses, Clock::now());
+  while (Clock::now() < attempt.began_at() + kHealthAnswerTime && stop_signal() == 0) {
+    HealthResult result = attempt.advance(Clock::now());
+    if (result.kind != HealthResult::Kind::kNotChecked) return result;
+    std::this_thread::sleep_for(kHealthAnswerInterval);
   }
-  return warnings;
+  return HealthResult::failed(HealthResult::Cause::kUnhealthy, "no answer");
 }
 
 }  // namespace
@@ -314,13 +314,23 @@ Result<std::vector<std::string>> find_refused_databases(const Setup& setup, cons
   const UnitSettings added{without_node_variables(), {"SuccessExitStatus", "1"}};
   DQLITE_TRY_VALUE(const std::string output,
                    run_as_service(service, {command_value(launcher_words(machine, options))}, added));
+  return refused_databases_in(output);
+}
 
-  const std::string_view beginning = launcher::kRefusedChangeLine;
-  std::vector<std::string> paths;
-  for (const std::string& line : base::parts_of(output, "\n")) {
-    if (line.starts_with(beginning)) paths.push_back(line.substr(beginning.size()));
+HealthResult try_health_check(const RunOptions& options) {
+  const Result<launcher::HealthCheck> check = launcher::HealthCheck::parse(options.value("health_check"));
+  if (!check) return {};
+
+  const base::Address own =
+      base::parse_host_and_port(own_machine(options.machines())).value_or(base::Address{});
+  const base::SocketAddresses addresses = launcher::addresses_of_local_program(check->address, own.host);
+
+  for (const Deadline deadline = Clock::now() + kHealthRetryTime;;
+       std::this_thread::sleep_for(kHealthRetryInterval)) {
+    HealthResult result = attempt_health_check(*check, addresses);
+    if (result.kind == HealthResult::Kind::kPassed || Clock::now() >= deadline || stop_signal() != 0)
+      return result;
   }
-  return paths;
 }
 
 Result<ExpandedCommand> expand_as_service(const Service& service, const std::string& arguments) {

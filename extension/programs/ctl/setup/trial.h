@@ -4,6 +4,7 @@
 // database in the directory of the real node. The service's programs are examined, but not started.
 #pragma once
 
+#include "extension/programs/common/health_check.h"
 #include "extension/programs/ctl/setup/service_data.h"
 
 namespace dqlite::ctl {
@@ -20,6 +21,9 @@ Result<std::vector<std::string>> run_trials(const Setup& setup, std::vector<Serv
 // Returns the databases beside the selected one that the service could write, and whose changes the library would refuse.
 Result<std::vector<std::string>> find_refused_databases(const Setup& setup, const Service& service,
                                                         const Machine& machine);
+
+// Tries --health-check on the service as it runs now, for a few seconds. Checks nothing if the value is invalid.
+launcher::HealthResult try_health_check(const RunOptions& options);
 
 // What a command of a service gets from systemd.
 struct ExpandedCommand {

@@ -37,11 +37,14 @@ int write_new_file(const std::string& path, const SetupFile& file) {
 
 }  // namespace
 
-bool is_installed(const SetupFile& file) {
-  struct stat found {};
-  if (::stat(file.path.c_str(), &found) != 0 || found.st_uid != file.reader.value_or(found.st_uid))
-    return false;
-  return base::read_text_file(file.path) == file.content;
+InstalledFiles installed_files(const std::vector<std::string>& paths) {
+  InstalledFiles files;
+  for (const std::string& path : paths) {
+    struct stat found {};
+    if (::stat(path.c_str(), &found) == 0)
+      files[path] = {path, base::read_text_file(path).value_or(""), found.st_uid};
+  }
+  return files;
 }
 
 Status install_file(const SetupFile& file) {
@@ -75,10 +78,6 @@ Status sync_directory_of(const std::string& path) {
   return error == 0 ? Status::ok() : base::file_failure("sync", directory, error);
 }
 
-bool has_drop_in(const Setup& setup) {
-  return ::access(drop_in_path(setup.service).c_str(), F_OK) == 0;
-}
-
 std::vector<Setup> installed_setups() {
   std::vector<std::string> names = base::names_in(kUnitDirectory);
   std::ranges::sort(names);
@@ -95,10 +94,7 @@ std::vector<Setup> installed_setups() {
 }
 
 std::optional<Setup> installed_setup(const std::string& unit) {
-  for (Setup& setup : installed_setups()) {
-    if (std::ranges::contains(setup.units(), unit)) return std::move(setup);
-  }
-  return std::nullopt;
+  return setup_of_unit(installed_setups(), unit);
 }
 
 std::optional<Setup> setup_of_directory(const std::string& directory) {

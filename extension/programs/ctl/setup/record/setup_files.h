@@ -3,6 +3,7 @@
 
 #include <sys/types.h>
 
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -17,7 +18,10 @@ struct SetupFile {
   std::optional<uid_t> reader{};  // of a secret; unset if everybody may read the file
 };
 
-bool is_installed(const SetupFile& file);
+using InstalledFiles = std::map<std::string, SetupFile>;  // by their paths
+
+// Returns the files that exist. The `reader` of each is its owner.
+InstalledFiles installed_files(const std::vector<std::string>& paths);
 // Creates or replaces the file atomically and durably, and creates its directory.
 Status install_file(const SetupFile& file);
 // Also removes the file's directory if that is empty afterwards, and not the system's. A missing file is no error.
@@ -25,7 +29,6 @@ Status uninstall_file(const std::string& path);
 // Makes the creation, renaming or removal of `path` durable.
 Status sync_directory_of(const std::string& path);
 
-bool has_drop_in(const Setup& setup);
 // Returns the setups in the order of their node units.
 std::vector<Setup> installed_setups();
 // Returns the setup that has this unit as its service, or as a further unit.

@@ -87,6 +87,20 @@ std::vector<std::string> Setup::units() const {
   return all;
 }
 
+std::vector<std::string> Setup::file_paths() const {
+  std::vector<std::string> paths;
+  std::ranges::transform(units(), std::back_inserter(paths), drop_in_path);
+  paths.insert(paths.end(), {key_path(), sysctl_path(), order_unit_path(), node_unit_path()});
+  return paths;
+}
+
+std::optional<Setup> setup_of_unit(const std::vector<Setup>& setups, const std::string& unit) {
+  for (const Setup& setup : setups) {
+    if (std::ranges::contains(setup.units(), unit)) return setup;
+  }
+  return std::nullopt;
+}
+
 std::string drop_in_path(const std::string& unit) {
   return std::string(kUnitDirectory) + "/" + unit + ".d/" + kDropInName;
 }

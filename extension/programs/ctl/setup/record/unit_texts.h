@@ -39,10 +39,14 @@ struct Setup {
   [[nodiscard]] std::string order_unit_path() const;
   [[nodiscard]] std::string key_path() const;
   [[nodiscard]] std::string sysctl_path() const;
+  // Returns the paths of all files that a setup may write.
+  [[nodiscard]] std::vector<std::string> file_paths() const;
   // Returns the place for the node of a database that is stored page by page.
   [[nodiscard]] std::string default_node_directory() const;
 };
 
+// Returns the setup that has this unit as its service, or as a further unit.
+std::optional<Setup> setup_of_unit(const std::vector<Setup>& setups, const std::string& unit);
 std::string drop_in_path(const std::string& unit);
 // Returns the name of the transient unit which notes that `unit` was stopped with its node.
 std::string stop_note_unit(const std::string& unit);
