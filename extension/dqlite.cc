@@ -19,7 +19,7 @@
 #include "extension/server/process/node_registry.h"
 #include "extension/server/process/process_handlers.h"
 #include "extension/sql/archive_functions.h"
-#include "extension/sql/ctl_functions.h"
+#include "extension/sql/program_functions.h"
 #include "extension/sql/query_table.h"
 #include "extension/sql/sql_functions.h"
 #include "extension/sql/start_wait.h"
@@ -54,7 +54,7 @@ int register_on(sqlite3* handle, char** error_message) {
   // SQLITE_BUSY: the functions are there already, and a running statement keeps them from being replaced.
   if (rc == SQLITE_BUSY) return SQLITE_OK;
   if (rc == SQLITE_OK) rc = register_query_table(handle);
-  if (rc == SQLITE_OK) rc = register_ctl_functions(handle);
+  if (rc == SQLITE_OK) rc = register_program_functions(handle);
   if (rc == SQLITE_OK) rc = register_history_table(handle);
   if (rc == SQLITE_OK) rc = register_archive_table(handle);
   if (rc == SQLITE_OK) rc = register_tables(handle);

@@ -21,7 +21,6 @@
 #include "extension/archive/expiry.h"
 #include "extension/archive/history/history_reader.h"
 #include "extension/archive/replay.h"
-#include "extension/server/admin/node_commands.h"
 #include "extension/server/gateway/client_rights.h"
 #include "extension/sql/backup_function.h"
 #include "extension/sql/connection_node.h"
@@ -75,16 +74,17 @@ Status check_guest_access(archive::Store& store, const std::string& store_of_hos
 }
 
 Result<OpenedArchive> open_archive_of(const ConnectionNode& node, const Cancel& is_cancelled) {
-  const Result<SqlRows> rows = node.run(kArchiveLocationCommand, {.is_cancelled = is_cancelled});
-  if (!rows)
-    return rows.status().in("cannot ask the node for its archive, which an argument can name instead");
-  if (rows->empty())
+  const auto answer = node.call(admin::kArchiveLocation(), is_cancelled);
+  if (!answer)
+    return answer.status().in("cannot ask the node for its archive, which an argument can name instead");
+  const std::optional<admin::NodeArchive>& own = *answer;
+  if (!own)
     return Status(Code::kRefused,
                   "this node has no archive: it was started without archive=; name an archive in the call");
-  Result<OpenedArchive> opened = open_location(text_at(rows->front(), 0), text_at(rows->front(), 2));
+  Result<OpenedArchive> opened = open_location(own->location, own->cluster_id);
   if (node.local() != nullptr) return opened;
   const Status usable =
-      opened ? check_guest_access(opened->objects->store(), text_at(rows->front(), 1), is_cancelled)
+      opened ? check_guest_access(opened->objects->store(), own->store.value_or(""), is_cancelled)
              : opened.status();
   if (usable) return opened;
   return Status(Code::kRefused, "cannot read the archive of the node: " + usable.message() +
@@ -95,8 +95,7 @@ Result<OpenedArchive> open_archive_of(const ConnectionNode& node, const Cancel& 
 Status try_to_archive(const ConnectionNode& node, const Cancel& is_cancelled) {
   const Deadline deadline = Clock::now() + std::chrono::milliseconds(node.connection->options().timeout_ms);
   const auto is_late = [deadline] { return Clock::now() >= deadline; };
-  const Result<SqlRows> done =
-      node.run(kArchiveNowCommand, {.is_cancelled = [&] { return is_late() || is_cancelled(); }});
+  const auto done = node.call(admin::kArchiveNow(), [&] { return is_late() || is_cancelled(); });
   if (done) return Status::ok();
 
   const std::string message = "the archive may lack the newest transactions: " +
@@ -191,8 +190,8 @@ bool may_be_own_cluster(sqlite3* handle, const raft::ClusterId& cluster, const C
   const Result<ConnectionNode> node = node_of_connection(handle);
   if (!node) return true;
 
-  const Result<SqlRows> rows = node->run(kArchiveLocationCommand, {.is_cancelled = is_cancelled});
-  return !rows || rows->empty() || text_at(rows->front(), 2) == cluster.text();
+  const auto own = node->call(admin::kArchiveLocation(), is_cancelled);
+  return !own || !own->has_value() || own->value().cluster_id == cluster.text();
 }
 
 // Refuses a restore that would omit transactions which the node could not archive. That concerns 'latest', and any time that the
@@ -464,14 +463,15 @@ Result<std::string> restore_from_archive(sqlite3* handle, std::span<sqlite3_valu
   return restored->json;
 }
 
-Result<std::string> archive_on_node(sqlite3* handle, const AdminCommand& command,
+Result<std::string> archive_on_node(sqlite3* handle, const admin::Request<admin::OptionalText>& request,
                                     const Cancel& is_cancelled) {
   DQLITE_TRY_VALUE(const ConnectionNode node, node_of_connection(handle));
-  const Result<SqlRows> rows = node.run(command, {.is_cancelled = is_cancelled});
+  const Result<admin::OptionalText> position = node.call(request, is_cancelled);
   // SQLITE_FULL would tell the application that its own disk is full.
-  if (!rows) return Status(Code::kRefused, rows.status().message());
-  if (rows->empty()) return Status(Code::kRefused, "this node has no archive; start it with archive=");
-  return text_at(rows->front(), 0);
+  if (!position) return Status(Code::kRefused, position.status().message());
+  if (!position->has_value())
+    return Status(Code::kRefused, "this node has no archive; start it with archive=");
+  return position->value();
 }
 
 Result<std::string> check_archive(sqlite3* handle, std::span<sqlite3_value*> arguments,
@@ -479,7 +479,7 @@ Result<std::string> check_archive(sqlite3* handle, std::span<sqlite3_value*> arg
   const std::optional<std::string> location = archive_argument(arguments, 0);
   DQLITE_TRY_VALUE(const OpenedArchive opened,
                    open_archive(handle, location, is_cancelled, ArchiveFirst::kNo));
-  if (!location) DQLITE_TRY(archive_on_node(handle, kArchiveNowCommand, is_cancelled));
+  if (!location) DQLITE_TRY(archive_on_node(handle, admin::kArchiveNow(), is_cancelled));
   DQLITE_TRY_VALUE(const archive::RestorePlan plan,
                    archive::plan_restore(*opened.objects, "latest", is_cancelled, opened.asker()));
   DQLITE_TRY(archive::verify_line(*opened.objects, plan.line, is_cancelled, progress_reporter(handle)));

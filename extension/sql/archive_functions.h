@@ -19,7 +19,8 @@ namespace dqlite::extension {
 Result<std::string> restore_from_archive(sqlite3* handle, std::span<sqlite3_value*> arguments,
                                          const Cancel& is_cancelled);
 // Runs a command of the node's archiver, and returns a position.
-Result<std::string> archive_on_node(sqlite3* handle, const AdminCommand& command, const Cancel& is_cancelled);
+Result<std::string> archive_on_node(sqlite3* handle, const admin::Request<admin::OptionalText>& request,
+                                    const Cancel& is_cancelled);
 // Returns the position of `latest`, after it has read all that a restore of it needs.
 Result<std::string> check_archive(sqlite3* handle, std::span<sqlite3_value*> arguments,
                                   const Cancel& is_cancelled);

@@ -11,7 +11,6 @@
 #include "codec/base/io/node_names.h"
 #include "codec/base/threads/worker.h"
 #include "codec/page.h"
-#include "codec/sharing.h"
 #include "extension/client/remote_node.h"
 #include "extension/server/admin/export_commands.h"
 #include "extension/server/gateway/database_dump.h"
@@ -67,11 +66,7 @@ Status write_exported(const ConnectionNode& node, const vfs::ExportListing& list
   uint32_t first_page = 1;
   const auto read = [&](uint32_t page, std::span<uint8_t> out) -> Status {
     if ((page - first_page + 1) * out.size() > pages.size()) {
-      const SqlRow arguments = {static_cast<int64_t>(listing.id), static_cast<int64_t>(number),
-                                int64_t{page}};
-      DQLITE_TRY_VALUE(const SqlRows rows,
-                       node.run(kReadExportCommand, {.arguments = arguments, .is_cancelled = is_cancelled}));
-      pages = rows.empty() ? "" : text_at(rows.front(), 0);
+      DQLITE_TRY_VALUE(pages, node.call(admin::kReadExport(listing.id, number, page), is_cancelled));
       first_page = page;
     }
     if (pages.size() < out.size()) return {Code::kCorrupt, "malformed backup response: a page is incomplete"};
@@ -89,10 +84,8 @@ Result<SqlRows> write_all_databases(const ConnectionNode& node, const std::strin
                                     const Cancel& is_cancelled) {
   BackupDirectory directory(path);
   DQLITE_TRY(directory.begin());
-  DQLITE_TRY_VALUE(const SqlRows rows, node.run(kBeginExportCommand, {.is_cancelled = is_cancelled}));
-  const std::string encoded = rows.empty() ? "" : text_at(rows.front(), 1);
-  DQLITE_TRY_VALUE(const vfs::ExportListing listing,
-                   codec::sharing::decode_fields<vfs::ExportListing>(Bytes(encoded.begin(), encoded.end())));
+  DQLITE_TRY_VALUE(const admin::Export begun, node.call(admin::kBeginExport(), is_cancelled));
+  const vfs::ExportListing& listing = begun.listing;
   Status written;
   uint64_t size_bytes = 0;
   for (size_t i = 0; written && i < listing.databases.size(); i++) {
@@ -103,12 +96,12 @@ Result<SqlRows> write_all_databases(const ConnectionNode& node, const std::strin
     size_bytes += uint64_t{state.page_count} * state.page_size;
   }
   // If this fails, the export expires.
-  (void)node.run(kEndExportCommand, {.arguments = SqlRow{static_cast<int64_t>(listing.id)}});
+  (void)node.call(admin::kEndExport(listing.id));
   DQLITE_TRY(written);
   if (listing.databases.empty())
     return Status(Code::kNotFound, "backup not written: this node has no database that was ever written to");
   DQLITE_TRY(directory.finish());
-  return one_value(R"({"position":")" + text_at(rows.front(), 0) + R"(","databases":)" +
+  return one_value(R"({"position":")" + begun.position + R"(","databases":)" +
                    std::to_string(listing.databases.size()) + R"(,"bytes":)" + std::to_string(size_bytes) +
                    "}");
 }
@@ -295,8 +288,8 @@ Result<uint64_t> back_up(sqlite3* handle, const BackupTarget& given, const std::
   return vfs::write_backup(vfs::posix_files(), *database, target.path, is_cancelled);
 }
 
-Result<SqlRows> back_up_all(const ConnectionNode& node, const CommandCall& call) {
-  std::string path = text_at(call.arguments, 0);
+Result<SqlRows> back_up_all(const ConnectionNode& node, const SqlRow& arguments, const Cancel& is_cancelled) {
+  std::string path = text_at(arguments, 0);
   while (path.ends_with('/')) path.pop_back();
   if (!is_file_path(path)) {
     return Status(Code::kInvalid,
@@ -304,13 +297,12 @@ Result<SqlRows> back_up_all(const ConnectionNode& node, const CommandCall& call)
                   "dqlite_backup_all('/backup/monday')");
   }
   DQLITE_TRY_VALUE(const std::string target, check_backup_target(path));
-  DQLITE_TRY_VALUE(const bool allows_stale, read_stale_argument(call.arguments, 1));
-  if (!allows_stale) DQLITE_TRY(check_newest(node, call.is_cancelled));
+  DQLITE_TRY_VALUE(const bool allows_stale, read_stale_argument(arguments, 1));
+  if (!allows_stale) DQLITE_TRY(check_newest(node, is_cancelled));
 
   for (int attempt = 1;; attempt++) {
-    Result<SqlRows> result = write_all_databases(node, target, call.is_cancelled);
-    if (result.status().code() != Code::kBusy || attempt == kBackupAttempts || call.is_cancelled())
-      return result;
+    Result<SqlRows> result = write_all_databases(node, target, is_cancelled);
+    if (result.status().code() != Code::kBusy || attempt == kBackupAttempts || is_cancelled()) return result;
   }
 }
 

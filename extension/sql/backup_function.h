@@ -39,8 +39,8 @@ Result<uint64_t> back_up(sqlite3* handle, const BackupTarget& given, const std::
 Result<uint64_t> back_up_remote(sqlite3* handle, const BackupTarget& given, const std::string& location,
                                 const Cancel& is_cancelled);
 
-// Writes all databases of the node, at one position, to the new directory that the call names. Returns a JSON object.
-Result<SqlRows> back_up_all(const ConnectionNode& node, const CommandCall& call);
+// Writes all databases of the node, at one position, to the new directory that the arguments name. Returns a JSON object.
+Result<SqlRows> back_up_all(const ConnectionNode& node, const SqlRow& arguments, const Cancel& is_cancelled);
 
 // Fails as a backup would unless the node has the data that the connection's `read` requires.
 Status check_newest(const ConnectionNode& node, const Cancel& is_cancelled);

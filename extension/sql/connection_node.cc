@@ -34,16 +34,16 @@ bool ConnectionNode::is_stopped() const {
   return node != nullptr ? node->shutdown().has_left() : watcher()->is_stopped();
 }
 
-Result<SqlRows> ConnectionNode::run(const AdminCommand& command, CommandCall call) const {
+Result<SqlRows> ConnectionNode::run(const admin::EncodedRequest& request, CommandCall call) const {
   call.timeout_ms = connection->options().timeout_ms;
   call.fence = connection->fence();
-  return run_command_on(connection->node(), command, call);
+  return run_command_on(connection->node(), request, call);
 }
 
-Result<SqlRows> run_command_on(const vfs::NodeAccess& node, const AdminCommand& command,
+Result<SqlRows> run_command_on(const vfs::NodeAccess& node, const admin::EncodedRequest& request,
                                const CommandCall& call) {
-  if (NodeServer* server = node_registry().server_of(node)) return run_locally(command, server->node(), call);
-  return call_host(node_registry().watcher_of(node)->guest(), command, call);
+  if (NodeServer* server = node_registry().server_of(node)) return run_locally(request, server->node(), call);
+  return call_host(node_registry().watcher_of(node)->guest(), request, call);
 }
 
 }  // namespace dqlite::extension

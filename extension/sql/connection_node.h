@@ -20,13 +20,22 @@ struct ConnectionNode {
   [[nodiscard]] HostWatcher* watcher() const;
   // True if this process has left the node, as by dqlite_stop().
   [[nodiscard]] bool is_stopped() const;
-  // Runs `command` in whichever process has the node, with the connection's time-out.
-  Result<SqlRows> run(const AdminCommand& command, CommandCall call = {}) const;
+  // As `run_command_on` and `call_node`, with the connection's time-out and fence.
+  Result<SqlRows> run(const admin::EncodedRequest& request, CommandCall call = {}) const;
+  template <typename Answer>
+  admin::Outcome<Answer> call(const admin::Request<Answer>& request, const Cancel& is_cancelled = {}) const {
+    return request.read_answer(run(request, {.is_cancelled = is_cancelled}));
+  }
 };
 
-// Runs `command` in whichever process has the node, which this process must have opened.
-Result<SqlRows> run_command_on(const vfs::NodeAccess& node, const AdminCommand& command,
+// Runs a command in whichever process has the node, which this process must have opened. Returns the answer as rows.
+Result<SqlRows> run_command_on(const vfs::NodeAccess& node, const admin::EncodedRequest& request,
                                const CommandCall& call);
+template <typename Answer>
+admin::Outcome<Answer> call_node(const vfs::NodeAccess& node, const admin::Request<Answer>& request,
+                                 const CommandCall& call) {
+  return request.read_answer(run_command_on(node, request, call));
+}
 
 // Returns kRefused, with what to do, if the connection has no replicated database, or a transaction from
 // before fork().

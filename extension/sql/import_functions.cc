@@ -8,12 +8,9 @@
 #include "codec/base/log/log_queue.h"
 #include "codec/base/text/utf8.h"
 #include "codec/options/path_values.h"
-#include "extension/node/file_import.h"
-#include "extension/node/json_text.h"
-#include "extension/server/admin/import_commands.h"
+#include "extension/node/import/import_progress.h"
 #include "extension/server/process/node_registry.h"
 #include "extension/sql/connection_node.h"
-#include "extension/sql/interrupt_probe.h"
 #include "extension/sql/start_wait.h"
 #include "vfs/options/environment.h"
 #include "vfs/os/launcher.h"
@@ -25,38 +22,28 @@ namespace {
 using PrintLine = void (*)(const std::string&);
 
 // A guest asks for the progress while it waits. A host prints its own (extension/node/import/import_progress.h).
-Result<ImportReport> order_import(const std::string& directory, SqlRow arguments, PrintLine print,
-                                  const Cancel& is_cancelled) {
+Result<admin::Imported> order_import(const std::string& directory,
+                                     const admin::Request<admin::Imported>& request, PrintLine print,
+                                     const Cancel& is_cancelled) {
   DQLITE_TRY_VALUE(const vfs::OpenedNode opened, vfs::open_node(directory));
   const bool is_guest = node_registry().server_of(*opened.node) == nullptr;
   Deadline asked_at = Clock::now();
   std::string printed;
   const auto while_waiting = [&] {
     if (is_guest && Clock::now() >= asked_at + ImportProgress::kPrintInterval) {
-      const Result<SqlRows> rows =
-          run_command_on(*opened.node, kImportProgressCommand,
-                         {.timeout_ms = opened.timeout_ms, .is_cancelled = is_cancelled});
-      const std::string text = rows.is_ok() && !rows->empty() ? text_at(rows->front(), 0) : "";
-      if (!text.empty() && std::exchange(printed, text) != text) print(text);
+      const auto text = call_node(*opened.node, admin::kImportProgress(), {opened.timeout_ms, is_cancelled});
+      if (text.is_ok() && !text->empty() && std::exchange(printed, *text) != *text) print(*text);
       asked_at = Clock::now();
     }
     return is_cancelled();
   };
-  DQLITE_TRY_VALUE(
-      const SqlRows rows,
-      run_command_on(*opened.node, kImportCommand, {std::move(arguments), opened.timeout_ms, while_waiting}));
-
-  ImportReport report;
-  for (const SqlRow& row : rows) {
-    if (const auto* count = value_at<int64_t>(row, 0)) report.imported = static_cast<size_t>(*count);
-    if (const auto* problem = value_at<std::string>(row, 0)) report.problems.push_back(*problem);
-  }
-  return report;
+  return call_node(*opened.node, request, {opened.timeout_ms, while_waiting});
 }
 
-const char* name_of_scope(vfs::Selection::Scope scope) {
-  if (scope == vfs::Selection::Scope::kNames) return "name";
-  return scope == vfs::Selection::Scope::kDirectory ? "directory" : "subdirectories";
+admin::ImportScope import_scope_of(vfs::Selection::Scope scope) {
+  if (scope == vfs::Selection::Scope::kNames) return admin::ImportScope::kName;
+  if (scope == vfs::Selection::Scope::kDirectory) return admin::ImportScope::kDirectory;
+  return admin::ImportScope::kSubdirectories;
 }
 
 void print_ctl_progress(const std::string& text) {
@@ -89,8 +76,8 @@ Status import_selected_files(const std::string& directory) {
   }
 
   const std::string name = selection.names.empty() ? "" : *selection.names.begin();
-  DQLITE_TRY_VALUE(const ImportReport report,
-                   order_import(directory, {name_of_scope(selection.scope), name, int64_t{1}},
+  DQLITE_TRY_VALUE(const admin::Imported report,
+                   order_import(directory, admin::kImport(import_scope_of(selection.scope), name, true),
                                 vfs::report_progress_to_launcher, {}));
   for (const std::string& problem : report.problems) {
     base::queue_log(problem);
@@ -116,30 +103,22 @@ Status import_at_start(const std::string& directory) {
   return imported;
 }
 
-Result<size_t> import_for_launcher(const std::string& directory, const std::string& name, bool imports) {
+Result<size_t> import_for_launcher(sqlite3*, const std::string& directory, const std::string& name,
+                                   bool imports) {
   const vfs::Selection selection{.directory = directory, .names = {name}};
   const size_t found = vfs::find_unreplicated_files(selection).size();
   if (found == 0 || !imports) return found;
 
-  DQLITE_TRY_VALUE(const ImportReport report, order_import(directory, {name_of_scope(selection.scope), name},
-                                                           vfs::report_progress_to_launcher, {}));
+  DQLITE_TRY_VALUE(const admin::Imported report,
+                   order_import(directory, admin::kImport(admin::ImportScope::kName, name, false),
+                                vfs::report_progress_to_launcher, {}));
   if (!report.problems.empty()) return Status(Code::kRefused, report.problems.front());
-  return report.imported;
+  return report.count;
 }
 
-Result<SqlRows> import_for_ctl(sqlite3* handle, const SqlRow& arguments) {
-  InterruptProbe probe(handle);
-  DQLITE_TRY_VALUE(const ImportReport report,
-                   order_import(text_at(arguments, 0), {text_at(arguments, 1), text_at(arguments, 2)},
-                                print_ctl_progress, [&probe] { return probe.is_interrupted(); }));
-
-  std::string problems;
-  for (const std::string& problem : report.problems) {
-    if (!problems.empty()) problems += ", ";
-    append_json_text(problems, problem);
-  }
-  return one_value("{\"imported\": " + std::to_string(report.imported) + ", \"problems\": [" + problems +
-                   "]}");
+Result<admin::Imported> import_for_ctl(const std::string& directory, admin::ImportScope scope,
+                                       const std::string& file, const Cancel& is_cancelled) {
+  return order_import(directory, admin::kImport(scope, file, false), print_ctl_progress, is_cancelled);
 }
 
 }  // namespace dqlite::extension

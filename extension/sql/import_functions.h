@@ -1,4 +1,4 @@
-// The calls with which the two commands order an import (extension/server/admin/import_commands.h). Both print its progress to
+// The calls with which the two commands order an import (extension/server/admin/commands.h). Both print its progress to
 // standard error. Application threads.
 #pragma once
 
@@ -16,9 +16,11 @@ Status import_at_start(const std::string& directory);
 
 // dqlite_run_import(directory, name, imports): returns 1 if that database is a plain file with data, and otherwise 0. With `imports`, it
 // imports the file, or fails. Only the import opens the node.
-Result<size_t> import_for_launcher(const std::string& directory, const std::string& name, bool imports);
+Result<size_t> import_for_launcher(sqlite3*, const std::string& directory, const std::string& name,
+                                   bool imports);
 
-// dqlite_ctl_import(directory, scope, name): returns {"imported": 2, "problems": ["..."]}.
-Result<SqlRows> import_for_ctl(sqlite3* handle, const SqlRow& arguments);
+// dqlite_ctl_import(directory, scope, file).
+Result<admin::Imported> import_for_ctl(const std::string& directory, admin::ImportScope scope,
+                                       const std::string& file, const Cancel& is_cancelled);
 
 }  // namespace dqlite::extension

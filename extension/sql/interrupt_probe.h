@@ -4,6 +4,7 @@
 // the connection's thread.
 #pragma once
 
+#include "codec/base/threads/worker.h"
 #include "vfs/os/sqlite_api.h"
 
 namespace dqlite::extension {
@@ -23,6 +24,10 @@ class InterruptProbe {
     const int rc = sqlite3_step(statement_);
     sqlite3_reset(statement_);
     return (rc & 0xff) == SQLITE_INTERRUPT;
+  }
+  // Returns `is_interrupted` as a function, which must not outlive this object.
+  Cancel cancel() {
+    return [this] { return is_interrupted(); };
   }
 
  private:

@@ -8,7 +8,6 @@
 #include "codec/key_choice.h"
 #include "codec/options/path_values.h"
 #include "extension/node/start/remembered_parameters.h"
-#include "extension/server/admin/node_commands.h"
 
 namespace dqlite::extension {
 namespace {
@@ -84,10 +83,9 @@ Result<std::string> make_client_key(const ConnectionNode& node, const SqlRow& ar
 
 Result<Security> security_of(const ConnectionNode& node) {
   if (LocalNode* local = node.local()) return local->settings().security.settings();
-  DQLITE_TRY_VALUE(const SqlRows rows, node.run(kSecurityCommand));
-  if (rows.empty()) return security_without_key(node.connection->node().directory());
-  const auto* allows_plaintext = value_at<int64_t>(rows.front(), 1);
-  return read_security(text_at(rows.front(), 0), allows_plaintext != nullptr && *allows_plaintext != 0);
+  DQLITE_TRY_VALUE(const std::optional<admin::KeyUse> use, node.call(admin::kSecurity()));
+  if (!use) return security_without_key(node.connection->node().directory());
+  return read_security(use->key_path, use->allows_plaintext);
 }
 
 Result<Security> take_security(sqlite3* handle, std::string& location) {

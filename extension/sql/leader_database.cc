@@ -8,14 +8,12 @@
 #include <thread>
 #include <utility>
 
-#include "extension/server/admin/leader_commands.h"
-#include "extension/server/admin/lock_commands.h"
 #include "extension/server/gateway/client_socket.h"
 #include "extension/server/gateway/failure.h"
 #include "extension/server/gateway/sql_text.h"
 #include "extension/server/process/node_registry.h"
-#include "extension/sql/ctl_functions.h"
 #include "extension/sql/key_functions.h"
+#include "extension/sql/program_functions.h"
 #include "vfs/options/environment.h"
 #include "vfs/sqlite/error_codes.h"
 #include "vfs/sqlite/sqlite_vfs.h"
@@ -43,14 +41,15 @@ Result<LeaderConnection> connect_here(const ConnectionNode& own, Clock::time_poi
 
 // Asks the other members for the leader, since a spare is not told of it. Each gets an equal share of the
 // time that is left.
-Result<LeaderConnection> ask_others(const SqlRow& route, const raft::tls::Security& security,
-                                    Clock::time_point deadline, const Cancel& is_cancelled) {
+Result<LeaderConnection> ask_others(const std::vector<std::string>& members,
+                                    const raft::tls::Security& security, Clock::time_point deadline,
+                                    const Cancel& is_cancelled) {
   Status failure(Code::kNoQuorum,
                  "cannot find the leader: this node is a spare and has no other member to ask");
-  for (size_t i = 1; i < route.size(); i++) {
+  for (size_t i = 0; i < members.size(); i++) {
     const Clock::time_point now = Clock::now();
-    const Clock::time_point share = now + (deadline - now) / (route.size() - i);
-    Result<LeaderConnection> leader = connect_to_leader_of(text_at(route, i), security, share, is_cancelled);
+    const Clock::time_point share = now + (deadline - now) / (members.size() - i);
+    Result<LeaderConnection> leader = connect_to_leader_of(members[i], security, share, is_cancelled);
     if (leader) return leader;
     failure = leader.status();
   }
@@ -143,14 +142,15 @@ Result<LeaderConnection> connect_to_leader_of(const std::string& member, const r
   return connected(RemoteNode::connect(leader->address, security, deadline - Clock::now(), is_cancelled));
 }
 
-Result<LeaderConnection> connect_to_leader_of(const ConnectionNode& node, const SqlRow& route,
+Result<LeaderConnection> connect_to_leader_of(const ConnectionNode& node, const admin::Route& route,
                                               Clock::time_point deadline, const Cancel& is_cancelled) {
-  const std::string way = text_at(route, 0);
-  if (way == kRouteHere) return connect_here(node, deadline, is_cancelled);
+  using Way = admin::Route::Way;
+  if (route.way == Way::kHere) return connect_here(node, deadline, is_cancelled);
   DQLITE_TRY_VALUE(const raft::tls::Security security, security_of(node));
-  if (way == kRouteLeader)
-    return connected(RemoteNode::connect(text_at(route, 1), security, deadline - Clock::now(), is_cancelled));
-  if (way == kRouteMembers) return ask_others(route, security, deadline, is_cancelled);
+  if (route.way == Way::kLeader && !route.addresses.empty())
+    return connected(
+        RemoteNode::connect(route.addresses.front(), security, deadline - Clock::now(), is_cancelled));
+  if (route.way == Way::kMembers) return ask_others(route.addresses, security, deadline, is_cancelled);
   return Status(Code::kRefused,
                 "cannot find the leader: this node does not belong to a cluster yet; create a cluster by "
                 "writing to the database, or join one with dqlite_join('host:port')");
@@ -159,11 +159,6 @@ Result<LeaderConnection> connect_to_leader_of(const ConnectionNode& node, const 
 bool LeaderDatabase::is_interrupted() {
   was_interrupted_ = was_interrupted_ || probe_.is_interrupted();
   return was_interrupted_;
-}
-
-Result<SqlRows> LeaderDatabase::run_on_node(const AdminCommand& command, SqlRow arguments) {
-  return own_->run(command,
-                   {.arguments = std::move(arguments), .is_cancelled = [this] { return is_interrupted(); }});
 }
 
 bool LeaderDatabase::has_fence() const {
@@ -213,9 +208,9 @@ std::optional<RemoteFailure> LeaderDatabase::obstacle(const ClientRequest& reque
 
 // Founds the cluster of a new node, as the first write of an application does. A statement that SQLite
 // refuses, or that only reads, founds nothing.
-Result<SqlRows> LeaderDatabase::find_route() {
-  Result<SqlRows> route = run_on_node(kRouteCommand);
-  if (!route || route->empty() || text_at(route->front(), 0) != kRouteNew) return route;
+Result<admin::Route> LeaderDatabase::find_route() {
+  Result<admin::Route> route = call_own_node(admin::kRoute());
+  if (!route || route->way != admin::Route::Way::kNew) return route;
   bool writes = false;
   for (const char* rest = sql_.c_str(); *rest != '\0' && !writes;) {
     sqlite3_stmt* statement = nullptr;
@@ -225,20 +220,21 @@ Result<SqlRows> LeaderDatabase::find_route() {
     writes = statement != nullptr && sqlite3_stmt_readonly(statement) == 0;
     sqlite3_finalize(statement);
   }
-  return writes ? run_on_node(kFirstWriteCommand) : route;
+  return writes ? call_own_node(admin::kFirstWrite()) : route;
 }
 
 Status LeaderDatabase::connect(Clock::time_point deadline) {
   const Cancel is_cancelled = [this] { return is_interrupted(); };
   node_.reset();
   session_.reset();
-  DQLITE_TRY_VALUE(const SqlRows route, target_.address.empty() ? find_route() : SqlRows{});
+  DQLITE_TRY_VALUE(const admin::Route route, target_.address.empty() ? find_route() : admin::Route{});
   // A leader that hangs may use half of the time; the next one gets the rest.
   const Clock::time_point now = Clock::now();
   const Clock::time_point half = now + std::max<Clock::duration>((deadline - now) / 2, kShortestAttempt);
   DQLITE_TRY_VALUE(LeaderConnection leader,
-                   route.empty() ? connect_to_leader_of(target_.address, target_.security, half, is_cancelled)
-                                 : connect_to_leader_of(*own_, route.front(), half, is_cancelled));
+                   target_.address.empty()
+                       ? connect_to_leader_of(*own_, route, half, is_cancelled)
+                       : connect_to_leader_of(target_.address, target_.security, half, is_cancelled));
   is_here_ = leader.is_here;
   node_ = std::make_unique<RemoteNode>(std::move(leader.node));
   session_ = std::move(leader.session);
@@ -298,7 +294,7 @@ std::optional<RemoteFailure> LeaderDatabase::run(const std::optional<std::string
     if (!may_be_retried(status) || is_interrupted() || Clock::now() >= deadline) return failure_of(status);
 
     // The client protocol reports a fenced transaction like a change of the leader.
-    const Status fence = has_fence() ? run_on_node(kFenceCommand).status() : Status::ok();
+    const Status fence = has_fence() ? call_own_node(admin::kCheckFence()) : Status::ok();
     if (fence.code() == Code::kNotCommitted) return RemoteFailure{codec::kNotCommitted, fence.message()};
     std::this_thread::sleep_for(kBetweenAttempts);
   }
@@ -393,7 +389,7 @@ std::optional<RemoteFailure> LeaderDatabase::finish() {
 
 void LeaderDatabase::wait_until_seen() {
   if (!own_ || !may_write_ || is_here_) return;
-  const Status seen = run_on_node(kCatchUpCommand, {target_.address.empty() ? "" : node_->name()}).status();
+  const Status seen = call_own_node(admin::kCatchUp(target_.address.empty() ? "" : node_->name()));
   if (seen) return;
   own_->connection->set_lacks_own_write(true);
   vfs::report_error(

@@ -37,8 +37,8 @@ struct LeaderConnection {
 // Asks `member`, 'host:port', who leads. It may be the leader itself.
 Result<LeaderConnection> connect_to_leader_of(const std::string& member, const raft::tls::Security& security,
                                               Clock::time_point deadline, const Cancel& is_cancelled);
-// Finds the leader of the cluster to which `node` belongs. `route`: the row of kRouteCommand.
-Result<LeaderConnection> connect_to_leader_of(const ConnectionNode& node, const SqlRow& route,
+// Finds the leader of the cluster to which `node` belongs.
+Result<LeaderConnection> connect_to_leader_of(const ConnectionNode& node, const admin::Route& route,
                                               Clock::time_point deadline, const Cancel& is_cancelled);
 
 // The failure of SQL that was sent to the leader, with the result code that SQLite returns here.
@@ -94,8 +94,10 @@ class LeaderDatabase {
   void note_text(std::string_view sql);
   Result<Target> find(std::optional<std::string> location);
   [[nodiscard]] std::optional<RemoteFailure> obstacle(const codec::ClientRequest& request) const;
-  Result<SqlRows> run_on_node(const AdminCommand& command, SqlRow arguments = {});
-  Result<SqlRows> find_route();
+  auto call_own_node(const auto& request) {
+    return own_->call(request, [this] { return is_interrupted(); });
+  }
+  Result<admin::Route> find_route();
   Status connect(Clock::time_point deadline);
   Status ask(const codec::ClientRequest& request, codec::ResponseType expected, ByteView& answer,
              Clock::time_point deadline);

@@ -9,7 +9,7 @@
 
 namespace dqlite::extension {
 
-// Also registers its counterparts for dqlite-ctl (ctl_functions.h).
+// Also registers its counterparts for dqlite-ctl (program_functions.h).
 int register_query_table(sqlite3* handle);
 
 }  // namespace dqlite::extension

@@ -12,10 +12,7 @@
 
 #include "codec/base/clock.h"
 #include "codec/base/random.h"
-#include "extension/server/admin/leader_commands.h"
-#include "extension/server/admin/lock_commands.h"
-#include "extension/server/admin/node_commands.h"
-#include "extension/server/admin/position_commands.h"
+#include "extension/client/log_position.h"
 #include "extension/server/gateway/client_rights.h"
 #include "extension/server/gateway/failure.h"
 #include "extension/server/process/host_watcher.h"
@@ -24,7 +21,6 @@
 #include "extension/server/process/signal_watch.h"
 #include "extension/sql/archive_functions.h"
 #include "extension/sql/backup_function.h"
-#include "extension/sql/claim_function.h"
 #include "extension/sql/connection_node.h"
 #include "extension/sql/import_functions.h"
 #include "extension/sql/interrupt_probe.h"
@@ -39,7 +35,7 @@ namespace dqlite::extension {
 namespace {
 
 // The part of dqlite_position(), dqlite_wait(), dqlite_transaction() and dqlite_outcome() that needs the
-// connection; the rest is in position_commands.h. Each returns the function's value as its only one, or no row
+// connection; the rest is in position_commands.cc. Each returns the function's value as its only one, or no row
 // for NULL.
 
 // Returns the handle's connections to databases of the node.
@@ -60,28 +56,27 @@ vfs::Connection* writing_connection(const ConnectionNode& node) {
 }
 
 // kNotFound: the node belongs to no cluster.
-Result<LogPosition> position_of_node(const ConnectionNode& node, const CommandCall& call) {
-  DQLITE_TRY_VALUE(const SqlRows rows, node.run(kPositionCommand, call));
-  const std::optional<LogPosition> position =
-      LogPosition::parse(rows.empty() ? "" : text_at(rows.front(), 0));
+Result<LogPosition> position_of_node(const ConnectionNode& node, const Cancel& is_cancelled) {
+  DQLITE_TRY_VALUE(const admin::OptionalText text, node.call(admin::kPosition(), is_cancelled));
+  const std::optional<LogPosition> position = LogPosition::parse(text.value_or(""));
   if (!position) return Status(Code::kNotFound, "this node does not belong to a cluster yet");
   return *position;
 }
 
 // The position is that of the handle's databases, which other nodes reach sooner than the newest entry.
-Result<SqlRows> position_of_connection(const ConnectionNode& node, const CommandCall& call) {
+Result<SqlRows> position_of_connection(const ConnectionNode& node, const SqlRow&,
+                                       const Cancel& is_cancelled) {
   if (writing_connection(node) != nullptr) {
     return Status(Code::kRefused,
                   "cannot call dqlite_position() inside a write transaction; call it after COMMIT");
   }
   if (node.connection->lacks_own_write()) {
-    const Result<SqlRows> seen = node.run(kCatchUpCommand, call);
+    const Status seen = node.call(admin::kCatchUp(std::nullopt), is_cancelled);
     if (!seen)
-      return seen.status().in(
-          "this node has not yet applied the writes that this connection made on the leader");
+      return seen.in("this node has not yet applied the writes that this connection made on the leader");
     node.connection->set_lacks_own_write(false);
   }
-  Result<LogPosition> position = position_of_node(node, call);
+  Result<LogPosition> position = position_of_node(node, is_cancelled);
   if (position.status().code() == Code::kNotFound) return SqlRows{};
   DQLITE_TRY(position);
   position->index = 0;
@@ -90,9 +85,10 @@ Result<SqlRows> position_of_connection(const ConnectionNode& node, const Command
   return one_value(position->text());
 }
 
-Result<SqlRows> wait_for_position(const ConnectionNode& node, const CommandCall& call) {
-  const auto* text = value_at<std::string>(call.arguments, 0);
-  if (text != nullptr ? text->empty() : value_at<std::nullptr_t>(call.arguments, 0) != nullptr)
+Result<SqlRows> wait_for_position(const ConnectionNode& node, const SqlRow& arguments,
+                                  const Cancel& is_cancelled) {
+  const auto* text = value_at<std::string>(arguments, 0);
+  if (text != nullptr ? text->empty() : value_at<std::nullptr_t>(arguments, 0) != nullptr)
     return one_value(int64_t{1});
   for (const vfs::Connection* each : connections_to(node)) {
     if (!each->has_snapshot()) continue;
@@ -101,17 +97,17 @@ Result<SqlRows> wait_for_position(const ConnectionNode& node, const CommandCall&
                       ": its snapshot would remain stale; finish the transaction or statement, "
                       "then run SELECT dqlite_wait(...) by itself");
   }
-  return node.run(kWaitCommand, call);
+  return node.run(admin::kWait(text_at(arguments, 0)), {.is_cancelled = is_cancelled});
 }
 
-Result<SqlRows> name_of_transaction(const ConnectionNode& node, const CommandCall& call) {
+Result<SqlRows> name_of_transaction(const ConnectionNode& node, const SqlRow&, const Cancel& is_cancelled) {
   vfs::Connection* writing = writing_connection(node);
   if (writing == nullptr) {
     return Status(Code::kRefused,
                   "no write transaction is open; call dqlite_transaction() after BEGIN IMMEDIATE, or after "
                   "the first write");
   }
-  DQLITE_TRY_VALUE(const LogPosition position, position_of_node(node, call));
+  DQLITE_TRY_VALUE(const LogPosition position, position_of_node(node, is_cancelled));
   vfs::TransactionName named = writing->transaction_name();
   if (named.name == 0) {
     DQLITE_TRY_VALUE(const uint64_t random, base::random_number());
@@ -121,22 +117,25 @@ Result<SqlRows> name_of_transaction(const ConnectionNode& node, const CommandCal
   return one_value(LogPosition{position.cluster, named.after, named.name}.text());
 }
 
-Result<SqlRows> outcome_of_transaction(const ConnectionNode& node, const CommandCall& call) {
+Result<SqlRows> outcome_of_transaction(const ConnectionNode& node, const SqlRow& arguments,
+                                       const Cancel& is_cancelled) {
   // The question would end the asker's own transaction.
-  const std::optional<LogPosition> position = LogPosition::parse(text_at(call.arguments, 0));
+  const std::optional<LogPosition> position = LogPosition::parse(text_at(arguments, 0));
   const bool is_own =
       position && position->name != 0 && position->transaction() == node.connection->transaction_name();
-  Result<SqlRows> rows =
-      is_own
-          ? SqlRows{SqlRow{"unknown", "the outcome is unknown: the transaction is open on this connection"}}
-          : node.run(kOutcomeCommand, call);
-  const std::string reason = rows && !rows->empty() ? text_at(rows->front(), 1) : "";
-  if (!reason.empty()) vfs::report_error(node.connection->handle(), SQLITE_WARNING, reason);
-  return rows;
+  admin::TransactionOutcome outcome{"unknown",
+                                    "the outcome is unknown: the transaction is open on this connection"};
+  if (!is_own) {
+    DQLITE_TRY_VALUE(outcome, node.call(admin::kOutcome(text_at(arguments, 0)), is_cancelled));
+  }
+
+  if (outcome.reason) vfs::report_error(node.connection->handle(), SQLITE_WARNING, *outcome.reason);
+  return one_value(outcome.word);
 }
 
-Result<SqlRows> switch_program_over(const ConnectionNode& node, const CommandCall& call) {
-  return node.run(kSwitchoverCommand, call);
+Result<SqlRows> switch_program_over(const ConnectionNode& node, const SqlRow& arguments,
+                                    const Cancel& is_cancelled) {
+  return node.run({admin::kSwitchover.declaration, arguments}, {.is_cancelled = is_cancelled});
 }
 
 // How soon dqlite_serve() notices an interrupt.
@@ -177,43 +176,32 @@ Status on_node(sqlite3_context* context, Arguments arguments) {
 template <auto action>
 constexpr auto kWithNode = guarded<on_node<action>>;
 
-// A blob counts as NULL, because no admin command takes one.
-SqlRow row_of_arguments(Arguments arguments) {
-  SqlRow row;
-  for (sqlite3_value* argument : arguments) {
-    SqlValue& value = row.emplace_back();
-    const int type = sqlite3_value_type(argument);
-    if (type == SQLITE_INTEGER) value = int64_t{sqlite3_value_int64(argument)};
-    if (type == SQLITE_FLOAT) value = sqlite3_value_double(argument);
-    if (type == SQLITE_TEXT) value = reinterpret_cast<const char*>(sqlite3_value_text(argument));
-  }
-  return row;
-}
-
 Status return_first_value(sqlite3_context* context, const Result<SqlRows>& rows) {
   if (rows && !rows->empty()) return_column(context, rows->front(), 0);
   return rows.status();
 }
 
-template <const AdminCommand& command>
+// Passes the user's values to the handler, which checks them.
+template <const auto& command>
 Status run_command(sqlite3_context* context, ConnectionNode& node, Arguments arguments) {
-  return return_first_value(context, node.run(command, {row_of_arguments(arguments)}));
+  return return_first_value(context, node.run({command.declaration, row_of_arguments(arguments)}));
 }
 
 Status drop_by_name(sqlite3_context* context, ConnectionNode& node, Arguments arguments) {
-  SqlRow row = row_of_arguments(arguments);
-  if (has_client_key(sqlite3_context_db_handle(context))) row.emplace_back(kWithClientKey);
-  return return_first_value(context, node.run(kDropCommand, {std::move(row)}));
+  const std::string name = text_at(row_of_arguments(arguments), 0);
+  const auto key =
+      has_client_key(sqlite3_context_db_handle(context)) ? admin::kWithClientKey : admin::OptionalText();
+  return return_first_value(context, node.run(admin::kDrop(name, key)));
 }
 
 Status leader_address(sqlite3_context* context, ConnectionNode& node, Arguments) {
-  return node.is_stopped() ? Status::ok() : return_first_value(context, node.run(kLeaderCommand));
+  return node.is_stopped() ? Status::ok() : return_first_value(context, node.run(admin::kLeaderAddress()));
 }
 
 // The busy handler lets other threads of an interpreter run, one of which may be the reader in the way.
 Status checkpoint(sqlite3_context* context, ConnectionNode& node, Arguments) {
   const auto busy_handler = [&node] { return node.connection->ask_busy_handler(); };
-  return return_first_value(context, node.run(kCheckpointCommand, {.busy_handler = busy_handler}));
+  return return_first_value(context, node.run(admin::kCheckpoint(), {.busy_handler = busy_handler}));
 }
 
 Status return_interrupt(sqlite3_context* context) {
@@ -223,13 +211,12 @@ Status return_interrupt(sqlite3_context* context) {
 }
 
 // Runs a function that an interrupt cancels. A blob is passed as a number, because NULL is a valid position.
-template <Result<SqlRows> (*function)(const ConnectionNode&, const CommandCall&)>
+template <Result<SqlRows> (*function)(const ConnectionNode&, const SqlRow&, const Cancel&)>
 Status interruptible(sqlite3_context* context, ConnectionNode& node, Arguments arguments) {
   InterruptProbe probe(sqlite3_context_db_handle(context));
   const bool is_blob = !arguments.empty() && sqlite3_value_type(arguments[0]) == SQLITE_BLOB;
   const Result<SqlRows> rows =
-      function(node, {.arguments = is_blob ? SqlRow{int64_t{0}} : row_of_arguments(arguments),
-                      .is_cancelled = [&probe] { return probe.is_interrupted(); }});
+      function(node, is_blob ? SqlRow{int64_t{0}} : row_of_arguments(arguments), probe.cancel());
   return !rows && probe.is_interrupted() ? return_interrupt(context) : return_first_value(context, rows);
 }
 
@@ -274,16 +261,16 @@ Status on_archive(sqlite3_context* context, Arguments arguments) {
   vfs::pass_on_log_lines();
   sqlite3* handle = sqlite3_context_db_handle(context);
   InterruptProbe probe(handle);
-  const Result<std::string> text = function(handle, arguments, [&probe] { return probe.is_interrupted(); });
+  const Result<std::string> text = function(handle, arguments, probe.cancel());
   if (!text && probe.is_interrupted()) return return_interrupt(context);
   if (text) return_text(context, *text);
   if (!text) fail(context, archive_error_code(text.status()), text.status().message());
   return Status::ok();
 }
 
-template <const AdminCommand& command>
+template <const auto& command>
 Result<std::string> order_archive(sqlite3* handle, Arguments, const Cancel& is_cancelled) {
-  return archive_on_node(handle, command, is_cancelled);
+  return archive_on_node(handle, command(), is_cancelled);
 }
 
 // Needs no node, because the key is made before the first node.
@@ -315,7 +302,7 @@ Status start(sqlite3_context*, Arguments arguments) {
   node_registry().entry_of(*opened.node).set_serving(true);
   if (HostWatcher* watcher = node_registry().watcher_of(*opened.node)) watcher->set_serving(true);
   if (action == "flush")
-    return run_command_on(*opened.node, kArchiveFlushCommand, {.timeout_ms = opened.timeout_ms}).status();
+    return call_node(*opened.node, admin::kArchiveFlush(), {.timeout_ms = opened.timeout_ms});
   NodeServer* server = node_registry().server_of(*opened.node);
   if (action.empty() || server == nullptr) return Status::ok();
   LocalNode& node = server->node();
@@ -414,73 +401,56 @@ void forget_connection(void* handle) {
 
 struct Function {
   const char* name;
-  int argument_count;
-  int flags;
+  int least_arguments;  // -1 for any number
+  int most_arguments;
   void (*call)(sqlite3_context*, int, sqlite3_value**);
+  int flags = SQLITE_DIRECTONLY;
 };
 
 constexpr Function kFunctions[] = {
-    {"dqlite_version", 0, SQLITE_DETERMINISTIC | SQLITE_INNOCUOUS, version},
-    {"dqlite_join", 1, SQLITE_DIRECTONLY, kWithNode<run_command<kJoinCommand>>},
-    {"dqlite_found", 0, SQLITE_DIRECTONLY, kWithNode<run_command<kFoundCommand>>},
-    {"dqlite_leader", 0, 0, kWithNode<leader_address>},
-    {"dqlite_checkpoint", 0, SQLITE_DIRECTONLY, kWithNode<checkpoint>},
-    {"dqlite_drop", 1, SQLITE_DIRECTONLY, kWithNode<drop_by_name>},
-    {"dqlite_backup", 1, SQLITE_DIRECTONLY, guarded<backup>},
-    {"dqlite_backup", 2, SQLITE_DIRECTONLY, guarded<backup>},
-    {"dqlite_backup", 3, SQLITE_DIRECTONLY, guarded<backup>},
-    {"dqlite_backup_all", 1, SQLITE_DIRECTONLY, kWithNode<interruptible<back_up_all>>},
-    {"dqlite_backup_all", 2, SQLITE_DIRECTONLY, kWithNode<interruptible<back_up_all>>},
-    {"dqlite_restore", 2, SQLITE_DIRECTONLY, guarded<on_archive<restore_from_archive>>},
-    {"dqlite_restore", 3, SQLITE_DIRECTONLY, guarded<on_archive<restore_from_archive>>},
-    {"dqlite_restore", 4, SQLITE_DIRECTONLY, guarded<on_archive<restore_from_archive>>},
-    {"dqlite_restore", 5, SQLITE_DIRECTONLY, guarded<on_archive<restore_from_archive>>},
-    {"dqlite_archive_now", 0, SQLITE_DIRECTONLY, guarded<on_archive<order_archive<kArchiveNowCommand>>>},
-    {"dqlite_archive_base", 0, SQLITE_DIRECTONLY, guarded<on_archive<order_archive<kArchiveBaseCommand>>>},
-    {"dqlite_archive_choose", 0, SQLITE_DIRECTONLY,
-     guarded<on_archive<order_archive<kArchiveChooseCommand>>>},
-    {"dqlite_archive_check", 0, SQLITE_DIRECTONLY, guarded<on_archive<check_archive>>},
-    {"dqlite_archive_check", 1, SQLITE_DIRECTONLY, guarded<on_archive<check_archive>>},
-    {"dqlite_archive_prune", 0, SQLITE_DIRECTONLY, guarded<on_archive<prune_archive>>},
-    {"dqlite_archive_prune", 1, SQLITE_DIRECTONLY, guarded<on_archive<prune_archive>>},
-    {"dqlite_archive_prune", 2, SQLITE_DIRECTONLY, guarded<on_archive<prune_archive>>},
-    {"dqlite_progress", 2, SQLITE_DIRECTONLY, [](sqlite3_context*, int, sqlite3_value**) {}},
-    {"dqlite_transfer", 0, SQLITE_DIRECTONLY, kWithNode<run_command<kTransferCommand>>},
-    {"dqlite_transfer", 1, SQLITE_DIRECTONLY, kWithNode<run_command<kTransferCommand>>},
-    {"dqlite_switchover", 0, SQLITE_DIRECTONLY, kWithNode<interruptible<switch_program_over>>},
-    {"dqlite_switchover", 1, SQLITE_DIRECTONLY, kWithNode<interruptible<switch_program_over>>},
-    {"dqlite_switchover", 2, SQLITE_DIRECTONLY, kWithNode<interruptible<switch_program_over>>},
-    {"dqlite_switchover", 3, SQLITE_DIRECTONLY, kWithNode<interruptible<switch_program_over>>},
-    {"dqlite_forget", 0, SQLITE_DIRECTONLY, kWithNode<run_command<kForgetCommand>>},
-    {"dqlite_forget", 1, SQLITE_DIRECTONLY, kWithNode<run_command<kForgetCommand>>},
-    {"dqlite_remove", 1, SQLITE_DIRECTONLY, kWithNode<run_command<kRemoveCommand>>},
-    {"dqlite_role", 2, SQLITE_DIRECTONLY, kWithNode<run_command<kRoleCommand>>},
-    {"dqlite_recover", 0, SQLITE_DIRECTONLY, kWithNode<run_command<kRecoverCommand>>},
-    {"dqlite_recover", 1, SQLITE_DIRECTONLY, kWithNode<run_command<kRecoverCommand>>},
-    {"dqlite_key", 1, SQLITE_DIRECTONLY, guarded<cluster_key>},
-    {"dqlite_client_key", 2, SQLITE_DIRECTONLY, kWithNode<client_key>},
-    {"dqlite_client_key", 3, SQLITE_DIRECTONLY, kWithNode<client_key>},
-    {"dqlite_position", 0, SQLITE_DIRECTONLY, kWithNode<interruptible<position_of_connection>>},
-    {"dqlite_wait", 1, SQLITE_DIRECTONLY, kWithNode<interruptible<wait_for_position>>},
-    {"dqlite_transaction", 0, SQLITE_DIRECTONLY, kWithNode<interruptible<name_of_transaction>>},
-    {"dqlite_outcome", 1, SQLITE_DIRECTONLY, kWithNode<interruptible<outcome_of_transaction>>},
-    {"dqlite_start", 1, SQLITE_DIRECTONLY, guarded<start>},
-    {"dqlite_start", 2, SQLITE_DIRECTONLY, guarded<start>},
-    {"dqlite_exec", -1, SQLITE_DIRECTONLY, guarded<exec_on_leader>},
-    {"dqlite_serve", 0, SQLITE_DIRECTONLY, kWithNode<serve_node>},
-    {"dqlite_stop", 0, SQLITE_DIRECTONLY, kWithNode<stop>},
+    {"dqlite_version", 0, 0, version, SQLITE_DETERMINISTIC | SQLITE_INNOCUOUS},
+    {"dqlite_join", 1, 1, kWithNode<run_command<admin::kJoin>>},
+    {"dqlite_found", 0, 0, kWithNode<run_command<admin::kFound>>},
+    {"dqlite_leader", 0, 0, kWithNode<leader_address>, 0},
+    {"dqlite_checkpoint", 0, 0, kWithNode<checkpoint>},
+    {"dqlite_drop", 1, 1, kWithNode<drop_by_name>},
+    {"dqlite_backup", 1, 3, guarded<backup>},
+    {"dqlite_backup_all", 1, 2, kWithNode<interruptible<back_up_all>>},
+    {"dqlite_restore", 2, 5, guarded<on_archive<restore_from_archive>>},
+    {"dqlite_archive_now", 0, 0, guarded<on_archive<order_archive<admin::kArchiveNow>>>},
+    {"dqlite_archive_base", 0, 0, guarded<on_archive<order_archive<admin::kArchiveBase>>>},
+    {"dqlite_archive_choose", 0, 0, guarded<on_archive<order_archive<admin::kArchiveChoose>>>},
+    {"dqlite_archive_check", 0, 1, guarded<on_archive<check_archive>>},
+    {"dqlite_archive_prune", 0, 2, guarded<on_archive<prune_archive>>},
+    {"dqlite_progress", 2, 2, [](sqlite3_context*, int, sqlite3_value**) {}},
+    {"dqlite_transfer", 0, 1, kWithNode<run_command<admin::kTransfer>>},
+    {"dqlite_switchover", 0, 3, kWithNode<interruptible<switch_program_over>>},
+    {"dqlite_forget", 0, 1, kWithNode<run_command<admin::kForget>>},
+    {"dqlite_remove", 1, 1, kWithNode<run_command<admin::kRemove>>},
+    {"dqlite_role", 2, 2, kWithNode<run_command<admin::kRole>>},
+    {"dqlite_recover", 0, 1, kWithNode<run_command<admin::kRecover>>},
+    {"dqlite_key", 1, 1, guarded<cluster_key>},
+    {"dqlite_client_key", 2, 3, kWithNode<client_key>},
+    {"dqlite_position", 0, 0, kWithNode<interruptible<position_of_connection>>},
+    {"dqlite_wait", 1, 1, kWithNode<interruptible<wait_for_position>>},
+    {"dqlite_transaction", 0, 0, kWithNode<interruptible<name_of_transaction>>},
+    {"dqlite_outcome", 1, 1, kWithNode<interruptible<outcome_of_transaction>>},
+    {"dqlite_start", 1, 2, guarded<start>},
+    {"dqlite_exec", -1, -1, guarded<exec_on_leader>},
+    {"dqlite_serve", 0, 0, kWithNode<serve_node>},
+    {"dqlite_stop", 0, 0, kWithNode<stop>},
 };
 
 }  // namespace
 
 int register_functions(sqlite3* handle) {
   for (const Function& function : kFunctions) {
-    int rc = sqlite3_create_function_v2(handle, function.name, function.argument_count,
-                                        SQLITE_UTF8 | function.flags, nullptr, function.call, nullptr,
-                                        nullptr, nullptr);
-    if (rc != SQLITE_OK) return rc;
+    for (int count = function.least_arguments; count <= function.most_arguments; count++) {
+      const int rc = sqlite3_create_function_v2(handle, function.name, count, SQLITE_UTF8 | function.flags,
+                                                nullptr, function.call, nullptr, nullptr, nullptr);
+      if (rc != SQLITE_OK) return rc;
+    }
   }
-  if (int rc = register_claim_function(handle); rc != SQLITE_OK) return rc;
   return sqlite3_create_function_v2(handle, "dqlite_last_error", 0, SQLITE_UTF8, handle, guarded<last_error>,
                                     nullptr, nullptr, forget_connection);
 }

@@ -1,5 +1,5 @@
 // The waits of dqlite-run, and of its program, for the first start of a node with `join`. They have no time limit, and the node
-// names the obstacle (kStartObstacleCommand). Application threads.
+// names the obstacle (admin::kStartObstacle). Application threads.
 //
 // With --import, the start of the program waits. With --serve, only its statements do, so that a program that does not need its
 // database still starts. Until the node is first ready, the supervisor holds the *start lock*: a read lock on one byte of the

@@ -5,15 +5,13 @@
 
 #include "extension/node/health/node_condition.h"
 #include "extension/server/admin/health_rows.h"
-#include "extension/server/admin/lock_commands.h"
-#include "extension/server/admin/table_rows.h"
 #include "extension/server/gateway/client_rights.h"
 #include "extension/server/gateway/failure.h"
 #include "extension/server/process/node_registry.h"
 #include "extension/sql/connection_node.h"
-#include "extension/sql/ctl_functions.h"
 #include "extension/sql/interrupt_probe.h"
 #include "extension/sql/key_functions.h"
+#include "extension/sql/program_functions.h"
 #include "extension/sql/read_only_table.h"
 #include "vfs/access/name_check.h"
 #include "vfs/sqlite/error_codes.h"
@@ -90,12 +88,9 @@ constexpr const char* kStatusNames[] = {"directory",
                                         "reads",
                                         "read_lease"};
 
-Result<SqlRows> rows_of_cluster(sqlite3*, const ConnectionNode& node) {
-  return node.run(kClusterCommand);
-}
-
-Result<SqlRows> rows_of_locks(sqlite3*, const ConnectionNode& node) {
-  return node.run(kLocksCommand);
+template <const auto& kCommand>
+Result<SqlRows> rows_of(sqlite3*, const ConnectionNode& node) {
+  return node.call(kCommand());
 }
 
 Result<SqlRows> rows_of_databases(sqlite3*, const ConnectionNode& node) {
@@ -103,7 +98,7 @@ Result<SqlRows> rows_of_databases(sqlite3*, const ConnectionNode& node) {
   const vfs::Connection& connection = *node.connection;
   if (!connection.has_snapshot())
     vfs::refresh_names(connection.access(), connection.request().read_mode, connection.options().timeout_ms);
-  return node.run(kDatabasesCommand);
+  return node.call(admin::kDatabases());
 }
 
 // Returns the value of `name`, which is added as NULL if it is missing.
@@ -134,8 +129,7 @@ Result<SqlRows> rows_of_status(sqlite3*, const ConnectionNode& node) {
   // A host is not waited for if the reason for its silence is known.
   std::string fault;
   const auto has_fault = [&] { return !(fault = watcher->fault()).empty(); };
-  Result<SqlRows> rows =
-      watcher == nullptr ? node.run(kStatusCommand) : node.run(kStatusCommand, {.is_cancelled = has_fault});
+  Result<SqlRows> rows = node.call(admin::kStatus(), watcher == nullptr ? Cancel() : has_fault);
   if (!rows) rows = describe_without_host(node, fault.empty() ? rows.status().message() : fault);
 
   SqlValue& process = status_value(*rows, "process");
@@ -148,7 +142,7 @@ Result<SqlRows> rows_of_status(sqlite3*, const ConnectionNode& node) {
 
 Result<SqlRows> verified_rows(sqlite3* handle, const ConnectionNode& node) {
   InterruptProbe probe(handle);
-  return node.run(kVerifyCommand, {.is_cancelled = [&probe] { return probe.is_interrupted(); }});
+  return node.call(admin::kVerify(), probe.cancel());
 }
 
 constexpr RowTable kTables[] = {
@@ -157,14 +151,14 @@ constexpr RowTable kTables[] = {
      "match_index INTEGER, last_contact_ms INTEGER, "
      "failure_domain TEXT, weight INTEGER, problem TEXT, key TEXT, url TEXT, version TEXT, "
      "is_replica INTEGER, remove_after_ms INTEGER)",
-     rows_of_cluster},
+     rows_of<admin::kCluster>},
     {"dqlite_databases", "CREATE TABLE dqlite_databases(name TEXT, size INTEGER, state TEXT, problem TEXT)",
      rows_of_databases},
     {"dqlite_single",
      "CREATE TABLE dqlite_single(name TEXT, holder INTEGER, address TEXT, is_self INTEGER, since TEXT, epoch INTEGER, "
      "takeover_ms INTEGER, waiting INTEGER, waiting_on TEXT, state TEXT, forward_problem TEXT, "
      "service TEXT, service_problem TEXT, failed_runs INTEGER)",
-     rows_of_locks},
+     rows_of<admin::kLocks>},
     {"dqlite_status", "CREATE TABLE dqlite_status(name TEXT, value)", rows_of_status},
     {"dqlite_verify",
      "CREATE TABLE dqlite_verify(member INTEGER, address TEXT, database TEXT, log_index INTEGER, pages INTEGER, "
@@ -233,7 +227,7 @@ Result<SqlRows> health_at_address(sqlite3* handle, std::string address, const Co
 
 Result<SqlRows> health_in_directory(const std::string& directory, const CommandCall& call) {
   const std::shared_ptr<vfs::NodeAccess> node = node_registry().find(directory);
-  if (node != nullptr) return run_command_on(*node, kHealthCommand, call);
+  if (node != nullptr) return call_node(*node, admin::kHealth(), call);
   return Status(Code::kRefused, "this process has not opened the node in " + directory +
                                     "; open one of its databases, or call dqlite_start() first");
 }
@@ -244,14 +238,14 @@ Result<SqlRows> find_health(sqlite3* handle, const char* node, int timeout_ms, I
                          .is_cancelled = [&probe] { return probe.is_interrupted(); }};
   if (node == nullptr) {
     const Result<ConnectionNode> own = node_of_connection(handle);
-    return own ? own->run(kHealthCommand, call) : own.status();
+    return own ? own->call(admin::kHealth(), call.is_cancelled) : own.status();
   }
   if (is_client_connection(handle)) return Status(Code::kRefused, "not authorized");
   if (*node == '/') return health_in_directory(node, call);
   return health_at_address(handle, node, call);
 }
 
-// With `kIsForCtl`, this is dqlite_ctl_health (ctl_functions.h), whose second argument follows the column `node`.
+// With `kIsForCtl`, this is dqlite_ctl_health (program_functions.h), whose second argument follows the column `node`.
 template <bool kIsForCtl>
 struct HealthTable : ReadOnlyTable {
   HealthTable(sqlite3* connection, void*) : ReadOnlyTable(connection) {}
@@ -304,6 +298,18 @@ int register_health_table(sqlite3* handle, const char* name) {
 }
 
 }  // namespace
+
+SqlRow row_of_arguments(std::span<sqlite3_value*> arguments) {
+  SqlRow row;
+  for (sqlite3_value* argument : arguments) {
+    SqlValue& value = row.emplace_back();
+    const int type = sqlite3_value_type(argument);
+    if (type == SQLITE_INTEGER) value = int64_t{sqlite3_value_int64(argument)};
+    if (type == SQLITE_FLOAT) value = sqlite3_value_double(argument);
+    if (type == SQLITE_TEXT) value = reinterpret_cast<const char*>(sqlite3_value_text(argument));
+  }
+  return row;
+}
 
 void return_column(sqlite3_context* context, const SqlRow& row, size_t column) {
   if (const auto* integer = value_at<int64_t>(row, column)) {

@@ -3,6 +3,7 @@
 // application threads.
 #pragma once
 
+#include <span>
 #include <utility>
 
 #include "extension/server/admin/admin_command.h"
@@ -10,6 +11,8 @@
 
 namespace dqlite::extension {
 
+// Returns the arguments of an SQL function. A blob counts as NULL, because no admin command takes one.
+SqlRow row_of_arguments(std::span<sqlite3_value*> arguments);
 // Sets the result of `context`. It is NULL for a column that a host of the previous release has not sent.
 void return_column(sqlite3_context* context, const SqlRow& row, size_t column);
 

@@ -14,7 +14,7 @@
 #include "extension/programs/common/installed_files.h"
 #include "extension/programs/common/sqlite_client.h"
 #include "extension/programs/run/messages.h"
-#include "extension/sql/claim_function.h"
+#include "extension/sql/program_functions.h"
 
 namespace dqlite::launcher {
 

@@ -19,7 +19,7 @@ Status start_briefly(const std::string& directory, const std::string& extension,
 // The part of `start_briefly` that precedes `start_directory`.
 Status load_with_only(const std::string& extension, std::initializer_list<std::string_view> kept);
 // Prepares a child process of a launcher to load the extension without the program's settings, and with the functions of
-// extension/sql/claim_function.h.
+// extension/sql/program_functions.h.
 void clear_settings_for_helper();
 
 // True if the name of a file of the node begins with `prefix`. extension/node/README.md lists the files.

@@ -10,7 +10,7 @@
 #include "codec/base/random.h"
 #include "extension/programs/run/node_calls.h"
 #include "extension/programs/run/supervisor/claim_relay.h"
-#include "extension/sql/claim_function.h"
+#include "extension/sql/program_functions.h"
 
 namespace dqlite::launcher {
 namespace {

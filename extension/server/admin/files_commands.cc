@@ -18,11 +18,6 @@ using codec::LockRequest;
 // The program's responses may wait for this long.
 constexpr std::chrono::seconds kPagesTimeout{2};
 
-SqlRows encoded_value(const auto& message) {
-  const Bytes bytes = write_fields(message);
-  return one_value(std::string(bytes.begin(), bytes.end()));
-}
-
 bool is_written_store(const vfs::SharedDatabase& database) {
   return database != nullptr && database->id() != 0 && codec::is_file_store(database->name());
 }
@@ -56,10 +51,10 @@ std::vector<std::string> tls_paths(LocalNode& node) {
   return {codec::resolved_path(path + "/tls.key"), codec::resolved_path(path + "/tls.crt")};
 }
 
-Result<SqlRows> describe_for_files(LocalNode& node, const CommandCall& call) {
+Result<codec::FilesFacts> describe_for_files(LocalNode& node, const CommandCall&, const std::string& lock) {
   DQLITE_TRY_VALUE(const raft::NodeStatus status, status_for_files(node));
 
-  LockRequest history{.name = text_at(call.arguments, 0)};
+  LockRequest history{.name = lock};
   node.stored_facts().lock_history().handle_request(history, status.identity.node_id);
   const raft::NodeId home = history.last_run.member != 0 ? history.last_run.member : origin_of_data(node);
 
@@ -82,10 +77,10 @@ Result<SqlRows> describe_for_files(LocalNode& node, const CommandCall& call) {
   for (const vfs::SharedDatabase& database : node.databases().all()) {
     if (database->id() != 0 || !paged.contains(database->name())) facts.databases.push_back(database->name());
   }
-  return encoded_value(facts);
+  return facts;
 }
 
-Result<SqlRows> detail_for_files(LocalNode& node, const CommandCall&) {
+Result<codec::FilesDetails> detail_for_files(LocalNode& node, const CommandCall&, const std::string&) {
   DQLITE_TRY_VALUE(const raft::NodeStatus status, status_for_files(node));
   const raft::Identity& own = status.identity;
 
@@ -95,25 +90,28 @@ Result<SqlRows> detail_for_files(LocalNode& node, const CommandCall&) {
   details.has_brought_data =
       node.stored_facts().has_brought_data().value_or(origin_of_data(node) == own.node_id);
   details.key_paths = tls_paths(node);
-  return encoded_value(details);
+  return details;
 }
 
-Result<SqlRows> list_plain_members(LocalNode& node, const CommandCall& call) {
+Result<admin::PlainMembers> list_plain_members(LocalNode& node, const CommandCall& call, const std::string&) {
   DQLITE_TRY_VALUE(const std::set<uint64_t> plain, find_plain_members(node, call.is_cancelled));
   DQLITE_TRY_VALUE(const raft::NodeStatus status, status_for_files(node));
 
-  std::vector<uint64_t> members;
+  admin::PlainMembers members;
   for (const raft::MemberStatus& each : status.members) {
-    if (counts_for_files(each) && plain.contains(each.member.id)) members.push_back(each.member.id);
+    if (counts_for_files(each) && plain.contains(each.member.id)) members.ids.push_back(each.member.id);
   }
-  return encoded_value(members);
+  return members;
 }
 
-Result<SqlRows> allow_pages(LocalNode& node, const CommandCall&) {
-  const Deadline deadline = Clock::now() + kPagesTimeout;
-  return encoded_value(
-      codec::PagesAnswer{node.consensus().raise_feature_level(raft::kFeatureLevelPages, deadline)});
+codec::PagesAnswer allow_pages(LocalNode& node, const CommandCall&, const std::string&) {
+  return {node.consensus().raise_feature_level(raft::kFeatureLevelPages, Clock::now() + kPagesTimeout)};
 }
+
+const auto kFilesFactsHandler = AdminHandler::of<admin::kFilesFacts, describe_for_files>();
+const auto kFilesDetailsHandler = AdminHandler::of<admin::kFilesDetails, detail_for_files>();
+const auto kFilesPlainHandler = AdminHandler::of<admin::kFilesPlain, list_plain_members>();
+const auto kFilesPagesHandler = AdminHandler::of<admin::kFilesPages, allow_pages>();
 
 }  // namespace
 
@@ -140,10 +138,5 @@ raft::NodeId origin_of_data(LocalNode& node) {
                             [](const auto& each) { return each.member.id; });
   return has_data && is_member ? formation::kFounderId : 0;
 }
-
-const AdminCommand kFilesFactsCommand = {"files_facts", describe_for_files};
-const AdminCommand kFilesDetailsCommand = {"files_details", detail_for_files};
-const AdminCommand kFilesPlainCommand = {"files_plain", list_plain_members};
-const AdminCommand kFilesPagesCommand = {"files_pages", allow_pages};
 
 }  // namespace dqlite::extension

@@ -297,9 +297,9 @@ SqlValue from_protocol(const codec::Value& value) {
   return value.type == codec::ValueType::kText ? std::string(value.text()) : SqlValue();
 }
 
-}  // namespace
+const auto kHealthHandler = AdminHandler::of<admin::kHealth, collect_health>();
 
-const AdminCommand kHealthCommand = {"dqlite_health", collect_health};
+}  // namespace
 
 Result<std::set<uint64_t>> find_plain_members(LocalNode& node, const Cancel& is_cancelled) {
   DQLITE_TRY_VALUE(const SqlRows rows, health_rows(node, HealthScope::kAllMembers, is_cancelled));
@@ -313,7 +313,7 @@ Result<std::set<uint64_t>> find_plain_members(LocalNode& node, const Cancel& is_
 
 Result<Bytes> answer_health_request(LocalNode& node, HealthScope scope, const Cancel& is_cancelled) {
   static_assert(std::size(kLockColumns) <= kHealthColumnCount);
-  DQLITE_TRY_VALUE(const SqlRows rows, scope == HealthScope::kLocks ? kLocksCommand.run(node, {})
+  DQLITE_TRY_VALUE(const SqlRows rows, scope == HealthScope::kLocks ? list_locks(node, {})
                                                                     : health_rows(node, scope, is_cancelled));
   const std::vector<std::string> unnamed_columns(kHealthColumnCount);
   Bytes message;

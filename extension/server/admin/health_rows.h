@@ -20,9 +20,6 @@ enum class HealthScope : uint8_t {
   kLocks = 2,       // the rows of dqlite_single instead, padded with NULLs
 };
 
-// Returns the rows with kAllMembers.
-extern const AdminCommand kHealthCommand;
-
 // Returns the members that say that they have brought no database, and have never had a launcher.
 Result<std::set<uint64_t>> find_plain_members(LocalNode& node, const Cancel& is_cancelled);
 

@@ -1,5 +1,4 @@
-#include "extension/server/admin/import_commands.h"
-
+// The admin commands behind `dqlite-ctl import` and `dqlite-run --import`.
 #include <algorithm>
 
 #include "codec/command.h"
@@ -7,6 +6,7 @@
 #include "extension/node/health/health.h"
 #include "extension/node/health/node_condition.h"
 #include "extension/node/import/file_survey.h"
+#include "extension/server/admin/admin_command.h"
 
 namespace dqlite::extension {
 namespace {
@@ -21,39 +21,37 @@ Status check_imported_name(LocalNode& node, const std::string& name) {
   return node.databases().check_name(name);
 }
 
-vfs::Selection selection_for(const std::string& directory, const std::string& scope,
+vfs::Selection selection_for(const std::string& directory, admin::ImportScope scope,
                              const std::string& name) {
   using Scope = vfs::Selection::Scope;
-  vfs::Selection selection = scope == "node" ? vfs::selection_of(directory) : vfs::Selection{directory};
-  if (scope == "node" && name.empty()) selection = selection_with_pending(directory);
+  const bool is_of_host = scope == admin::ImportScope::kSelectionOfHost;
+  vfs::Selection selection = is_of_host ? vfs::selection_of(directory) : vfs::Selection{directory};
+  if (is_of_host && name.empty()) selection = selection_with_pending(directory);
   if (!name.empty()) selection.names.insert(name);
 
   // A node whose program uses URIs has no selection, so the directory that the operator has named is meant.
   const bool selects_nothing = selection.scope == Scope::kNames && selection.names.empty();
-  if (scope == "directory" || (scope == "node" && selects_nothing)) selection.scope = Scope::kDirectory;
-  if (scope == "subdirectories") selection.scope = Scope::kSubdirectories;
+  if (scope == admin::ImportScope::kDirectory || (is_of_host && selects_nothing))
+    selection.scope = Scope::kDirectory;
+  if (scope == admin::ImportScope::kSubdirectories) selection.scope = Scope::kSubdirectories;
   return selection;
 }
 
-Result<SqlRows> import_selected(LocalNode& node, const CommandCall& call) {
-  const std::string name = text_at(call.arguments, 1);
+Result<admin::Imported> import_selected(LocalNode& node, const CommandCall& call, admin::ImportScope scope,
+                                        const std::string& name, bool waits_for_cluster) {
   if (!name.empty()) DQLITE_TRY(check_imported_name(node, name));
 
-  const auto* waits = value_at<int64_t>(call.arguments, 2);
-  const ImportOrder order{.selection = selection_for(node.directory(), text_at(call.arguments, 0), name),
+  const ImportOrder order{.selection = selection_for(node.directory(), scope, name),
                           .timeout_ms = call.timeout_ms,
                           .may_call_sqlite = call.may_call_sqlite,
-                          .waits_for_cluster = waits != nullptr && *waits == 1,
+                          .waits_for_cluster = waits_for_cluster,
                           .is_cancelled = call.is_cancelled};
   DQLITE_TRY_VALUE(const ImportReport report, import_files(node, order));
-
-  SqlRows rows = one_value(static_cast<int64_t>(report.imported));
-  for (const std::string& problem : report.problems) rows.push_back({problem});
-  return rows;
+  return admin::Imported{report.imported, report.problems};
 }
 
-Result<SqlRows> describe_import(LocalNode& node, const CommandCall&) {
-  return one_value(import_progress_text(node));
+std::string describe_import(LocalNode& node, const CommandCall&) {
+  return import_progress_text(node);
 }
 
 // True if the leader may still be waiting for voters (extension/node/formation/formation.h).
@@ -74,51 +72,49 @@ Status check_first_data(LocalNode& node, const std::string& name, bool was_membe
   return files.check(name);
 }
 
-Result<SqlRows> describe_start_obstacle(LocalNode& node, const CommandCall& call) {
+admin::OptionalText describe_start_obstacle(LocalNode& node, const CommandCall&,
+                                            const admin::NodeStart& start) {
   const HealthFacts facts = node.health().facts();
   const raft::NodeState state = facts.status.node_state;
-  if (state >= raft::NodeState::kRemoved) return SqlRows{};
+  if (state >= raft::NodeState::kRemoved) return std::nullopt;
   if (state == raft::NodeState::kJoining && !facts.membership_obstacle.empty())
-    return one_value(facts.membership_obstacle);
+    return facts.membership_obstacle;
 
-  if (node.consensus().is_spare()) return SqlRows{};
+  if (node.consensus().is_spare()) return std::nullopt;
 
-  const auto* member_flag = value_at<int64_t>(call.arguments, 1);
-  const bool was_member = member_flag != nullptr && *member_flag == 1;
   // A new node with join= has given up, and only an operator can end that.
-  if (state == raft::NodeState::kNew && (was_member || facts.is_meant_to_join)) return SqlRows{};
+  if (state == raft::NodeState::kNew && (start.was_member || facts.is_meant_to_join)) return std::nullopt;
 
-  const auto* name = value_at<std::string>(call.arguments, 2);
   // Only an operator can end this, so statements keep their timeouts.
-  if (name != nullptr && !other_cluster_warning(facts.status).empty()) return SqlRows{};
+  if (start.database && !other_cluster_warning(facts.status).empty()) return std::nullopt;
 
-  const Status data = name == nullptr ? Status::ok() : check_first_data(node, *name, was_member);
+  const Status data =
+      start.database ? check_first_data(node, *start.database, start.was_member) : Status::ok();
   const bool may_commit = node.formation().admit(FormationDriver::Kind::kCommit).cause.is_ok();
-  if (was_member && data.is_ok() && may_commit) return SqlRows{};
+  if (start.was_member && data.is_ok() && may_commit) return std::nullopt;
 
-  if (facts.is_adopting && may_commit && !data.is_ok()) return one_value(data.message());  // names the cause
-  if (const Health health = assess_health(facts); !health.is_ready) return one_value(health.summary);
-  if (!data.is_ok()) return one_value(data.message());
+  if (facts.is_adopting && may_commit && !data.is_ok()) return data.message();  // names the cause
+  if (const Health health = assess_health(facts); !health.is_ready) return health.summary;
+  if (!data.is_ok()) return data.message();
 
-  const auto* machines = value_at<int64_t>(call.arguments, 0);
-  if (machines != nullptr && may_await_voters(facts.status, *machines)) return one_value(std::string());
-  return SqlRows{};
+  if (may_await_voters(facts.status, start.machines)) return std::string();
+  return std::nullopt;
 }
 
-Result<SqlRows> describe_unreplicated(LocalNode& node, const CommandCall&) {
+admin::OptionalText describe_unreplicated(LocalNode& node, const CommandCall&) {
   std::vector<Status> failures;
   const std::vector<vfs::UnreplicatedFile> files =
       node.file_survey().search(selection_with_pending(node.directory()), Deadline::max(), &failures);
-  if (!files.empty()) return one_value(vfs::unreplicated_text(files));
-  if (!failures.empty()) return one_value(failures.front().message() + "; to do so, run");
-  return SqlRows{};
+  if (!files.empty()) return vfs::unreplicated_text(files);
+  if (!failures.empty()) return failures.front().message() + "; to do so, run";
+  return std::nullopt;
 }
 
-}  // namespace
+const auto kImportHandler = AdminHandler::of<admin::kImport, import_selected>();
+const auto kImportProgressHandler = AdminHandler::of<admin::kImportProgress, describe_import>();
+const auto kStartObstacleHandler = AdminHandler::of<admin::kStartObstacle, describe_start_obstacle>();
+const auto kUnreplicatedHandler = AdminHandler::of<admin::kUnreplicated, describe_unreplicated>();
 
-const AdminCommand kImportCommand = {"import", import_selected};
-const AdminCommand kImportProgressCommand = {"import_progress", describe_import};
-const AdminCommand kStartObstacleCommand = {"start_obstacle", describe_start_obstacle};
-const AdminCommand kUnreplicatedCommand = {"unreplicated", describe_unreplicated};
+}  // namespace
 
 }  // namespace dqlite::extension

@@ -1,34 +1,36 @@
-#include "extension/server/admin/leader_commands.h"
-
+// The admin commands with which dqlite_exec() and dqlite_query() use the node of their connection.
 #include <algorithm>
 
 #include "extension/client/host_connector.h"
 #include "extension/node/health/node_condition.h"
+#include "extension/server/admin/admin_command.h"
 #include "raft/node.h"
 
 namespace dqlite::extension {
 namespace {
 
-SqlRow route_through_members(const raft::NodeStatus& status) {
-  SqlRow route{kRouteMembers};
+using admin::Route;
+
+Route route_through_members(const raft::NodeStatus& status) {
+  Route route{Route::Way::kMembers};
   for (const raft::MemberStatus& member : status.members) {
-    if (!member.is_self) route.emplace_back(endpoint_for(status, member.member.address));
+    if (!member.is_self) route.addresses.push_back(endpoint_for(status, member.member.address));
   }
   return route;
 }
 
-Result<SqlRows> find_route(LocalNode& node, const CommandCall&) {
+Result<Route> find_route(LocalNode& node, const CommandCall&) {
   const raft::NodeStatus status = node.consensus().status();
   switch (status.node_state) {
     case raft::NodeState::kLeader:
-      return SqlRows{SqlRow{kRouteHere}};
+      return Route{Route::Way::kHere};
     case raft::NodeState::kFollower:
-      return SqlRows{SqlRow{kRouteLeader, status.leader_endpoint}};
+      return Route{Route::Way::kLeader, {status.leader_endpoint}};
     case raft::NodeState::kLeaderless:
-      if (is_spare(status)) return SqlRows{route_through_members(status)};
+      if (is_spare(status)) return route_through_members(status);
       return Status(Code::kNoQuorum, vfs::kNoLeader);
     case raft::NodeState::kNew:
-      return SqlRows{SqlRow{kRouteNew}};
+      return Route{Route::Way::kNew};
     case raft::NodeState::kJoining:
       return Status(Code::kNoQuorum,
                     "this node is joining the cluster at " + status.identity.join_target +
@@ -46,7 +48,7 @@ Result<SqlRows> find_route(LocalNode& node, const CommandCall&) {
       "this node was shut down by dqlite_stop() or by process exit; to restart it, close its connections, and call dqlite_start()");
 }
 
-Result<SqlRows> found_for_first_write(LocalNode& node, const CommandCall& call) {
+Result<Route> found_for_first_write(LocalNode& node, const CommandCall& call) {
   if (node.consensus().node_state() == raft::NodeState::kNew) {
     DQLITE_TRY(node.formation().found(call.deadline()));
   }
@@ -60,21 +62,20 @@ bool gets_log_of(const raft::NodeStatus& status, const std::string& address) {
          std::any_of(status.members.begin(), status.members.end(), is_it);
 }
 
-Result<SqlRows> catch_up_with_leader(LocalNode& node, const CommandCall& call) {
-  if (!gets_log_of(node.consensus().status(), text_at(call.arguments, 0))) return SqlRows{};
+Status catch_up_with_leader(LocalNode& node, const CommandCall& call, const admin::OptionalText& address) {
+  if (!gets_log_of(node.consensus().status(), address.value_or(""))) return Status::ok();
   const Deadline deadline = call.deadline();
   DQLITE_TRY_VALUE(const raft::Index index, node.consensus().read_index(deadline));
   while (true) {
     Status seen = node.consensus().wait_applied(index, std::min(deadline, Clock::now() + kCancelInterval));
-    if (seen) return SqlRows{};
     if (seen.code() != Code::kTimeout || Clock::now() >= deadline || call.is_cancelled()) return seen;
   }
 }
 
-}  // namespace
+const auto kRouteHandler = AdminHandler::of<admin::kRoute, find_route>();
+const auto kFirstWriteHandler = AdminHandler::of<admin::kFirstWrite, found_for_first_write>();
+const auto kCatchUpHandler = AdminHandler::of<admin::kCatchUp, catch_up_with_leader>();
 
-const AdminCommand kRouteCommand = {"route", find_route};
-const AdminCommand kFirstWriteCommand = {"first_write", found_for_first_write};
-const AdminCommand kCatchUpCommand = {"catch_up", catch_up_with_leader};
+}  // namespace
 
 }  // namespace dqlite::extension

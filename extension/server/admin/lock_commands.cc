@@ -4,7 +4,6 @@
 
 #include "codec/base/text/lists.h"
 #include "codec/cluster_lock.h"
-#include "codec/fields.h"
 #include "codec/file_store.h"
 #include "extension/archive/settings/utc_time.h"
 #include "extension/node/advice/files_status.h"
@@ -127,45 +126,23 @@ Status ask_for_launcher(LocalNode& node, LockRequest request, const std::string&
   return Status::ok();
 }
 
-Result<SqlRows> answer_launcher(LocalNode& node, const CommandCall& call) {
-  const std::string encoded = text_at(call.arguments, 4);
-  const std::string details = text_at(call.arguments, 5);
-  LockRequest request;
-  const bool is_valid = read_fields(Bytes(encoded.begin(), encoded.end()), request) &&
-                        read_fields(Bytes(details.begin(), details.end()), request.details);
-  if (!is_valid)
-    return Status(Code::kInvalid, "malformed lock request: dqlite-run and the node have different versions");
-
+codec::LockAnswer answer_launcher(LocalNode& node, const CommandCall& call, const admin::Claim& claim) {
   codec::LockAnswer answer;
-  const auto* readiness = value_at<int64_t>(call.arguments, 3);
-  const auto files = static_cast<codec::FilesReadiness>(readiness != nullptr ? *readiness : 0);
   const Status asked =
-      ask_for_launcher(node, request, text_at(call.arguments, 1), files, call.deadline(), answer);
+      ask_for_launcher(node, claim.request, claim.database, claim.files, call.deadline(), answer);
   answer.status = with_refusal(asked, node.consensus());
   // Another process takes over from a host that stops, so the launcher must not give up.
   if (!asked.is_ok() && node.shutdown().has_begun()) answer.status = {Code::kBusy, asked.message()};
-
-  const Bytes bytes = write_fields(answer);
-  return one_value(std::string(bytes.begin(), bytes.end()));
+  return answer;
 }
 
-Result<SqlRows> check_caller_fence(LocalNode& node, const CommandCall& call) {
+Status check_caller_fence(LocalNode& node, const CommandCall& call) {
   const Status checked = node.consensus().check_fence(call.fence);
-  if (checked.is_ok()) return SqlRows{};
+  if (checked.is_ok()) return Status::ok();
   return Status(Code::kNotCommitted, "transaction not committed: " + checked.message());
 }
 
 // --- the table ---
-
-Result<SqlRows> list_locks(LocalNode& node, const CommandCall&) {
-  raft::Node& consensus = node.consensus();
-  if (consensus.status().feature_level >= raft::kFeatureLevelLocks)
-    (void)consensus.ask_locks({}, Clock::now() + kLockListTimeout);  // the status keeps the reply
-
-  SqlRows rows;
-  for (const raft::LockStatus& lock : consensus.status().locks) rows.push_back(lock_row(lock));
-  return rows;
-}
 
 SqlValue program_state(const LockView& lock) {
   if (lock.is_tool) return "tool";
@@ -192,24 +169,10 @@ void append_lock_json(std::string& json, const SqlRow& row) {
 
 // --- switchover ---
 
-// Returns an empty text if the second argument is missing or NULL.
-Result<std::string> lock_name_in(const SqlRow& arguments) {
-  if (arguments.size() < 2 || value_at<std::nullptr_t>(arguments, 1) != nullptr) return std::string();
-
-  std::string name = text_at(arguments, 1);
-  if (codec::is_lock_name(name)) return name;
-  return Status(
-      Code::kInvalid,
-      std::string("invalid argument to dqlite_switchover(): expected the name of a lock as text; ") +
-          codec::kLockNameRule);
-}
-
-Result<bool> wants_forced_switchover(const SqlRow& arguments) {
-  if (arguments.size() < 3 || value_at<std::nullptr_t>(arguments, 2) != nullptr) return false;
-  if (text_at(arguments, 2) == "force") return true;
-  return Status(
-      Code::kInvalid,
-      "invalid argument to dqlite_switchover(): expected 'force' or NULL after the name of the lock");
+Status check_lock_name(const admin::OptionalText& name, const char* function) {
+  if (!name || codec::is_lock_name(*name)) return Status::ok();
+  return {Code::kInvalid, std::string("invalid argument to ") + function +
+                              "(): expected the name of a lock as text; " + codec::kLockNameRule};
 }
 
 Result<LockView> choose_lock(std::vector<LockView> locks, const std::string& name) {
@@ -224,12 +187,13 @@ Result<LockView> choose_lock(std::vector<LockView> locks, const std::string& nam
   return Status(Code::kRefused, "switchover refused: " + cause + "; name one of these locks: " + names);
 }
 
-// Returns 0 if the first argument names no member.
-Result<raft::NodeId> choose_successor(const SqlRow& arguments, const raft::NodeStatus& status) {
-  if (arguments.empty() || value_at<std::nullptr_t>(arguments, 0) != nullptr) return raft::NodeId{0};
+// Returns 0 if any member will do.
+Result<raft::NodeId> choose_successor(const std::optional<admin::Member>& wanted,
+                                      const raft::NodeStatus& status) {
+  if (!wanted) return raft::NodeId{0};
 
   raft::MemberChange named;
-  DQLITE_TRY(name_member(arguments, "dqlite_switchover", named));
+  DQLITE_TRY(name_member(*wanted, "dqlite_switchover", named));
   raft::Configuration members;
   for (const raft::MemberStatus& each : status.members) {
     if (named.id != 0 ? each.member.id == named.id : each.member.address == named.address)
@@ -282,28 +246,35 @@ Status with_files_problem(const Status& refusal, LocalNode& node, const LockView
                               lock.report.files_problem};
 }
 
-Result<SqlRows> switch_over(LocalNode& node, const CommandCall& call) {
+Result<std::string> switch_over(LocalNode& node, const CommandCall& call,
+                                const std::optional<admin::Member>& wanted, const admin::OptionalText& name,
+                                const admin::OptionalText& force) {
+  DQLITE_TRY(check_lock_name(name, "dqlite_switchover"));
+  if (force && *force != admin::kForce) {
+    return Status(
+        Code::kInvalid,
+        "invalid argument to dqlite_switchover(): expected 'force' or NULL after the name of the lock");
+  }
+
   raft::Node& consensus = node.consensus();
   const raft::NodeStatus status = consensus.status();
-  DQLITE_TRY_VALUE(const std::string name, lock_name_in(call.arguments));
-  DQLITE_TRY_VALUE(const bool is_forced, wants_forced_switchover(call.arguments));
-  DQLITE_TRY_VALUE(const raft::NodeId successor, choose_successor(call.arguments, status));
+  DQLITE_TRY_VALUE(const raft::NodeId successor, choose_successor(wanted, status));
 
   std::vector<LockView> locks;
   if (status.feature_level >= raft::kFeatureLevelLocks) {
     DQLITE_TRY_VALUE(locks, consensus.ask_locks({}, call.deadline()));
   }
-  DQLITE_TRY_VALUE(const LockView before, choose_lock(std::move(locks), name));
-  if (before.member == successor) return one_value(before.address);
+  DQLITE_TRY_VALUE(const LockView before, choose_lock(std::move(locks), name.value_or("")));
+  if (before.member == successor) return before.address;
 
   LockRequest order{LockRequest::Action::kSwitchover, before.name, before.fence, successor};
-  order.is_forced = is_forced;
+  order.is_forced = force.has_value();
   const Result<LockView> moved = await_successor(node, order, call);
   if (moved.status().code() == Code::kRefused) return with_files_problem(moved.status(), node, before);
   DQLITE_TRY(moved);
 
   const LockView& after = *moved;
-  if (successor == 0 || after.member == successor) return one_value(after.address);
+  if (successor == 0 || after.member == successor) return after.address;
   return Status(Code::kRefused,
                 "switchover failed: the program runs on " + after.address +
                     " instead, because the chosen launcher has stopped waiting or its node is not ready");
@@ -311,40 +282,50 @@ Result<SqlRows> switch_over(LocalNode& node, const CommandCall& call) {
 
 // --- forget ---
 
-Result<std::string> choose_service(std::vector<LockView> locks, const SqlRow& arguments) {
-  const bool is_named = !arguments.empty() && value_at<std::nullptr_t>(arguments, 0) == nullptr;
-  const std::string name = text_at(arguments, 0);
-  if (is_named && !codec::is_lock_name(name)) {
-    return Status(Code::kInvalid,
-                  std::string("invalid argument to dqlite_forget(): expected the name of a lock as text; ") +
-                      codec::kLockNameRule);
-  }
+Result<std::string> choose_service(std::vector<LockView> locks, const admin::OptionalText& name) {
+  DQLITE_TRY(check_lock_name(name, "dqlite_forget"));
 
   std::erase_if(
       locks, [](const LockView& lock) { return lock.report.service == codec::RunReport::Service::kUnknown; });
   if (locks.empty()) return Status(Code::kNotFound, "nothing to forget: the cluster remembers no service");
-  if (!is_named && locks.size() == 1) return locks.front().name;
-  if (std::ranges::contains(locks, name, &LockView::name)) return name;
+  if (!name && locks.size() == 1) return locks.front().name;
+  if (name && std::ranges::contains(locks, *name, &LockView::name)) return *name;
 
-  const std::string cause =
-      is_named ? "no service has the lock '" + name + "'" : "there are several services";
+  const std::string cause = name ? "no service has the lock '" + *name + "'" : "there are several services";
   return Status(Code::kRefused, "nothing forgotten: " + cause +
                                     "; name one of these locks: " + base::join(locks, ", ", &LockView::name));
 }
 
-Result<SqlRows> forget_service(LocalNode& node, const CommandCall& call) {
+Result<std::string> forget_service(LocalNode& node, const CommandCall& call,
+                                   const admin::OptionalText& lock) {
   raft::Node& consensus = node.consensus();
   std::vector<LockView> locks;
   if (consensus.status().feature_level >= raft::kFeatureLevelLocks) {
     DQLITE_TRY_VALUE(locks, consensus.ask_locks({}, call.deadline()));
   }
 
-  DQLITE_TRY_VALUE(const std::string name, choose_service(std::move(locks), call.arguments));
+  DQLITE_TRY_VALUE(std::string name, choose_service(std::move(locks), lock));
   DQLITE_TRY(consensus.ask_locks({LockRequest::Action::kForget, name}, call.deadline()));
-  return one_value(name);
+  return name;
 }
 
+const auto kClaimHandler = AdminHandler::of<admin::kClaim, answer_launcher>();
+const auto kCheckFenceHandler = AdminHandler::of<admin::kCheckFence, check_caller_fence>();
+const auto kLocksHandler = AdminHandler::of<admin::kLocks, list_locks>();
+const auto kSwitchoverHandler = AdminHandler::of<admin::kSwitchover, switch_over>();
+const auto kForgetHandler = AdminHandler::of<admin::kForget, forget_service>();
+
 }  // namespace
+
+SqlRows list_locks(LocalNode& node, const CommandCall&) {
+  raft::Node& consensus = node.consensus();
+  if (consensus.status().feature_level >= raft::kFeatureLevelLocks)
+    (void)consensus.ask_locks({}, Clock::now() + kLockListTimeout);  // the status keeps the reply
+
+  SqlRows rows;
+  for (const raft::LockStatus& lock : consensus.status().locks) rows.push_back(lock_row(lock));
+  return rows;
+}
 
 SqlRow lock_row(const raft::LockStatus& lock) {
   const LockView& view = lock.view;
@@ -379,11 +360,5 @@ std::string lock_rows_json(const SqlRows& rows) {
   }
   return json + "]";
 }
-
-const AdminCommand kClaimCommand = {"claim", answer_launcher};
-const AdminCommand kFenceCommand = {"check_fence", check_caller_fence};
-const AdminCommand kLocksCommand = {"dqlite_single", list_locks};
-const AdminCommand kSwitchoverCommand = {"dqlite_switchover", switch_over, AdminCommand::Effect::kOnce};
-const AdminCommand kForgetCommand = {"dqlite_forget", forget_service, AdminCommand::Effect::kOnce};
 
 }  // namespace dqlite::extension

@@ -23,22 +23,23 @@
 namespace dqlite::extension {
 namespace {
 
+using ArchiveOrder = archive::Archiver::Order;
 using raft::MemberAction;
 using raft::MemberChange;
 using raft::MemberRole;
 
-Result<SqlRows> join_cluster(LocalNode& node, const CommandCall& call) {
-  const auto* address = value_at<std::string>(call.arguments, 0);
+Result<std::string> join_cluster(LocalNode& node, const CommandCall& call, const admin::Member& member) {
+  const auto* address = std::get_if<std::string>(&member);
   if (address == nullptr) {
     return Status(Code::kInvalid,
                   "invalid argument to dqlite_join(): expected the address of a member as text, as in "
                   "dqlite_join('db1.example:9001')");
   }
   DQLITE_TRY(node.formation().join(*address, call.deadline()));
-  return one_value(node.consensus().status().leader_address);
+  return node.consensus().status().leader_address;
 }
 
-Result<SqlRows> found_without_missing(LocalNode& node, const CommandCall& call) {
+Result<std::string> found_without_missing(LocalNode& node, const CommandCall& call) {
   const Status founded = node.formation().run(
       {.kind = FormationDriver::Kind::kForce, .has_shared_names = node.existing_data().has_shared_names()},
       call.deadline());
@@ -49,20 +50,18 @@ Result<SqlRows> found_without_missing(LocalNode& node, const CommandCall& call) 
     DQLITE_TRY_VALUE(const bool has_chosen, node.existing_data().reserved_files().choose_own_files());
     if (!has_chosen) return founded;
   }
-  return one_value(node.consensus().status().leader_address);
+  return node.consensus().status().leader_address;
 }
 
-// Returns an empty text if this node leads without network, since it has no address, and NULL on a node that
-// has stopped, since it does not hear of leaders.
-Result<SqlRows> name_leader(LocalNode& node, const CommandCall&) {
+admin::OptionalText name_leader(LocalNode& node, const CommandCall&) {
   raft::NodeStatus status = node.consensus().status();
   const bool hears =
       status.node_state != raft::NodeState::kPoisoned && status.node_state != raft::NodeState::kStopped;
-  if (status.leader != 0 && hears) return one_value(status.leader_address);
-  return SqlRows{};
+  if (status.leader != 0 && hears) return status.leader_address;
+  return std::nullopt;
 }
 
-Result<SqlRows> checkpoint_cluster(LocalNode& node, const CommandCall& call) {
+Result<std::string> checkpoint_cluster(LocalNode& node, const CommandCall& call) {
   const auto begin = std::chrono::steady_clock::now();
   const uint64_t before = node.consensus().status().log_bytes_dropped;
   DQLITE_TRY_VALUE(vfs::CheckpointReport report,
@@ -72,15 +71,14 @@ Result<SqlRows> checkpoint_cluster(LocalNode& node, const CommandCall& call) {
   const uint64_t after = dropped ? *dropped : before;
   const auto tenths_ms = (std::chrono::steady_clock::now() - begin) / std::chrono::microseconds(100);
   // Not printf, whose decimal point depends on the application's locale.
-  return one_value("{\"index\":" + std::to_string(report.index) +
-                   ",\"pages\":" + std::to_string(report.pages) +
-                   ",\"log_bytes_dropped\":" + std::to_string(after - std::min(before, after)) +
-                   ",\"milliseconds\":" + real_text(static_cast<double>(tenths_ms) / 10) + "}");
+  return "{\"index\":" + std::to_string(report.index) + ",\"pages\":" + std::to_string(report.pages) +
+         ",\"log_bytes_dropped\":" + std::to_string(after - std::min(before, after)) +
+         ",\"milliseconds\":" + real_text(static_cast<double>(tenths_ms) / 10) + "}";
 }
 
 // Takes the name of a database, or its absolute path. A relative path could be that of another process.
-Result<SqlRows> drop_named_database(LocalNode& node, const CommandCall& call) {
-  const std::filesystem::path given = text_at(call.arguments, 0);
+Result<int64_t> drop_named_database(LocalNode& node, const CommandCall& call,
+                                    const std::filesystem::path& given, const admin::OptionalText& key) {
   std::error_code ignored;
   const base::Path path = base::split_at_nearest(given, [&](const std::string& directory) {
     return given.is_absolute() && std::filesystem::equivalent(directory, node.directory(), ignored);
@@ -91,10 +89,10 @@ Result<SqlRows> drop_named_database(LocalNode& node, const CommandCall& call) {
                   "invalid argument to dqlite_drop(): expected the name of a database file in " +
                       node.directory() + ", as in dqlite_drop('tenant.db')");
   }
-  if (text_at(call.arguments, 1) == kWithClientKey) DQLITE_TRY(check_client_access(node.databases(), name));
+  if (key == admin::kWithClientKey) DQLITE_TRY(check_client_access(node.databases(), name));
 
   DQLITE_TRY_VALUE(const uint64_t index, drop_database(node, name, call.deadline(), call.fence));
-  return one_value(static_cast<int64_t>(index));
+  return static_cast<int64_t>(index);
 }
 
 // True if the database is lost, or has corrupt pages that no other member can repair. A transaction cannot replace
@@ -107,15 +105,13 @@ bool is_beyond_repair(LocalNode& node, vfs::Database& database, const CommandCal
   return finding.wrong_pages != 0 || database.versions().file().state() == vfs::FileState::kOverwritten;
 }
 
-Result<SqlRows> tell_if_lost(LocalNode& node, const CommandCall& call) {
-  const vfs::SharedDatabase database = node.databases().find_name(text_at(call.arguments, 0));
-  const bool has_no_copy = database != nullptr && is_beyond_repair(node, *database, call);
-  return one_value(static_cast<int64_t>(has_no_copy));
+bool tell_if_lost(LocalNode& node, const CommandCall& call, const std::string& name) {
+  const vfs::SharedDatabase database = node.databases().find_name(name);
+  return database != nullptr && is_beyond_repair(node, *database, call);
 }
 
 // The drop counts as inferred, so that a member that has not answered keeps its copy, which may be the last intact one.
-Result<SqlRows> drop_lost_database(LocalNode& node, const CommandCall& call) {
-  const std::string name = text_at(call.arguments, 0);
+Result<int64_t> drop_lost_database(LocalNode& node, const CommandCall& call, const std::string& name) {
   const vfs::SharedDatabase database = node.databases().find_name(name);
   if (database == nullptr || !is_beyond_repair(node, *database, call))
     return Status(Code::kRefused,
@@ -131,7 +127,7 @@ Result<SqlRows> drop_lost_database(LocalNode& node, const CommandCall& call) {
 
   DQLITE_TRY_VALUE(const uint64_t index,
                    drop_database(node, *database, DropCause::kInferred, call.deadline()));
-  return one_value(static_cast<int64_t>(index));
+  return static_cast<int64_t>(index);
 }
 
 // Reads all databases of this node. Returns sentences about the damaged ones, or an empty text.
@@ -176,35 +172,34 @@ Result<std::string> recover_cluster(LocalNode& node, bool force, Deadline deadli
 }
 
 // A damaged database does not prevent the recovery, because the other databases need it.
-Result<SqlRows> recover_node(LocalNode& node, const CommandCall& call) {
-  const bool force = text_at(call.arguments, 0) == "force";
+Result<std::string> recover_node(LocalNode& node, const CommandCall& call, const admin::OptionalText& force) {
   DQLITE_TRY_VALUE(const std::string damage, describe_damage(node, call));
-  DQLITE_TRY_VALUE(const std::string text, recover_cluster(node, force, call.deadline(), damage));
-  return one_value(text);
+  return recover_cluster(node, force == admin::kForce, call.deadline(), damage);
 }
 
-Result<SqlRows> transfer_leadership(LocalNode& node, const CommandCall& call) {
+Result<std::string> transfer_leadership(LocalNode& node, const CommandCall& call,
+                                        const std::vector<admin::Member>& successor) {
   MemberChange change;
   change.action = MemberAction::kTransfer;
-  if (!call.arguments.empty()) DQLITE_TRY(name_member(call.arguments, "dqlite_transfer", change));
+  if (!successor.empty()) DQLITE_TRY(name_member(successor.front(), "dqlite_transfer", change));
   DQLITE_TRY_VALUE(raft::MemberAnswer answer,
                    transfer_between_transactions(node, change, call.timeout_ms, call.deadline()));
-  return one_value(answer.leader_address);
+  return answer.leader_address;
 }
 
-Result<SqlRows> remove_member(LocalNode& node, const CommandCall& call) {
+Result<int64_t> remove_member(LocalNode& node, const CommandCall& call, const admin::Member& member) {
   MemberChange change;
   change.action = MemberAction::kRemove;
-  DQLITE_TRY(name_member(call.arguments, "dqlite_remove", change));
+  DQLITE_TRY(name_member(member, "dqlite_remove", change));
   DQLITE_TRY_VALUE(raft::MemberAnswer answer, node.consensus().change_members(change, call.deadline()));
-  return one_value(static_cast<int64_t>(answer.member_count));
+  return static_cast<int64_t>(answer.member_count);
 }
 
-Result<SqlRows> set_role(LocalNode& node, const CommandCall& call) {
+Result<std::string> set_role(LocalNode& node, const CommandCall& call, const admin::Member& member,
+                             const std::string& wanted) {
   MemberChange change;
   change.action = MemberAction::kSetRole;
-  DQLITE_TRY(name_member(call.arguments, "dqlite_role", change));
-  const std::string wanted = text_at(call.arguments, 1);
+  DQLITE_TRY(name_member(member, "dqlite_role", change));
   bool is_known = false;
   for (MemberRole role : {MemberRole::kVoter, MemberRole::kStandby, MemberRole::kSpare}) {
     if (wanted != raft::role_name(role)) continue;
@@ -215,28 +210,27 @@ Result<SqlRows> set_role(LocalNode& node, const CommandCall& call) {
     return Status(Code::kInvalid,
                   "invalid argument to dqlite_role(): expected the role 'voter', 'standby' or 'spare'");
   DQLITE_TRY(node.consensus().change_members(change, call.deadline()));
-  return one_value(wanted);
+  return wanted;
 }
 
-Result<SqlRows> describe_security(LocalNode& node, const CommandCall&) {
+std::optional<admin::KeyUse> describe_security(LocalNode& node, const CommandCall&) {
   const raft::tls::Security& security = node.settings().security.settings();
-  if (!security.keyring) return SqlRows{};
+  if (!security.keyring) return std::nullopt;
 
   const bool encrypts_forwarding = !security.allows_plaintext && !node.settings().addresses.listen.empty();
-  return SqlRows{SqlRow{security.keyring->path(), int64_t{security.allows_plaintext ? 1 : 0},
-                        int64_t{encrypts_forwarding ? 1 : 0}}};
+  return admin::KeyUse{security.keyring->path(), security.allows_plaintext, encrypts_forwarding};
 }
 
-Result<SqlRows> locate_archive(LocalNode& node, const CommandCall&) {
-  if (node.archiver() == nullptr) return SqlRows{};
+std::optional<admin::NodeArchive> locate_archive(LocalNode& node, const CommandCall&) {
+  if (node.archiver() == nullptr) return std::nullopt;
   const std::string& location = node.archiver()->location();
   const Result<std::unique_ptr<archive::ObjectStore>> objects = archive::ObjectStore::open(location);
-  return SqlRows{SqlRow{location, objects ? (*objects)->store().description() : SqlValue(),
-                        node.consensus().status().identity.cluster_id.text()}};
+  return admin::NodeArchive{location, objects ? (*objects)->store().description() : admin::OptionalText(),
+                            node.consensus().status().identity.cluster_id.text()};
 }
 
-Result<SqlRows> check_store_answers(LocalNode& node, const CommandCall& call) {
-  if (node.archiver() == nullptr) return SqlRows{};
+Result<admin::OptionalText> check_store_answers(LocalNode& node, const CommandCall& call) {
+  if (node.archiver() == nullptr) return {std::nullopt};
   DQLITE_TRY_VALUE(
       const std::unique_ptr<archive::ObjectStore> objects,
       archive::ObjectStore::open(node.archiver()->location(), archive::ObjectStore::kBriefRetries));
@@ -246,36 +240,57 @@ Result<SqlRows> check_store_answers(LocalNode& node, const CommandCall& call) {
   // No object has this prefix.
   const Status listed =
       objects->store().list("0/", "", ignore, [&] { return is_late() || call.is_cancelled(); });
-  if (listed.is_ok() || (listed.code() != Code::kTimeout && !is_late())) return SqlRows{};
-  return one_value(objects->store().description());
+  if (listed.is_ok() || (listed.code() != Code::kTimeout && !is_late())) return {std::nullopt};
+  return {objects->store().description()};
 }
 
-Result<SqlRows> flush_applied(LocalNode& node, const CommandCall&) {
+Status flush_applied(LocalNode& node, const CommandCall&) {
   const bool has_data =
       node.consensus().node_state() > raft::NodeState::kJoining && !node.consensus().is_spare();
   if (node.archiver() != nullptr && has_data) DQLITE_TRY(node.archiver()->flush(Clock::now()));
-  return SqlRows{};
+  return Status::ok();
 }
 
-template <archive::Archiver::Order order>
-Result<SqlRows> archive_applied(LocalNode& node, const CommandCall& call) {
-  if (node.archiver() == nullptr) return SqlRows{};
+template <ArchiveOrder order>
+Result<admin::OptionalText> archive_applied(LocalNode& node, const CommandCall& call) {
+  if (node.archiver() == nullptr) return {std::nullopt};
   DQLITE_TRY_VALUE(const raft::Index index, node.archiver()->archive_now(call.is_cancelled, order));
   if (const std::optional<archive::Position> parent = node.archiver()->state().inherited)
-    return one_value(position_text(parent->cluster, parent->entry.index));
-  return one_value(position_text(node.consensus().status().identity.cluster_id, index));
+    return {position_text(parent->cluster, parent->entry.index)};
+  return {position_text(node.consensus().status().identity.cluster_id, index)};
 }
+
+const auto kJoinHandler = AdminHandler::of<admin::kJoin, join_cluster>();
+const auto kFoundHandler = AdminHandler::of<admin::kFound, found_without_missing>();
+const auto kLeaderAddressHandler = AdminHandler::of<admin::kLeaderAddress, name_leader>();
+const auto kCheckpointHandler = AdminHandler::of<admin::kCheckpoint, checkpoint_cluster>();
+const auto kDropHandler = AdminHandler::of<admin::kDrop, drop_named_database>();
+const auto kIsLostHandler = AdminHandler::of<admin::kIsLost, tell_if_lost>();
+const auto kDropLostHandler = AdminHandler::of<admin::kDropLost, drop_lost_database>();
+const auto kRecoverHandler = AdminHandler::of<admin::kRecover, recover_node>();
+const auto kTransferHandler = AdminHandler::of<admin::kTransfer, transfer_leadership>();
+const auto kRemoveHandler = AdminHandler::of<admin::kRemove, remove_member>();
+const auto kRoleHandler = AdminHandler::of<admin::kRole, set_role>();
+const auto kSecurityHandler = AdminHandler::of<admin::kSecurity, describe_security>();
+const auto kArchiveLocationHandler = AdminHandler::of<admin::kArchiveLocation, locate_archive>();
+const auto kArchiveProbeHandler = AdminHandler::of<admin::kArchiveProbe, check_store_answers>();
+const auto kArchiveFlushHandler = AdminHandler::of<admin::kArchiveFlush, flush_applied>();
+const auto kArchiveNowHandler = AdminHandler::of<admin::kArchiveNow, archive_applied<ArchiveOrder::kCheck>>();
+const auto kArchiveBaseHandler =
+    AdminHandler::of<admin::kArchiveBase, archive_applied<ArchiveOrder::kBase>>();
+const auto kArchiveChooseHandler =
+    AdminHandler::of<admin::kArchiveChoose, archive_applied<ArchiveOrder::kChoose>>();
 
 }  // namespace
 
-Status name_member(const SqlRow& arguments, const char* function, MemberChange& change) {
-  if (const auto* id = value_at<int64_t>(arguments, 0); id != nullptr && *id > 0) {
+Status name_member(const admin::Member& member, const char* function, MemberChange& change) {
+  if (const auto* id = std::get_if<int64_t>(&member); id != nullptr && *id > 0) {
     change.id = static_cast<raft::NodeId>(*id);
     return Status::ok();
   }
-  if (const std::string address = text_at(arguments, 0); !address.empty()) {
-    const Result<std::string> whole = base::complete_address(address);
-    change.address = whole ? *whole : address;
+  if (const auto* address = std::get_if<std::string>(&member); address != nullptr && !address->empty()) {
+    const Result<std::string> whole = base::complete_address(*address);
+    change.address = whole ? *whole : *address;
     return Status::ok();
   }
   return {Code::kInvalid,
@@ -291,28 +306,5 @@ Result<raft::MemberAnswer> transfer_between_transactions(LocalNode& node, const 
                                              Clock::now() + std::chrono::milliseconds(timeout_ms / kShare));
   return node.consensus().change_members(change, deadline);
 }
-
-const AdminCommand kJoinCommand = {"dqlite_join", join_cluster};
-const AdminCommand kFoundCommand = {"dqlite_found", found_without_missing, AdminCommand::Effect::kOnce};
-const AdminCommand kLeaderCommand = {"dqlite_leader", name_leader};
-const AdminCommand kCheckpointCommand = {"dqlite_checkpoint", checkpoint_cluster};
-const AdminCommand kDropCommand = {"dqlite_drop", drop_named_database, AdminCommand::Effect::kOnce};
-const AdminCommand kIsLostCommand = {"is_lost", tell_if_lost};
-const AdminCommand kDropLostCommand = {"drop_lost", drop_lost_database, AdminCommand::Effect::kOnce};
-const AdminCommand kRecoverCommand = {"dqlite_recover", recover_node, AdminCommand::Effect::kOnce};
-const AdminCommand kTransferCommand = {"dqlite_transfer", transfer_leadership, AdminCommand::Effect::kOnce};
-const AdminCommand kRemoveCommand = {"dqlite_remove", remove_member, AdminCommand::Effect::kOnce};
-const AdminCommand kSecurityCommand = {"security", describe_security};
-const AdminCommand kRoleCommand = {"dqlite_role", set_role, AdminCommand::Effect::kOnce};
-
-const AdminCommand kArchiveLocationCommand = {"archive", locate_archive};
-const AdminCommand kArchiveProbeCommand = {"archive_probe", check_store_answers};
-const AdminCommand kArchiveNowCommand = {"dqlite_archive_now",
-                                         archive_applied<archive::Archiver::Order::kCheck>};
-const AdminCommand kArchiveBaseCommand = {"dqlite_archive_base",
-                                          archive_applied<archive::Archiver::Order::kBase>};
-const AdminCommand kArchiveChooseCommand = {"dqlite_archive_choose",
-                                            archive_applied<archive::Archiver::Order::kChoose>};
-const AdminCommand kArchiveFlushCommand = {"archive_flush", flush_applied};
 
 }  // namespace dqlite::extension

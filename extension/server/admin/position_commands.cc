@@ -1,12 +1,12 @@
-#include "extension/server/admin/position_commands.h"
-
+// The admin commands behind dqlite_position(), dqlite_wait(), dqlite_transaction() and dqlite_outcome().
 #include <algorithm>
 #include <utility>
 
 #include "codec/base/clock.h"
 #include "codec/command.h"
+#include "extension/client/log_position.h"
 #include "extension/node/health/node_condition.h"
-#include "extension/node/local_node.h"
+#include "extension/server/admin/admin_command.h"
 #include "vfs/commit/outcomes.h"
 
 namespace dqlite::extension {
@@ -183,7 +183,7 @@ Status reach(LocalNode& node, const LogPosition& position, const CommandCall& ca
   }
 }
 
-Result<SqlRows> applied_position(LocalNode& node, const CommandCall&) {
+Result<admin::OptionalText> applied_position(LocalNode& node, const CommandCall&) {
   const raft::NodeStatus status = node.consensus().status();
   if (is_spare(status)) {
     return Status(Code::kRefused,
@@ -191,21 +191,23 @@ Result<SqlRows> applied_position(LocalNode& node, const CommandCall&) {
                   "dqlite_query(NULL, 'SELECT dqlite_position()')");
   }
   const std::optional<uint32_t> cluster = cluster_of(status);
-  return cluster ? one_value(LogPosition{*cluster, status.applied_index}.text()) : SqlRows{};
+  if (!cluster) return {std::nullopt};
+  return {LogPosition{*cluster, status.applied_index}.text()};
 }
 
-Result<SqlRows> wait_until_applied(LocalNode& node, const CommandCall& call) {
-  const std::optional<LogPosition> position = LogPosition::parse(text_at(call.arguments, 0));
+Result<bool> wait_until_applied(LocalNode& node, const CommandCall& call, const std::string& text) {
+  const std::optional<LogPosition> position = LogPosition::parse(text);
   if (!position || position->name != 0)
     return Status(
         Code::kInvalid,
         "invalid argument to dqlite_wait(): expected a value returned by dqlite_position(), or NULL");
   DQLITE_TRY(reach(node, *position, call, call.deadline()));
-  return one_value(int64_t{1});
+  return true;
 }
 
-Result<SqlRows> tell_outcome(LocalNode& node, const CommandCall& call) {
-  const std::optional<LogPosition> position = LogPosition::parse(text_at(call.arguments, 0));
+Result<admin::TransactionOutcome> tell_outcome(LocalNode& node, const CommandCall& call,
+                                               const std::string& text) {
+  const std::optional<LogPosition> position = LogPosition::parse(text);
   if (!position || position->name == 0)
     return Status(Code::kInvalid,
                   "invalid argument to dqlite_outcome(): expected a value returned by dqlite_transaction()");
@@ -214,18 +216,18 @@ Result<SqlRows> tell_outcome(LocalNode& node, const CommandCall& call) {
   if (status) {
     const Result<bool> is_committed =
         OutcomeSearch(node, position->transaction(), call.is_cancelled, deadline).decide();
-    if (is_committed) return one_value(*is_committed ? "committed" : "not committed");
+    if (is_committed) return admin::TransactionOutcome{*is_committed ? "committed" : "not committed"};
     status = is_committed.status();
   }
   if (call.is_cancelled()) return interrupted();
   if (status.code() == Code::kInvalid || failure_class(status.code()) == FailureClass::kFatal) return status;
-  return SqlRows{SqlRow{"unknown", "the outcome is unknown: " + status.message()}};
+  return admin::TransactionOutcome{"unknown", "the outcome is unknown: " + status.message()};
 }
 
-}  // namespace
+const auto kPositionHandler = AdminHandler::of<admin::kPosition, applied_position>();
+const auto kWaitHandler = AdminHandler::of<admin::kWait, wait_until_applied>();
+const auto kOutcomeHandler = AdminHandler::of<admin::kOutcome, tell_outcome>();
 
-const AdminCommand kPositionCommand = {"place", applied_position};
-const AdminCommand kWaitCommand = {"dqlite_wait", wait_until_applied};
-const AdminCommand kOutcomeCommand = {"dqlite_outcome", tell_outcome};
+}  // namespace
 
 }  // namespace dqlite::extension

@@ -225,6 +225,11 @@ Result<SqlRows> verify_copies(LocalNode& node, const CommandCall& call) {
   return rows;
 }
 
+const auto kClusterHandler = AdminHandler::of<admin::kCluster, list_members>();
+const auto kDatabasesHandler = AdminHandler::of<admin::kDatabases, list_databases>();
+const auto kStatusHandler = AdminHandler::of<admin::kStatus, describe_node>();
+const auto kVerifyHandler = AdminHandler::of<admin::kVerify, verify_copies>();
+
 }  // namespace
 
 SqlRow cluster_row(const raft::MemberStatus& status) {
@@ -259,10 +264,6 @@ const char* role_of(const raft::MemberStatus& status) {
   return status.is_removed ? "removed" : raft::role_name(status.member.role);
 }
 
-const AdminCommand kClusterCommand = {"dqlite_cluster", list_members};
-
-const AdminCommand kDatabasesCommand = {"dqlite_databases", list_databases};
-
 SqlRows status_rows(LocalNode& node, const raft::NodeStatus& status, const Health& health) {
   Rows rows;
   add_identity(rows, node, status);
@@ -283,9 +284,5 @@ SqlRows status_rows(LocalNode& node, const raft::NodeStatus& status, const Healt
   rows.number("read_lease", status.has_read_lease ? 1 : 0);
   return std::move(rows.all);
 }
-
-const AdminCommand kStatusCommand = {"dqlite_status", describe_node};
-
-const AdminCommand kVerifyCommand = {"dqlite_verify", verify_copies};
 
 }  // namespace dqlite::extension

@@ -5,16 +5,6 @@
 
 namespace dqlite::extension {
 
-// Returns one row for each member, as this node knows it, and no row on a new node.
-extern const AdminCommand kClusterCommand;
-// Returns one row for each database that the cluster has created, in the order of their names.
-extern const AdminCommand kDatabasesCommand;
-// Returns names and values. Every name is always there, with NULL for an unknown value; `database` has one row for each
-// database. A value of the consensus is a field of raft::NodeStatus.
-extern const AdminCommand kStatusCommand;
-// Has every member read its copies of all databases, and returns one row for each member and database.
-extern const AdminCommand kVerifyCommand;
-
 constexpr const char* kClusterColumns[] = {
     "id",     "address", "role", "is_leader", "is_self", "match_index", "last_contact_ms", "failure_domain",
     "weight", "problem", "key",  "url",       "version", "is_replica",  "remove_after_ms"};
@@ -22,7 +12,8 @@ constexpr const char* kClusterColumns[] = {
 SqlRow cluster_row(const raft::MemberStatus& status);
 // Returns "voter", "standby" or "spare"; for this node after its removal "removed".
 const char* role_of(const raft::MemberStatus& status);
-// Returns the rows of dqlite_status that do not depend on the process that asks.
+// Returns the rows of dqlite_status that do not depend on the process that asks. Every name is always there, with NULL for an unknown
+// value; `database` has one row for each database.
 SqlRows status_rows(LocalNode& node, const raft::NodeStatus& status, const Health& health);
 
 // Returns the rows of dqlite_databases: name, size, state and problem.

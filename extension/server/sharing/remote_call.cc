@@ -2,18 +2,7 @@
 
 #include <unistd.h>
 
-#include <bit>
-
 #include "codec/sharing.h"
-#include "extension/server/admin/export_commands.h"
-#include "extension/server/admin/files_commands.h"
-#include "extension/server/admin/health_rows.h"
-#include "extension/server/admin/import_commands.h"
-#include "extension/server/admin/leader_commands.h"
-#include "extension/server/admin/lock_commands.h"
-#include "extension/server/admin/node_commands.h"
-#include "extension/server/admin/position_commands.h"
-#include "extension/server/admin/table_rows.h"
 #include "extension/server/gateway/gateway.h"
 
 namespace dqlite::extension {
@@ -24,51 +13,14 @@ constexpr std::chrono::seconds kPingTime{2};
 // A request must fit into the socket's buffer, or a stopped host would block its sender.
 constexpr size_t kMaxCommandRequest = 64 << 10;
 
-constexpr AdminCommand kPingCommand = {"ping",
-                                       [](LocalNode&, const CommandCall&) { return Result(SqlRows{}); }};
-
-const AdminCommand* find_command(const std::string& name) {
-  for (const AdminCommand* command : {&kPingCommand,          &kJoinCommand,
-                                      &kFoundCommand,         &kLeaderCommand,
-                                      &kCheckpointCommand,    &kDropCommand,
-                                      &kRecoverCommand,       &kTransferCommand,
-                                      &kRemoveCommand,        &kRoleCommand,
-                                      &kClusterCommand,       &kStatusCommand,
-                                      &kVerifyCommand,        &kRouteCommand,
-                                      &kFirstWriteCommand,    &kCatchUpCommand,
-                                      &kSecurityCommand,      &kPositionCommand,
-                                      &kWaitCommand,          &kOutcomeCommand,
-                                      &kHealthCommand,        &kDatabasesCommand,
-                                      &kBeginExportCommand,   &kReadExportCommand,
-                                      &kEndExportCommand,     &kArchiveLocationCommand,
-                                      &kArchiveNowCommand,    &kArchiveBaseCommand,
-                                      &kArchiveChooseCommand, &kArchiveFlushCommand,
-                                      &kImportCommand,        &kImportProgressCommand,
-                                      &kUnreplicatedCommand,  &kIsLostCommand,
-                                      &kDropLostCommand,      &kStartObstacleCommand,
-                                      &kClaimCommand,         &kFenceCommand,
-                                      &kLocksCommand,         &kSwitchoverCommand,
-                                      &kArchiveProbeCommand,  &kFilesFactsCommand,
-                                      &kFilesDetailsCommand,  &kFilesPagesCommand,
-                                      &kForgetCommand,        &kFilesPlainCommand}) {
-    if (name == command->name) return command;
-  }
-  return nullptr;
-}
-
-struct SentValue {
-  enum Type : uint32_t { kNull, kInteger, kReal, kText };
-  uint32_t type = kNull;
-  uint64_t bits = 0;
-  std::string text{};
-  static void fields(auto& m, auto& each) { each(m.type, m.bits, m.text); }
-};
-using SentRow = std::vector<SentValue>;
+constexpr admin::Command<void()> kPing{"ping"};
+constexpr auto kAnswerPing = [](LocalNode&, const CommandCall&) { return Status::ok(); };
+const auto kPingHandler = AdminHandler::of<kPing, kAnswerPing>();
 
 struct CommandRequest {
   std::string name{};
   uint32_t timeout_ms = 0;
-  SentRow arguments{};
+  SqlRow arguments{};
   codec::Fence fence{};
   static void fields(auto& m, auto& each) { each(m.name, m.timeout_ms, m.arguments, m.fence); }
 };
@@ -77,38 +29,9 @@ struct CommandAnswer {
   uint32_t is_leaving = 0;
   uint32_t code = 0;  // the command's own failure, kept apart from those of the link
   std::string message{};
-  std::vector<SentRow> rows{};
+  SqlRows rows{};
   static void fields(auto& m, auto& each) { each(m.is_leaving, m.code, m.message, m.rows); }
 };
-
-SentRow to_sent(const SqlRow& row) {
-  SentRow sent(row.size());
-  for (size_t i = 0; i < row.size(); i++) {
-    if (const auto* integer = value_at<int64_t>(row, i)) {
-      sent[i] = {SentValue::kInteger, static_cast<uint64_t>(*integer)};
-    } else if (const auto* real = value_at<double>(row, i)) {
-      sent[i] = {SentValue::kReal, std::bit_cast<uint64_t>(*real)};
-    } else if (const auto* text = value_at<std::string>(row, i)) {
-      sent[i] = {SentValue::kText, 0, *text};
-    }
-  }
-  return sent;
-}
-
-SqlRow from_sent(const SentRow& sent) {
-  SqlRow row(sent.size());
-  for (size_t i = 0; i < sent.size(); i++) {
-    if (sent[i].type == SentValue::kInteger) row[i] = static_cast<int64_t>(sent[i].bits);
-    if (sent[i].type == SentValue::kReal) row[i] = std::bit_cast<double>(sent[i].bits);
-    if (sent[i].type == SentValue::kText) row[i] = sent[i].text;
-  }
-  return row;
-}
-
-Bytes request_for(const AdminCommand& command, const CommandCall& call) {
-  return write_fields(kCommandRequest, CommandRequest{command.name, static_cast<uint32_t>(call.timeout_ms),
-                                                      to_sent(call.arguments), call.fence});
-}
 
 // Decides how long a guest waits. Commands have time limits of their own, or none, so after each time-out of
 // the connection it only makes sure that the host still answers.
@@ -124,8 +47,8 @@ class HostWait {
     if (is_cancelled()) return true;
     calls_busy_handler_ = calls_busy_handler_ && call_.busy_handler();
     if (Clock::now() < ping_at_) return false;
-    const Result<Bytes> answer = guest_.call(request_for(kPingCommand, {}), Clock::now() + kPingTime,
-                                             [this] { return is_cancelled(); });
+    const Result<Bytes> answer =
+        guest_.call(request_for(kPing(), {}), Clock::now() + kPingTime, [this] { return is_cancelled(); });
     is_silent_ = answer.status().code() == Code::kTimeout;
     ping_at_ = call_.deadline();
     return is_silent_;
@@ -145,19 +68,20 @@ class HostWait {
   bool is_silent_ = false;
 };
 
-Result<CommandAnswer> ask_one_host(vfs::GuestNode& guest, const AdminCommand& command,
+Result<CommandAnswer> ask_one_host(vfs::GuestNode& guest, const admin::EncodedRequest& request,
                                    const CommandCall& call) {
-  const Bytes request = request_for(command, call);
-  if (request.size() > kMaxCommandRequest) {
+  const admin::Declaration& command = request.command;
+  const Bytes bytes = request_for(request, call);
+  if (bytes.size() > kMaxCommandRequest) {
     return Status(Code::kInvalid, std::string("arguments too large: the limit for ") + command.name + " is " +
                                       std::to_string(kMaxCommandRequest >> 10) + " KB");
   }
   HostWait wait(guest, call);
-  const Result<Bytes> answer = guest.call(request, Deadline::max(), [&] { return wait.gives_up(); });
+  const Result<Bytes> answer = guest.call(bytes, Deadline::max(), [&] { return wait.gives_up(); });
   if (answer) return codec::sharing::decode_fields<CommandAnswer>(*answer);
   if (wait.is_cancelled()) return interrupted();
   const bool has_ended = answer.status().code() == Code::kUnknown;
-  if (command.effect == AdminCommand::Effect::kOnce && (has_ended || wait.is_silent())) {
+  if (command.effect == admin::Effect::kOnce && (has_ended || wait.is_silent())) {
     return Status(Code::kUnknown, answer.status().message() + ". " + command.name +
                                       "() may or may not have taken effect; check dqlite_cluster");
   }
@@ -167,8 +91,15 @@ Result<CommandAnswer> ask_one_host(vfs::GuestNode& guest, const AdminCommand& co
 
 }  // namespace
 
-Result<SqlRows> call_host(vfs::GuestNode& guest, const AdminCommand& command, const CommandCall& call) {
-  Result<CommandAnswer> answer = ask_one_host(guest, command, call);
+Bytes request_for(const admin::EncodedRequest& request, const CommandCall& call) {
+  return write_fields(kCommandRequest,
+                      CommandRequest{request.command.name, static_cast<uint32_t>(call.timeout_ms),
+                                     request.arguments, call.fence});
+}
+
+Result<SqlRows> call_host(vfs::GuestNode& guest, const admin::EncodedRequest& request,
+                          const CommandCall& call) {
+  Result<CommandAnswer> answer = ask_one_host(guest, request, call);
   const Deadline end = call.deadline() + kPingTime;
   while (answer && answer->is_leaving != 0) {
     if (call.is_cancelled()) return interrupted();
@@ -177,20 +108,17 @@ Result<SqlRows> call_host(vfs::GuestNode& guest, const AdminCommand& command, co
                                         " is exiting, and no other process has taken over yet; retry");
     }
     guest.lease_client().links().pause(end);
-    answer = ask_one_host(guest, command, call);
+    answer = ask_one_host(guest, request, call);
   }
   DQLITE_TRY(answer);
   if (answer->code != 0) return codec::sharing::status_of(answer->code, answer->message);
-  SqlRows rows;
-  rows.reserve(answer->rows.size());
-  for (const SentRow& row : answer->rows) rows.push_back(from_sent(row));
-  return rows;
+  return std::move(answer->rows);
 }
 
 Result<Bytes> answer_call(LocalNode& node, ByteView rest, const Cancel& is_cancelled) {
   DQLITE_TRY_VALUE(const CommandRequest request, codec::sharing::decode_fields<CommandRequest>(rest));
-  const AdminCommand* command = find_command(request.name);
-  if (command == nullptr) {
+  const AdminHandler* handler = AdminHandler::find(request.name);
+  if (handler == nullptr) {
     return Status(Code::kRefused, "process " + std::to_string(::getpid()) + " runs the node with dqlite " +
                                       DQLITE_VERSION + ", which does not support " + request.name +
                                       "; stop the programs that use the older version first");
@@ -198,20 +126,17 @@ Result<Bytes> answer_call(LocalNode& node, ByteView rest, const Cancel& is_cance
   // A host that was stopped finds requests that their senders have cancelled long ago.
   const auto is_over = [&] { return node.lease_server().is_leaving() || is_cancelled(); };
   if (is_over()) return write_fields(CommandAnswer{.is_leaving = 1});
-  const Result<SqlRows> rows = run_locally(*command, node,
-                                           {from_sent(request.arguments),
-                                            static_cast<int>(request.timeout_ms),
-                                            is_over,
-                                            {},
-                                            Gateway::may_call_sqlite(),
-                                            request.fence});
-  if (command->effect == AdminCommand::Effect::kIdempotent && is_over())
+
+  const CommandCall call{.timeout_ms = static_cast<int>(request.timeout_ms),
+                         .is_cancelled = is_over,
+                         .may_call_sqlite = Gateway::may_call_sqlite(),
+                         .fence = request.fence};
+  Result<SqlRows> rows = run_locally({handler->command, request.arguments}, node, call);
+  if (handler->command.effect == admin::Effect::kIdempotent && is_over())
     return write_fields(CommandAnswer{.is_leaving = 1});
   CommandAnswer answer{.code = static_cast<uint32_t>(rows.status().code()),
                        .message = rows.status().message()};
-  if (rows) {
-    for (const SqlRow& row : *rows) answer.rows.push_back(to_sent(row));
-  }
+  if (rows) answer.rows = std::move(*rows);
   return write_fields(answer);
 }
 

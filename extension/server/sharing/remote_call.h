@@ -3,8 +3,7 @@
 //   request: u8 kCommandRequest | text name | u32 time-out in ms | row | codec::Fence
 //   answer:  u32 1 if the next host is to be asked | u32 Code | text message | list of rows
 //
-// A row is a list of values: u32 type | u64 integer, or bits of a real | text. Texts and lists are those of
-// codec/fields.h.
+// A row is a list of values (extension/server/admin/sql_rows.h). Texts and lists are those of codec/fields.h.
 #pragma once
 
 #include "codec/base/threads/worker.h"
@@ -16,10 +15,14 @@ namespace dqlite::extension {
 
 constexpr uint8_t kCommandRequest = 2;
 
-// Has the host run `command`, however long that takes, provided that the host answers at all. Called on
+// Returns the bytes of a request.
+Bytes request_for(const admin::EncodedRequest& request, const CommandCall& call);
+
+// Has the host run a command, however long that takes, provided that the host answers at all. Called on
 // application threads. kTimeout: there is no host, or it is stopped. kUnknown: the command may have had its
 // effect.
-Result<SqlRows> call_host(vfs::GuestNode& guest, const AdminCommand& command, const CommandCall& call);
+Result<SqlRows> call_host(vfs::GuestNode& guest, const admin::EncodedRequest& request,
+                          const CommandCall& call);
 
 // Answers a request, of which `rest` lacks the first byte. Called on the thread of a link handler.
 Result<Bytes> answer_call(LocalNode& node, ByteView rest, const Cancel& is_cancelled);

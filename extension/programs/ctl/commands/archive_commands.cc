@@ -64,9 +64,8 @@ Result<Table> query_archive(Target& target, Target::Database which, const std::s
     if (spans && spans->rows.empty()) return check_archive_root(archive);
   }
   // The node could not archive its newest transactions first.
-  const Result<Table> note = target.connection().query("SELECT dqlite_ctl_warning() AS text");
-  const std::string warning = note.is_ok() ? note->at(0, "text").text : "";
-  if (!warning.empty()) std::cerr << "warning: " << one_line(warning) << "\n";
+  const Result<std::string> warning = call_library(target.connection(), library::kLastWarning());
+  if (warning.is_ok() && !warning->empty()) std::cerr << "warning: " << one_line(*warning) << "\n";
   return result;
 }
 
@@ -131,10 +130,10 @@ Status order_archive(const Invocation& invocation, const std::string& function, 
   const Progress progress(activity, invocation.target.interrupter());
 
   // The upload may take any time, so only the first answer has the timeout. The order itself reports any other failure.
-  const Result<Table> silent = invocation.target.call("archive_probe", "store");
+  const Result<admin::OptionalText> silent = invocation.target.call(admin::kArchiveProbe());
   DQLITE_TRY(check_not_stopped());
-  if (silent.is_ok() && silent->at(0, "store").type != Cell::Type::kNull)
-    return {Code::kTimeout, "timed out waiting for the archive: " + silent->at(0, "store").text +
+  if (silent.is_ok() && silent->has_value())
+    return {Code::kTimeout, "timed out waiting for the archive: " + silent->value() +
                                 " is not responding; check the store, or wait longer with --timeout"};
 
   DQLITE_TRY_VALUE(const Table result,

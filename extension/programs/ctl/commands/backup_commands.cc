@@ -133,11 +133,15 @@ Status write_backup(Target& target, const std::string& path, Staleness staleness
     const Progress progress(activity, target.interrupter(), [&] {
       return size_text(spool != nullptr ? spool->size_bytes() : size_of_file(path + ".part"));
     });
-    std::string call = "SELECT dqlite_backup(?, ?";
-    if (spool != nullptr) call = "SELECT dqlite_ctl_backup(?, ?, " + std::to_string(spool->descriptor());
-    call += staleness == Staleness::kAllowed ? ", 'stale')"
-                                             : ")";  // a remote node has no other way to learn this
-    DQLITE_TRY(target.connection().query(call, {path, target.backup_source()}));
+    const bool allows_stale =
+        staleness == Staleness::kAllowed;  // a remote node has no other way to learn this
+    if (spool != nullptr) {
+      const auto request = library::kBackUp(path, target.backup_source(), spool->descriptor(), allows_stale);
+      DQLITE_TRY(call_library(target.connection(), request));
+    } else {
+      const char* sql = allows_stale ? "SELECT dqlite_backup(?, ?, 'stale')" : "SELECT dqlite_backup(?, ?)";
+      DQLITE_TRY(target.connection().query(sql, {path, target.backup_source()}));
+    }
   }
   warn_if_stale(target, staleness);
   return Status::ok();

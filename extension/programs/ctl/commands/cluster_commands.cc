@@ -36,12 +36,12 @@ HealthReport known_health(Target& target) {
   return health.is_ok() ? std::move(*health) : HealthReport{};
 }
 
-// Returns the literal for an id or an address, which the SQL functions tell apart by their type.
-Result<std::string> member_literal(const std::string& member) {
+Result<admin::Member> id_or_address(const std::string& member) {
   constexpr size_t kMostDigits = 18;
   const bool is_id = member.find_first_not_of("0123456789") == std::string::npos;
-  if (!is_id) return base::sql_literal(member);
-  if (member.find_first_not_of('0') != std::string::npos && member.size() <= kMostDigits) return member;
+  if (!is_id) return admin::Member(member);
+  if (member.find_first_not_of('0') != std::string::npos && member.size() <= kMostDigits)
+    return admin::Member(std::stoll(member));
   return Status(Code::kRefused, "there is no member '" + member +
                                     "'; give an ID or an address that 'dqlite-ctl status' shows");
 }
@@ -151,27 +151,28 @@ void warn_of_left_paths(const LeftPaths& left) {
     std::cerr << "warning: data may be left behind on " << one_line(left.holder + ": " + warning) << "\n";
 }
 
-Result<Table> change_cluster(Target& target, const std::string& function, const std::string& column,
-                             const std::vector<std::string>& arguments = {}) {
+auto change_cluster(Target& target, const auto& request) {
   const Progress progress("waiting for the cluster");
-  return target.call(function, column, arguments);
+  return target.call(request);
 }
 
-// As `change_cluster`, for a function whose first argument is a member. The leader decides whether that exists.
-Result<Table> change_member(Target& target, const std::string& function, const std::string& column,
-                            const std::string& member, std::vector<std::string> arguments = {}) {
-  DQLITE_TRY_VALUE(const std::string literal, member_literal(member));
-  arguments.insert(arguments.begin(), literal);
-  Result<Table> result = change_cluster(target, function, column, arguments);
-  if (result || literal == member || stop_signal() != 0) return result;
+// As `change_cluster`, for a command whose first argument is a member. The leader decides whether that exists.
+template <typename Answer, typename... Parameters>
+Result<Answer> change_member(Target& target, const admin::Command<Answer(Parameters...)>& command,
+                             const std::string& member, const auto&... arguments) {
+  DQLITE_TRY_VALUE(const admin::Member named, id_or_address(member));
+  Result<Answer> result = change_cluster(target, command({named}, arguments...));
+  if (result || std::holds_alternative<int64_t>(named) || stop_signal() != 0) return result;
+
   const HealthReport health = known_health(target);
   std::vector<std::string> addresses;
   for (const MemberHealth& each : health.members) {
     const std::string& address = addresses.emplace_back(each.address);
     if (address == member || address == member + ":" + std::to_string(base::kDefaultPort)) return result;
   }
+  const bool is_removal = &command.declaration == &admin::kRemove.declaration;
   const std::string nearest =
-      function == "dqlite_remove" ? mistyped_name(member, addresses) : codec::nearest_name(member, addresses);
+      is_removal ? mistyped_name(member, addresses) : codec::nearest_name(member, addresses);
   if (nearest.empty()) return result;
   return Status(result.status().code(),
                 result.status().message() + "; did you mean " + base::shell_word(nearest) + "?");
@@ -256,12 +257,12 @@ Status wait_until_ready(const Invocation& invocation) {
 
 Status transfer_leadership(const Invocation& invocation) {
   DQLITE_TRY(invocation.target.reach_node());
-  const Result<Table> result =
-      invocation.arguments.empty()
-          ? change_cluster(invocation.target, "dqlite_transfer", "leader")
-          : change_member(invocation.target, "dqlite_transfer", "leader", typed_member(invocation));
-  if (result) invocation.report(*result, "the leader is now " + result->at(0, "leader").text);
-  return result.status();
+  DQLITE_TRY_VALUE(const std::string leader,
+                   invocation.arguments.empty()
+                       ? change_cluster(invocation.target, admin::kTransfer({}))
+                       : change_member(invocation.target, admin::kTransfer, typed_member(invocation)));
+  invocation.report(one_cell("leader", leader), "the leader is now " + leader);
+  return Status::ok();
 }
 
 Status with_advice_on_lock_name(Status failure, const Invocation& invocation) {
@@ -277,60 +278,58 @@ Status with_advice_on_lock_name(Status failure, const Invocation& invocation) {
   return {failure.code(), failure.message() + "; to name a lock, write --single " + typed};
 }
 
-static Result<Table> order_switchover(const Invocation& invocation, const std::string& lock) {
+static Result<std::string> order_switchover(const Invocation& invocation, const admin::OptionalText& lock) {
   constexpr const char* kHint =
       "dqlite-ctl: still waiting; if 'dqlite-ctl status' shows that the program is stopping, you can kill it by repeating this command with --force";
   Target& target = invocation.target;
   const bool is_forced = invocation.line.flags.contains("force");
   const Progress quietly("", target.interrupter(), {}, is_forced ? "" : kHint);
 
-  std::vector<std::string> arguments{lock};
-  if (is_forced) arguments.emplace_back("'force'");
-  if (!invocation.arguments.empty())
-    return change_member(target, "dqlite_switchover", "address", typed_member(invocation), arguments);
-
-  arguments.insert(arguments.begin(), "NULL");
-  return change_cluster(target, "dqlite_switchover", "address", arguments);
+  const auto force = is_forced ? admin::kForce : admin::OptionalText();
+  if (invocation.arguments.empty())
+    return change_cluster(target, admin::kSwitchover(std::nullopt, lock, force));
+  return change_member(target, admin::kSwitchover, typed_member(invocation), lock, force);
 }
 
-// Returns the value of --single as SQL.
-static Result<std::string> lock_literal(const Invocation& invocation) {
-  if (!invocation.line.values.contains("single")) return std::string("NULL");
+// Returns the value of --single.
+static Result<admin::OptionalText> named_lock(const Invocation& invocation) {
+  if (!invocation.line.values.contains("single")) return {std::nullopt};
 
   const std::string name = invocation.option("single");
-  if (codec::is_lock_name(name)) return base::sql_literal(name);
+  if (codec::is_lock_name(name)) return {name};
   return Status(Code::kInvalid, "invalid --single '" + name + "': " + codec::kLockNameRule);
 }
 
 Status forget_service(const Invocation& invocation) {
-  DQLITE_TRY_VALUE(const std::string lock, lock_literal(invocation));
+  DQLITE_TRY_VALUE(const admin::OptionalText lock, named_lock(invocation));
   DQLITE_TRY(invocation.target.reach_node());
-  DQLITE_TRY_VALUE(const Table result, change_cluster(invocation.target, "dqlite_forget", "name", {lock}));
-  invocation.report(result,
-                    "the cluster has forgotten the service of the lock '" + result.at(0, "name").text + "'");
+  DQLITE_TRY_VALUE(const std::string name, change_cluster(invocation.target, admin::kForget(lock)));
+  invocation.report(one_cell("name", name),
+                    "the cluster has forgotten the service of the lock '" + name + "'");
   return Status::ok();
 }
 
 // The wait lasts as long as the program's shutdown, so it can be interrupted. The switchover then continues.
 Status switch_over(const Invocation& invocation) {
   Target& target = invocation.target;
-  DQLITE_TRY_VALUE(const std::string lock, lock_literal(invocation));
+  DQLITE_TRY_VALUE(const admin::OptionalText lock, named_lock(invocation));
   DQLITE_TRY(target.reach_node());
   const LeftPaths left = find_left_paths(invocation);
   DQLITE_TRY(check_not_stopped());
 
   target.set_default_timeout(kDefaultWaitMs);
   const Deadline deadline = Clock::now() + std::chrono::milliseconds(target.wait_ms());
-  const Result<Table> result = order_switchover(invocation, lock);
+  const Result<std::string> result = order_switchover(invocation, lock);
   if (!result && stop_signal() != 0)
     return {Code::kRefused,
             "interrupted; a switchover that has begun continues, as 'dqlite-ctl status' shows"};
 
   if (!result) return with_advice_on_lock_name(result.status(), invocation);
 
-  const std::string address = result->at(0, "address").text;
+  const std::string& address = *result;
   DQLITE_TRY(await_service(invocation, address, deadline));
-  invocation.report(*result, "the program runs on " + (address.empty() ? "this machine" : address));
+  invocation.report(one_cell("address", address),
+                    "the program runs on " + (address.empty() ? "this machine" : address));
   if (address != left.holder) warn_of_left_paths(left);
   if (!address.empty()) warn_of_only_vote(invocation, address);
   return Status::ok();
@@ -347,11 +346,10 @@ Status remove_member(const Invocation& invocation) {
     DQLITE_TRY(invocation.confirm("Remove " + describe_member(health, member) +
                                   "? It can rejoin only with an empty directory."));
   }
-  const Result<Table> result = change_member(invocation.target, "dqlite_remove", "members", member);
-  DQLITE_TRY(result);
-  const std::string left = result->at(0, "members").text;
-  invocation.report(*result, "removed member " + member + "; members left: " + left);
-  if (const std::string risk = risk_of_removal(health, member, std::stoul(left)); !risk.empty())
+  DQLITE_TRY_VALUE(const int64_t left, change_member(invocation.target, admin::kRemove, member));
+  invocation.report(one_cell("members", left),
+                    "removed member " + member + "; members left: " + std::to_string(left));
+  if (const std::string risk = risk_of_removal(health, member, left); !risk.empty())
     std::cerr << "warning: " << risk << "; add machines until three vote\n";
   return Status::ok();
 }
@@ -360,12 +358,11 @@ Status set_role(const Invocation& invocation) {
   const std::string member = typed_member(invocation);
   DQLITE_TRY_VALUE(const std::string role, typed_role(invocation));
   DQLITE_TRY(invocation.target.reach_node());
-  const Result<Table> result =
-      change_member(invocation.target, "dqlite_role", "role", member, {base::sql_literal(role)});
-  if (result) invocation.report(*result, "member " + member + " is now a " + role);
-  if (result && role != "voter" && has_one_voter(known_health(invocation.target)))
+  DQLITE_TRY(change_member(invocation.target, admin::kRole, member, role));
+  invocation.report(one_cell("role", role), "member " + member + " is now a " + role);
+  if (role != "voter" && has_one_voter(known_health(invocation.target)))
     std::cerr << "warning: " << kOneDisk << ": only the leader votes; make other members voters\n";
-  return result.status();
+  return Status::ok();
 }
 
 Status found_cluster(const Invocation& invocation) {
@@ -373,10 +370,9 @@ Status found_cluster(const Invocation& invocation) {
   DQLITE_TRY(invocation.confirm(
       "Prefer this machine's files, and continue without any missing machines? If one of them has data, "
       "it continues as a second cluster."));
-  const Result<Table> result = change_cluster(invocation.target, "dqlite_found", "leader");
-  if (result)
-    invocation.report(*result, "the cluster is running; the leader is " + result->at(0, "leader").text);
-  return result.status();
+  DQLITE_TRY_VALUE(const std::string leader, change_cluster(invocation.target, admin::kFound()));
+  invocation.report(one_cell("leader", leader), "the cluster is running; the leader is " + leader);
+  return Status::ok();
 }
 
 Status recover_cluster(const Invocation& invocation) {
@@ -384,16 +380,17 @@ Status recover_cluster(const Invocation& invocation) {
   if (!invocation.line.flags.contains("yes")) {
     const Progress quietly("",
                            invocation.target.interrupter());  // the plan reads all databases
-    DQLITE_TRY_VALUE(const Table plan, change_cluster(invocation.target, "dqlite_recover", "plan"));
-    if (codec::is_refused_recovery(plan.at(0, "plan").text)) return {Code::kRefused, plan.at(0, "plan").text};
-    std::cerr << one_line(in_command_words(plan.at(0, "plan").text, "")) << "\n";
+    DQLITE_TRY_VALUE(const std::string plan,
+                     change_cluster(invocation.target, admin::kRecover(std::nullopt)));
+    if (codec::is_refused_recovery(plan)) return {Code::kRefused, plan};
+    std::cerr << one_line(in_command_words(plan, "")) << "\n";
   }
   DQLITE_TRY(invocation.confirm("Make this node a new cluster, and give up the other members?"));
-  const Result<Table> result = change_cluster(invocation.target, "dqlite_recover", "result", {"'force'"});
-  if (result)
-    invocation.report(*result,
-                      in_command_words(result->at(0, "result").text, invocation.target.location().options()));
-  return result.status();
+  DQLITE_TRY_VALUE(const std::string result,
+                   change_cluster(invocation.target, admin::kRecover(admin::kForce)));
+  invocation.report(one_cell("result", result),
+                    in_command_words(result, invocation.target.location().options()));
+  return Status::ok();
 }
 
 }  // namespace dqlite::ctl

@@ -35,11 +35,10 @@ Status list_databases(const Invocation& invocation) {
 
 Status checkpoint(const Invocation& invocation) {
   DQLITE_TRY(invocation.target.reach_node());
-  const Result<Table> result =
-      with_progress("waiting for the checkpoint", invocation.target.interrupter(),
-                    [&] { return invocation.target.call("dqlite_checkpoint", "json", {}, Duration::kLong); });
-  DQLITE_TRY(result);
-  std::cout << (invocation.wants_json() ? result->at(0, "json").text : "the checkpoint is complete") << "\n";
+  const auto run = [&] { return invocation.target.call(admin::kCheckpoint(), Duration::kLong); };
+  DQLITE_TRY_VALUE(const std::string json,
+                   with_progress("waiting for the checkpoint", invocation.target.interrupter(), run));
+  std::cout << (invocation.wants_json() ? json : "the checkpoint is complete") << "\n";
   return Status::ok();
 }
 
@@ -48,10 +47,11 @@ Status drop_database(const Invocation& invocation) {
   const std::string& name = invocation.arguments[0];
   DQLITE_TRY(target.reach_node());
   DQLITE_TRY(invocation.confirm("Delete " + name + " with all its data, on every member?"));
-  const Result<Table> result = with_progress("dropping " + one_line(name), {}, [&] {
-    return target.call("dqlite_drop", "index", {base::sql_literal(name)});
-  });
-  if (result) invocation.report(*result, "dropped " + name + " at log index " + result->at(0, "index").text);
+  const Result<int64_t> result = with_progress("dropping " + one_line(name), {},
+                                               [&] { return target.call(admin::kDrop(name, std::nullopt)); });
+  if (result)
+    invocation.report(one_cell("index", *result),
+                      "dropped " + name + " at log index " + std::to_string(*result));
   if (result || stop_signal() != 0) return result.status();
   // The list lacks some databases that can be dropped, so it is used only after a failure.
   const Result<std::vector<std::string>> names = target.database_names();
@@ -92,34 +92,30 @@ Status create_key(const Invocation& invocation) {
       !invocation.line.values.contains("client") && !invocation.line.flags.contains("read_only");
   if (invocation.arguments[0] == "-" && is_cluster_key) {
     DQLITE_TRY_VALUE(const std::string text, new_key_text());
-    invocation.report({{"key"}, {{{Cell::Type::kText, text}}}}, text);
+    invocation.report(one_cell("key", text), text);
     return Status::ok();
   }
 
   DQLITE_TRY_VALUE(const std::string path, new_file_path(invocation.arguments[0], "the key", "cluster.key"));
   const auto client = invocation.line.values.find("client");
   const bool is_read_only = invocation.line.flags.contains("read_only");
-  std::string call = "dqlite_key(?)";
-  SqlConnection::Parameters parameters = {path};
+  admin::Request request = library::kClusterKey(path);
   if (client != invocation.line.values.end()) {
     const std::string& name = client->second;
     if (name.empty() || name.contains('/') || codec::lower_case(name) == "read")
       return {Code::kInvalid,
               "invalid --client '" + name + "': expected a name for the client, such as report"};
     DQLITE_TRY(invocation.target.reach_node());
-    call = "dqlite_ctl_client_key(?, ?, ?, ?)";
-    parameters = {invocation.target.location().directory, path, name, is_read_only ? "read" : "write"};
+    request = library::kClientKey(invocation.target.location().directory, path, name, is_read_only);
   } else if (is_read_only) {
     return {Code::kInvalid, "--read-only requires --client NAME, because a cluster key has all rights"};
   }
-  const Result<Table> result =
-      invocation.target.connection().query("SELECT " + call + " AS fingerprint", parameters);
-  if (result) {
-    invocation.report(*result, "wrote the " + std::string(parameters.size() > 1 ? "client" : "cluster") +
-                                   " key " + path + "; the cluster's fingerprint is " +
-                                   result->at(0, "fingerprint").text);
-  }
-  return result.status();
+
+  DQLITE_TRY_VALUE(const std::string fingerprint, call_library(invocation.target.connection(), request));
+  const std::string kind = is_cluster_key ? "cluster" : "client";
+  invocation.report(one_cell("fingerprint", fingerprint),
+                    "wrote the " + kind + " key " + path + "; the cluster's fingerprint is " + fingerprint);
+  return Status::ok();
 }
 
 }  // namespace dqlite::ctl

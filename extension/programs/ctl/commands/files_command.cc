@@ -56,7 +56,7 @@ Result<files::SqlDatabase> open_store(const Invocation& invocation, const std::s
   if (!is_past && target.location().is_local()) {
     choose_reads(target, staleness);
     DQLITE_TRY(target.open_database(Target::Database::kOnly));
-    DQLITE_TRY(target.connection().query("SELECT dqlite_ctl_newest()"));
+    DQLITE_TRY(call_library(target.connection(), library::kCheckNewest()));
     return files::SqlDatabase::open(target.location().directory / name, "vfs=dqlite&may_host=0&mode=ro");
   }
 

@@ -5,6 +5,7 @@
 #include "codec/base/io/database_path.h"
 #include "codec/base/text/quoting.h"
 #include "extension/node/advice/advice.h"
+#include "extension/node/json_text.h"
 #include "extension/programs/ctl/subcommand.h"
 #include "extension/programs/ctl/terminal/terminal.h"
 
@@ -54,51 +55,48 @@ Status import_files(const Invocation& invocation) {
   const Location& location = target.location();
   DQLITE_TRY(target.reach_node());
 
-  SqlConnection::Parameters parameters = {location.directory, "node", location.database};
+  auto request =
+      library::kImport(location.directory, admin::ImportScope::kSelectionOfHost, location.database);
   if (!invocation.arguments.empty()) {
     DQLITE_TRY_VALUE(const std::string name, name_to_import(location, invocation.arguments[0]));
-    parameters = {location.directory, "name", name};
+    request = library::kImport(location.directory, admin::ImportScope::kName, name);
     target.set_database(name);
   }
   DQLITE_TRY(target.check_not_paged());
 
-  SqlConnection& connection = target.connection();
-  const Result<Table> result = with_progress("", target.interrupter(), [&] {
-    return connection.query("SELECT dqlite_ctl_import(?, ?, ?) AS json", parameters);
-  });
-  DQLITE_TRY(result);
+  const auto run = [&] { return call_library(target.connection(), request); };
+  DQLITE_TRY_VALUE(const library::Packed packed, with_progress("", target.interrupter(), run));
+  const auto& [count, problems] = packed.answer;
 
-  const std::string json = result->at(0, "json").text;
-  DQLITE_TRY_VALUE(const Table problems,
-                   connection.query("SELECT value FROM json_each(?, '$.problems')", {json}));
-  for (const std::vector<Cell>& problem : problems.rows)
-    std::cerr << "warning: " << one_line(problem[0].text) << "\n";
+  std::string problems_json;
+  for (const std::string& problem : problems) {
+    std::cerr << "warning: " << one_line(problem) << "\n";
+    if (!problems_json.empty()) problems_json += ", ";
+    extension::append_json_text(problems_json, problem);
+  }
   if (invocation.arguments.empty()) warn_of_other_machines(target);
 
-  DQLITE_TRY_VALUE(const Table count,
-                   connection.query("SELECT json_extract(?, '$.imported') AS imported", {json}));
-  const std::string imported = count.at(0, "imported").text;
-  const size_t total = std::stoull(imported) + problems.rows.size();
+  const std::string imported = std::to_string(count);
+  const std::string json = "{\"imported\": " + imported + ", \"problems\": [" + problems_json + "]}";
+  const size_t total = count + problems.size();
   const std::string sentence =
       total == 0
           ? "nothing to import on this machine: its selected files with tables are replicated; to import another file, name it"
           : "imported " + imported + " of " + std::to_string(total) + " databases";
   std::cout << (invocation.wants_json() ? json : sentence) << "\n";
-  return problems.rows.empty() ? Status::ok()
-                               : Status::unexplained(Code::kRefused);  // the warnings have said why
+  return problems.empty() ? Status::ok() : Status::unexplained(Code::kRefused);  // the warnings have said why
 }
 
 // The caller reports a node that cannot be reached.
 void warn_of_unreplicated(Target& target) {
   if (!target.location().is_local() || !target.reach_node().is_ok()) return;
 
-  const Result<Table> found =
+  const Result<admin::OptionalText> found =
       with_progress("searching for databases that are not replicated", exit_interrupted,
-                    [&target] { return target.call("unreplicated", "text"); });
+                    [&target] { return target.call(admin::kUnreplicated()); });
   if (!found.is_ok()) return;
 
-  if (found->at(0, "text").type != Cell::Type::kNull)
-    print_import_advice(found->at(0, "text").text, {.options = target.location().options()});
+  if (found->has_value()) print_import_advice(found->value(), {.options = target.location().options()});
   warn_of_other_machines(target);
 }
 

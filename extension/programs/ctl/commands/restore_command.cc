@@ -134,7 +134,7 @@ Result<Backup> open_backup(const std::string& path) {
   DQLITE_TRY(backup.query("BEGIN"));
   {
     const Progress progress("checking " + one_line(path), [&backup] { backup.interrupt(); });
-    DQLITE_TRY(backup.query("SELECT dqlite_ctl_check()"));
+    DQLITE_TRY(call_library(backup, library::kCheckPages()));
   }
   return Backup{path, extension::file_version(checked), is_complete, std::move(backup)};
 }
@@ -179,9 +179,8 @@ Status copy_with_progress(Backup& backup, SqlConnection& database) {
     return database.copy_from(
         backup.connection, [&copied](int percent) { copied = percent; }, check_not_stopped);
 
-  Status restored =
-      database.query_with_progress("SELECT dqlite_ctl_restore(?, ?)", {backup.path, backup.version}, copied)
-          .status();
+  const std::string sql = launcher::call_sql(library::kRestore(backup.path, backup.version));
+  Status restored = database.query_with_progress(sql, {}, copied).status();
   if (copied == 100) return restored;  // the commit has begun, so its outcome may be unknown
 
   DQLITE_TRY(check_not_stopped());
@@ -221,7 +220,7 @@ Status restore_lost(const Invocation& invocation, Backup& backup, const std::str
   struct stat former {};
   const bool had_file = ::stat(file.c_str(), &former) == 0;
   DQLITE_TRY(check_not_stopped());
-  DQLITE_TRY(target.call("drop_lost", "index", {base::sql_literal(name)}));
+  DQLITE_TRY(target.call(admin::kDropLost(name)));
   if (had_file) create_empty_like(file, former);
 
   Status restored = target.open_new_database();

@@ -27,9 +27,8 @@ int64_t wait_ms(Clock::duration wanted) {
 }
 
 PortOwner owner_of(SqlConnection& connection, const std::string& address) {
-  const Result<Table> found =
-      connection.query("SELECT dqlite_ctl_probe(?, " + std::to_string(kProbeMs) + ") AS owner", {address});
-  return found ? static_cast<PortOwner>(std::stoi(found->at(0, "owner").text)) : PortOwner::kSilent;
+  const Result<PortOwner> owner = call_library(connection, library::kProbe(address, kProbeMs));
+  return owner ? *owner : PortOwner::kSilent;
 }
 
 // `failure` is that of the request which preceded the probe.
@@ -69,9 +68,8 @@ Status check_running(SqlConnection& connection, const Location& location) {
   // A user who cannot see the lock is told so by the open.
   if (::access((location.directory / base::kNodeDirectoryName).c_str(), R_OK | X_OK) != 0)
     return Status::ok();
-  DQLITE_TRY_VALUE(const Table found,
-                   connection.query("SELECT dqlite_ctl_is_running(?) AS runs", {location.directory}));
-  if (found.at(0, "runs").text == "1") return Status::ok();
+  DQLITE_TRY_VALUE(const bool is_running, call_library(connection, library::kIsRunning(location.directory)));
+  if (is_running) return Status::ok();
 
   return {Code::kRefused, "the node is not running: no process is using " + location.directory.string() +
                               "; " + remedy_for_stopped_node(location)};

@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "extension/programs/common/installed_files.h"
-#include "extension/programs/common/sqlite_client.h"
+#include "extension/programs/common/library_call.h"
 #include "extension/programs/ctl/terminal/result_text.h"
 #include "extension/programs/ctl/terminal/table.h"
 
@@ -19,6 +19,7 @@ namespace dqlite::ctl {
 // Loads SQLite and the extension. Must succeed before a connection is opened.
 Status load_sqlite();
 
+using launcher::call_library;
 using launcher::file_uri;
 
 class SqlConnection : public launcher::SqliteClient {

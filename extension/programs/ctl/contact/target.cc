@@ -10,7 +10,6 @@
 #include "codec/base/io/database_path.h"
 #include "codec/base/io/node_names.h"
 #include "codec/base/io/scratch_directory.h"
-#include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
 #include "codec/file_store.h"
 #include "codec/key_choice.h"
@@ -26,7 +25,6 @@
 #include "extension/programs/ctl/terminal/terminal.h"
 #include "extension/programs/ctl/terminal/wording.h"
 #include "extension/server/admin/lock_columns.h"
-#include "extension/sql/ctl_functions.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -177,8 +175,10 @@ Status Target::start_stopped_node() {
   DQLITE_TRY(attach_to_node().in("cannot start the stopped node"));
 
   const Progress progress("waiting for a leader", exit_interrupted);
-  const std::string sql = "SELECT dqlite_ctl_call(?, " + std::to_string(wait_ms()) + ", 'catch_up')";
-  const Status current = memory_.query(sql, {location_.directory}).status();
+  const admin::Request catch_up = admin::kCatchUp(std::nullopt);
+  const auto request =
+      library::kCall(location_.directory, wait_ms(), catch_up.command.name, catch_up.arguments);
+  const Status current = call_library(memory_, request).status();
   if (current.is_ok()) return Status::ok();
 
   return {current.code(),
@@ -208,14 +208,20 @@ Result<HealthReport> Target::health(int limit_ms) {
 }
 
 Result<Table> Target::locks() {
-  std::string columns;
-  for (const char* name : extension::kLockColumns)
-    base::append_item(columns, std::string("json_extract(value, '$.") + name + "') AS " + name);
-
   const std::string node = location_.is_local() ? location_.directory.string() : remote_name("");
-  const std::string timeout_ms = std::to_string(std::max(wait_ms(), kShortestContactMs));
-  return memory_.query("SELECT " + columns + " FROM json_each(dqlite_ctl_locks(?, " + timeout_ms + "))",
-                       {node});
+  const int timeout_ms = std::max(wait_ms(), kShortestContactMs);
+  DQLITE_TRY_VALUE(const auto locks, call_library(memory_, library::kLocks(node, timeout_ms)));
+
+  Table table{{std::begin(extension::kLockColumns), std::end(extension::kLockColumns)}};
+  for (const admin::SqlRow& lock : locks.answer) {
+    std::vector<Cell>& cells = table.rows.emplace_back(table.columns.size());
+    for (size_t i = 0; i < cells.size(); i++) {
+      if (const auto* text = extension::value_at<std::string>(lock, i)) cells[i] = {Cell::Type::kText, *text};
+      if (const auto* number = extension::value_at<int64_t>(lock, i))
+        cells[i] = {Cell::Type::kNumber, std::to_string(*number)};
+    }
+  }
+  return table;
 }
 
 Result<std::string> Target::why_not_ready() {
@@ -324,16 +330,20 @@ Status Target::reach_node() {
   return check_not_stopped();
 }
 
-Result<Table> Target::call(const std::string& function, const std::string& column,
-                           const std::vector<std::string>& arguments, Duration duration) {
-  std::string list;
-  for (const std::string& argument : arguments) list += ", " + argument;
-  const std::string name = ") AS \"" + column + "\"";
-  if (!is_attached_)
-    return query("SELECT " + function + "(" + (list.empty() ? "" : list.substr(2)) + name, duration);
-  return memory_.query(
-      "SELECT dqlite_ctl_call(?, " + (may_host_ ? "NULL" : std::to_string(wait_ms())) + ", ?" + list + name,
-      {location_.directory, function});
+Result<admin::SqlRows> Target::run_command(const admin::EncodedRequest& request, Duration duration) {
+  if (is_attached_) {
+    const std::optional<int> timeout_ms = may_host_ ? std::nullopt : std::optional(wait_ms());
+    const auto passed =
+        library::kCall(location_.directory, timeout_ms, request.command.name, request.arguments);
+    DQLITE_TRY_VALUE(auto packed, call_library(memory_, passed));
+    return std::move(packed.answer);
+  }
+
+  DQLITE_TRY_VALUE(const Table result, query(launcher::call_sql(request), duration));
+  const Cell value = result.rows.empty() ? Cell() : result.rows[0][0];
+  if (value.type == Cell::Type::kNull) return admin::SqlRows();
+  return value.type == Cell::Type::kText ? admin::to_rows(value.text)
+                                         : admin::to_rows(std::stoll(value.text));
 }
 
 // --- databases ---
@@ -399,8 +409,8 @@ Status Target::open_database(Database which) {
 bool Target::is_database_lost() {
   if (!is_attached_ || location_.database.empty()) return false;
   const Progress progress("checking " + one_line(location_.database), [this] { memory_.interrupt(); });
-  const Result<Table> answer = call("is_lost", "is_lost", {base::sql_literal(location_.database)});
-  return answer && answer->at(0, "is_lost").text == "1";
+  const Result<bool> is_lost = call(admin::kIsLost(location_.database));
+  return is_lost.is_ok() && *is_lost;
 }
 
 Status Target::open_chosen(bool is_new) {

@@ -51,10 +51,12 @@ class Target {
 
   // Must succeed before `call`. Needs no database.
   Status reach_node();
-  // Calls a function of the cluster, such as dqlite_remove(), and returns its value in `column`. The `arguments` are SQL
-  // literals. A call whose outcome is unknown is not repeated.
-  Result<Table> call(const std::string& function, const std::string& column,
-                     const std::vector<std::string>& arguments = {}, Duration duration = Duration::kUsual);
+  // Runs an admin command. A remote node has only those that are SQL functions, such as dqlite_remove(). A call whose outcome is unknown
+  // is not repeated.
+  template <typename Answer>
+  admin::Outcome<Answer> call(const admin::Request<Answer>& request, Duration duration = Duration::kUsual) {
+    return request.read_answer(run_command(request, duration));
+  }
 
   // True if no process runs the local node.
   Result<bool> is_node_stopped();
@@ -130,6 +132,7 @@ class Target {
         memory_(std::move(memory)) {}
 
   Status attach_to_node();
+  Result<admin::SqlRows> run_command(const admin::EncodedRequest& request, Duration duration);
   Result<HealthReport> health(int limit_ms);
   Result<Table> query_health(const std::string& sql) { return query_health(sql, wait_ms()); }
   Result<Table> query_health(const std::string& sql, int limit_ms);

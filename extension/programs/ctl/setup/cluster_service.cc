@@ -65,7 +65,7 @@ void retire_service(Target& node, const std::string& lock) {
   };
   if (!services || std::ranges::none_of(*services, is_remembered)) return;
 
-  if (node.call("dqlite_forget", "name", {base::sql_literal(lock)}).is_ok()) {
+  if (node.call(admin::kForget(lock)).is_ok()) {
     std::cerr << "The cluster has forgotten the service '" << lock
               << "', because no machine runs it with --single any more.\n";
     return;

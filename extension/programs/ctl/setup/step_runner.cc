@@ -45,7 +45,7 @@ Status print_remark(const char* beginning, const std::string& text) {
 }
 
 Status catch_up(Target& node) {
-  const Status ready = node.call("catch_up", "result").status();
+  const Status ready = node.call(admin::kCatchUp(std::nullopt));
   if (ready.is_ok()) return Status::ok();
   return {Code::kRefused, "cannot undo the setup, because this machine may lack committed data: " +
                               in_command_words(ready.message(), "") + kNextLine +
@@ -121,9 +121,9 @@ Status StepRunner::carry_out(const Step& step) {
       break;
     case Action::kCheckpoint:
       node().set_default_timeout(kUndoTimeoutMs);
-      return node().call("dqlite_checkpoint", "json").status();
+      return node().call(admin::kCheckpoint()).status();
     case Action::kRemoveMember:
-      return node().call("dqlite_remove", "members", step.names).status();
+      return node().call(admin::kRemove(std::stoll(step.names.front()))).status();
     case Action::kCheckNodeStopped:
       return check_node_stopped(node());
   }

@@ -24,6 +24,14 @@ struct Table {
   [[nodiscard]] Cell at(size_t row, const std::string& column) const;
 };
 
+// These two return a table of one value.
+inline Table one_cell(const std::string& column, const std::string& text) {
+  return {{column}, {{{Cell::Type::kText, text}}}};
+}
+inline Table one_cell(const std::string& column, int64_t number) {
+  return {{column}, {{{Cell::Type::kNumber, std::to_string(number)}}}};
+}
+
 // Returns a heading and aligned rows, or an empty text if there are no rows. NULL is printed as `-`.
 std::string aligned_text(const Table& table);
 // As `aligned_text`, for a part of a table. `widths` are those of the columns in the earlier parts, and grow if necessary.

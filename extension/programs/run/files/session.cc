@@ -124,41 +124,16 @@ Status Session::classify_reserved_names() {
   return tree_->refresh_databases();
 }
 
-Status Session::malformed_answer() {
-  return {Code::kRefused,
-          "malformed answer from the node: use the same version of dqlite in all its processes"};
-}
-
-Result<Bytes> Session::ask_node(const char* sql) {
-  Bytes answer;
-  const Status asked = database_.run(sql, {task_.directory, task_.lock}, [&answer](const SqlRow& row) {
-    const ByteView bytes = row.bytes(0);
-    answer.assign(bytes.begin(), bytes.end());
-  });
-
-  // The node's process may be restarting.
-  if (!asked.is_ok()) return Status(Code::kBusy, asked.message());
-  return answer;
-}
-
 Result<codec::FilesFacts> Session::facts() {
-  codec::FilesFacts facts;
-  DQLITE_TRY_VALUE(const Bytes answer, ask_node("SELECT dqlite_run_files(?, ?)"));
-  if (!read_fields(answer, facts)) return malformed_answer();
+  DQLITE_TRY_VALUE(codec::FilesFacts facts, ask_node(library::kFilesFacts));
 
   // A database that is stored page by page does not decide which machine founds the cluster.
   if (has_program_database_ && facts.home_epoch == 0) facts.home_member = 0;
   return facts;
 }
 
-// A later version of the node may append fields.
 Status Session::refresh_details() {
-  DQLITE_TRY_VALUE(const Bytes answer, ask_node("SELECT dqlite_run_files_details(?, ?)"));
-  codec::FilesDetails details;
-  FieldReader reader(answer);
-  reader(details);
-  if (!reader.is_valid()) return malformed_answer();
-
+  DQLITE_TRY_VALUE(codec::FilesDetails details, ask_node(library::kFilesDetails));
   if (has_program_database_) details.has_brought_data = base::has_sqlite_header(task_.database);
   details_ = std::move(details);
   tree_->set_secrets(details_.key_paths);
@@ -167,10 +142,8 @@ Status Session::refresh_details() {
 
 // Returns no member after a failure, so that all are still awaited.
 std::vector<uint64_t> Session::plain_members() {
-  std::vector<uint64_t> members;
-  const Result<Bytes> answer = ask_node("SELECT dqlite_run_files_plain(?, ?)");
-  if (!answer.is_ok() || !read_fields(*answer, members)) return {};
-  return members;
+  const Result<admin::PlainMembers> members = ask_node(library::kFilesPlain);
+  return members.is_ok() ? members->ids : std::vector<uint64_t>();
 }
 
 Status Session::await_current() const {

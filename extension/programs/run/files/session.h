@@ -7,6 +7,7 @@
 
 #include "codec/base/io/node_names.h"
 #include "codec/file_store.h"
+#include "extension/programs/common/library_call.h"
 #include "extension/programs/common/users.h"
 #include "extension/programs/files/waiter/mirror.h"
 #include "extension/programs/run/unit/unit_inputs.h"
@@ -152,8 +153,13 @@ class Session {
 
   Result<std::vector<std::string>> list_databases();
   Status classify_reserved_names();
-  static Status malformed_answer();
-  Result<Bytes> ask_node(const char* sql);
+  // Any failure is kBusy, because the node's process may be restarting.
+  template <typename Answer>
+  Result<Answer> ask_node(const library::FilesFunction<Answer>& function) {
+    Result<Answer> answer = call_library(database_, function(task_.directory, task_.lock));
+    if (!answer.is_ok()) return Status(Code::kBusy, answer.status().message());
+    return answer;
+  }
   [[nodiscard]] std::string paths_text(const std::vector<std::string>& keys) const;
   void announce(const Plan& plan) const;
   [[nodiscard]] std::string choose_command(const std::vector<std::string>& paths) const;

@@ -174,12 +174,9 @@ Status Session::enable_pages() {
   if (Clock::now() < enable_at_) return enabled_;
 
   const Deadline began = Clock::now();
-  const auto attempt = [this] {
-    DQLITE_TRY_VALUE(const Bytes encoded, ask_node("SELECT dqlite_run_files_pages(?, ?)"));
-    codec::PagesAnswer answer;
-    return read_fields(encoded, answer) ? answer.status : malformed_answer();
-  };
-  const Status before = std::exchange(enabled_, attempt().in("cannot store a database page by page"));
+  const Result<codec::PagesAnswer> answer = ask_node(library::kFilesPages);
+  const Status raised = answer.is_ok() ? answer->status : answer.status();
+  const Status before = std::exchange(enabled_, raised.in("cannot store a database page by page"));
   if (task_.paging != Paging::kRequired && !enabled_.is_ok() && enabled_.code() != before.code())
     print_warning(enabled_.message());
 

@@ -14,7 +14,7 @@
 #include "codec/options/path_values.h"
 #include "extension/programs/common/child_process.h"
 #include "extension/programs/common/installed_files.h"
-#include "extension/programs/common/sqlite_client.h"
+#include "extension/programs/common/library_call.h"
 #include "extension/programs/files/tree/sqlite_files.h"
 #include "extension/programs/run/messages.h"
 #include "extension/programs/run/node_calls.h"
@@ -143,10 +143,8 @@ int LateImport::run_child(Task task) const {
   memory.keep_open();
 
   const std::string name = base::locate_database(path_).name;
-  const int64_t imports = task == Task::kCheck ? 0 : 1;
-  const Result<int64_t> count =
-      opened.is_ok() ? memory.number("SELECT dqlite_run_import(?, ?, ?)", {directory_, name, imports})
-                     : Result<int64_t>(opened);
+  const auto request = library::kLateImport(directory_, name, task != Task::kCheck);
+  const Result<size_t> count = opened.is_ok() ? call_library(memory, request) : opened;
   if (count.is_ok() && *count == 0) return kNothingPlain;
   if (count.is_ok()) return task == Task::kCheck ? kFoundPlain : kImportedPlain;
 

@@ -5,6 +5,7 @@
 #include "codec/base/io/database_path.h"
 #include "codec/fields.h"
 #include "codec/options/path_values.h"
+#include "extension/programs/common/library_call.h"
 
 namespace dqlite::launcher {
 namespace {
@@ -12,11 +13,6 @@ namespace {
 std::string selected_name(const std::string& database) {
   const std::filesystem::path path = codec::without_links(database);
   return path.has_filename() ? base::locate_database(path).name : "";
-}
-
-Status malformed_answer() {
-  return {Code::kRefused,
-          "malformed answer from the node: use the same version of dqlite in all its processes"};
 }
 
 }  // namespace
@@ -36,7 +32,7 @@ codec::LockAnswer decode_claim_answer(ByteView packet) {
   uint8_t tag = 0;
   codec::LockAnswer answer;
   if (read_fields(packet, tag, answer, answer.key)) return answer;
-  return {malformed_answer()};
+  return {admin::malformed_answer()};
 }
 
 ClaimRelay::ClaimRelay(std::string directory, const std::string& database)
@@ -45,29 +41,19 @@ ClaimRelay::ClaimRelay(std::string directory, const std::string& database)
 Result<codec::LockAnswer> ClaimRelay::call_node(const ClaimPacket& claim) {
   if (!memory_.is_connected()) DQLITE_TRY(memory_.connect(":memory:"));
 
-  codec::LockAnswer answer;
-  const Bytes request = write_fields(claim.request);
-  const Bytes details = write_fields(claim.request.details);
-  const Status asked = memory_.run("SELECT dqlite_run_claim(?, ?, ?, ?, ?, ?)",
-                                   {directory_, name_, int64_t{claim.timeout_ms}, ByteView(request),
-                                    static_cast<int64_t>(claim.files), ByteView(details)},
-                                   [&answer](const SqlRow& row) {
-                                     if (!read_fields(row.bytes(0), answer)) answer = {malformed_answer()};
-                                   });
-  if (!asked.is_ok())
+  auto answer = call_library(memory_, library::kClaim(directory_, name_, claim.timeout_ms, claim.request,
+                                                      claim.files, claim.request.details));
+  if (!answer.is_ok())
     return Status(Code::kFull, "cannot ask the node: its process lacks memory, or has an older dqlite.so");
   return answer;
 }
 
 // Fails only while no key is known, because the launcher would then take the cluster for one without TLS.
 Status ClaimRelay::update_key(int32_t timeout_ms) {
-  const Status asked = memory_.run("SELECT dqlite_run_key(?, ?)", {directory_, int64_t{timeout_ms}},
-                                   [this](const SqlRow& row) {
-                                     if (codec::NodeKey key; read_fields(row.bytes(0), key))
-                                       key_ = std::move(key);
-                                   });
+  const Result<codec::NodeKey> key = call_library(memory_, library::kNodeKey(directory_, timeout_ms));
+  if (key.is_ok()) key_ = *key;
   if (key_) return Status::ok();
-  return {Code::kBusy, "cannot ask the node for the path of its key: " + asked.message()};
+  return {Code::kBusy, "cannot ask the node for the path of its key: " + key.status().message()};
 }
 
 Bytes ClaimRelay::ask(const ClaimPacket& claim) {

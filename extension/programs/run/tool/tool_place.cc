@@ -18,7 +18,7 @@
 #include "extension/programs/run/node_calls.h"
 #include "extension/programs/run/supervisor/claim_relay.h"
 #include "extension/programs/run/supervisor/process_setup.h"
-#include "extension/sql/claim_function.h"
+#include "extension/sql/program_functions.h"
 
 namespace dqlite::launcher {
 namespace {

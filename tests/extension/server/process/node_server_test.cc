@@ -3,7 +3,6 @@
 
 #include <filesystem>
 
-#include "extension/server/admin/node_commands.h"
 #include "extension/server/sharing/guest_socket.h"
 #include "extension/server/sharing/lease_service.h"
 #include "extension/server/sharing/remote_call.h"
@@ -90,7 +89,7 @@ TEST(NodeServer, a_guest_gets_the_settings_and_runs_admin_commands) {
   const Result<HostSettings> settings = open_at_host(guest, request, true, test_deadline(), {});
   CHECK_SUCCEEDS(settings);
   LONGS_EQUAL(1234, settings->idle_ms);
-  const Result<SqlRows> leader = call_host(guest, kLeaderCommand, {.timeout_ms = 120000});
+  const Result<SqlRows> leader = call_host(guest, admin::kLeaderAddress(), {.timeout_ms = 120000});
   CHECK_SUCCEEDS(leader);
   CHECK_IS(address, text_at(leader->front(), 0));
   guest.stop();
@@ -156,5 +155,5 @@ TEST(NodeServer, node_with_join_is_joining_before_its_first_open) {
   CHECK_SUCCEEDS(node.opener().open(request, true));
   CHECK_HAS("has not received its data yet", node.storage().replication().has_state().message());
   CHECK_HAS("have not answered yet", node.formation().found(test_deadline()).message());
-  CHECK_HAS("is configured to join", message_of(run_locally(kFoundCommand, node, {.timeout_ms = 60000})));
+  CHECK_HAS("is configured to join", message_of(run_locally(admin::kFound(), node, {.timeout_ms = 60000})));
 }
