@@ -28,6 +28,16 @@
 //                            without the number of pages and the pages: the transaction takes effect
 //   ABORT                    u64 set: the transaction never takes effect
 //
+// Other commands are stored as an ABORT whose number is no set. Its highest bits tell them apart:
+//
+//   1         Preface        all 64 bits are the name
+//   010       NameFence      61 bits of the name follow
+//   001       AbortRecord    61 bits of the name follow
+//   0001      TimeMark       the time follows
+//   000010    DropMark       inferred; the id of the database follows
+//   000001    DropMark       ordered; the id of the database follows
+//   0000001   ChoiceMark     only zeros follow
+//
 // There is exactly one encoding of a command: what `decode` accepts, `encode` gives back byte for byte.
 //
 // Example: a transaction changed page 2 of database 5, which has three pages.
@@ -71,6 +81,13 @@ constexpr size_t kChangeHeadSize = 8 + 4 + 8 + 8;
 constexpr size_t kDatabaseChangeSize = kChangeHeadSize + 4;  // without its pages
 constexpr size_t kPageChangeSize = 4 + 1 + 4;                // at least: the forms 3 and 4 have 8 more
 constexpr size_t kMaxNameSize = 255;                         // what Linux file systems allow
+
+constexpr uint64_t kNameFenceBit = uint64_t{1} << 62;
+constexpr uint64_t kAbortRecordBit = uint64_t{1} << 61;
+constexpr uint64_t kTimeMarkBit = uint64_t{1} << 60;
+constexpr uint64_t kInferredDropBit = uint64_t{1} << 59;
+constexpr uint64_t kOrderedDropBit = uint64_t{1} << 58;
+constexpr uint64_t kChoiceMarkNumber = uint64_t{1} << 57;
 
 size_t encoded_size(const DatabaseChange& change) {
   size_t size = kDatabaseChangeSize;
@@ -144,10 +161,39 @@ void put(Bytes& out, const TransactionFragment& part) {
   put_change(writer, part.change);
 }
 
-void put(Bytes& out, const TransactionAbort& abort) {
+// The number under which a command is stored as an ABORT.
+struct AbortNumber {
+  static uint64_t of(const TransactionAbort& abort) { return abort.set; }
+  static uint64_t of(const Preface& preface) { return preface.name; }
+  static uint64_t of(const NameFence& fence) { return kNameFenceBit | (fence.name & ~kNameBit); }
+  static uint64_t of(const AbortRecord& record) { return kAbortRecordBit | (record.name & ~kNameBit); }
+  static uint64_t of(const TimeMark& mark) { return kTimeMarkBit | mark.time_ms % kTimeMarkBit; }
+  static uint64_t of(const DropMark& mark) {
+    return mark.database | (mark.is_inferred ? kInferredDropBit : kOrderedDropBit);
+  }
+  static uint64_t of(const ChoiceMark&) { return kChoiceMarkNumber; }
+};
+
+// The inverse of AbortNumber.
+Command command_of(uint64_t number) {
+  if (number >= kNameBit) return Preface{number};
+
+  const uint64_t name = transaction_name_of(number);
+  if (number == AbortNumber::of(NameFence{name})) return NameFence{name};
+  if (number == AbortNumber::of(AbortRecord{name})) return AbortRecord{name};
+  if (number / kTimeMarkBit == 1) return TimeMark{number - kTimeMarkBit};
+
+  const DropMark drop{number % kOrderedDropBit, (number & kInferredDropBit) != 0};
+  if (number == AbortNumber::of(drop)) return drop;
+  if (number == kChoiceMarkNumber) return ChoiceMark{};
+  return TransactionAbort{number};
+}
+
+template <typename Short>
+void put(Bytes& out, const Short& command) {
   Writer writer(out);
   put_head(writer, Kind::kAbort);
-  writer.u64(abort.set);
+  writer.u64(AbortNumber::of(command));
 }
 
 void put(Bytes& out, const DropDatabase& drop) {
@@ -183,7 +229,7 @@ class Decoder {
       case Kind::kClose:
         return whole<Transaction>(&Decoder::close);
       case Kind::kAbort:
-        return whole<TransactionAbort>(&Decoder::abort);
+        return whole<Command>(&Decoder::abort);
       case Kind::kDropDatabase:
         return whole<DropDatabase>(&Decoder::drop_database);
     }
@@ -236,10 +282,11 @@ class Decoder {
     return part.change.pages.empty() ? corrupt("a transaction part has no pages") : Status::ok();
   }
 
-  Status abort(TransactionAbort& abort) {
-    abort.set = reader_.u64();
+  Status abort(Command& command) {
+    const uint64_t number = reader_.u64();
     if (reader_.failed()) return truncated("ABORT");
-    return abort.set == 0 ? corrupt("set 0, expected at least 1") : Status::ok();
+    command = command_of(number);
+    return number == 0 ? corrupt("set 0, expected at least 1") : Status::ok();
   }
 
   Status set_and_number(uint64_t& set, uint32_t& number) {
@@ -370,34 +417,8 @@ bool changes_databases(ByteView payload) {
          has_kind(payload, Kind::kCreateDatabase) || has_kind(payload, Kind::kDropDatabase);
 }
 
-Bytes encode_time_mark(uint64_t time_ms) {
-  return encode(TransactionAbort{kTimeMarkBit | (time_ms - time_ms % kTimeMarkMs) % kTimeMarkBit});
-}
-
-std::optional<uint64_t> decode_time_mark(ByteView payload) {
-  if (!has_kind(payload, Kind::kAbort)) return std::nullopt;
-  const uint64_t set = Reader(payload.subspan(kHeadSize)).u64();
-  return set / kTimeMarkBit == 1 ? std::optional(set - kTimeMarkBit) : std::nullopt;
-}
-
-Bytes encode_drop_mark(const DropMark& mark) {
-  return encode(
-      TransactionAbort{mark.database | (mark.is_inferred ? DropMark::kInferredBit : DropMark::kOrderedBit)});
-}
-
-std::optional<DropMark> drop_mark_of(const TransactionAbort& abort) {
-  const DatabaseId database = abort.set % DropMark::kOrderedBit;
-  const uint64_t bits = abort.set - database;
-  if (bits != DropMark::kInferredBit && bits != DropMark::kOrderedBit) return std::nullopt;
-  return DropMark{database, bits == DropMark::kInferredBit};
-}
-
-Bytes encode_choice_mark() {
-  return encode(TransactionAbort{kChoiceMarkSet});
-}
-
-bool is_choice_mark(ByteView payload) {
-  return has_kind(payload, Kind::kAbort) && Reader(payload.subspan(kHeadSize)).u64() == kChoiceMarkSet;
+uint64_t transaction_name_of(uint64_t bits) {
+  return kNameBit | bits % kAbortRecordBit;
 }
 
 bool is_database_name(std::string_view name) {

@@ -81,37 +81,52 @@ struct DropDatabase {
   DatabaseId database = 0;
 };
 
-using Command = std::variant<CreateDatabase, Transaction, Checkpoint, TransactionFragment, TransactionAbort,
-                             DropDatabase>;
+// The six commands below change no database. Each is stored as an abort of a set that cannot exist, so versions that do
+// not know it pass over the entry, and it needs no feature level.
 
-// True for a CREATE, a DROP, and an entry with which a transaction takes effect. Reads only the first bytes.
-bool changes_databases(ByteView payload);
+// Every name of a transaction has this bit. vfs/commit/outcomes.h tells how names are used.
+constexpr uint64_t kNameBit = uint64_t{1} << 63;
+// Returns a name that a NameFence and an AbortRecord can carry, which has the low 61 of these bits.
+uint64_t transaction_name_of(uint64_t bits);
 
-// A time mark says that the transactions after it, up to the next mark or the end of the term, were proposed in the
-// hundredth of a second that begins at `time_ms` since 1970. It is an abort whose set has this bit and the time. No real
-// set has the bit, so older versions pass over the entry, and marks need no feature level.
-constexpr uint64_t kTimeMarkBit = uint64_t{1} << 60;
-constexpr uint64_t kTimeMarkMs = 10;
-Bytes encode_time_mark(uint64_t time_ms);
-std::optional<uint64_t> decode_time_mark(ByteView payload);
+// The next entry is the transaction of this name, if it has the same term.
+struct Preface {
+  uint64_t name = 0;
+};
+
+// Somebody has asked what became of the transaction of this name.
+struct NameFence {
+  uint64_t name = 0;
+};
+
+// The leader had applied a NameFence, and had no transaction of this name under way. None comes later.
+struct AbortRecord {
+  uint64_t name = 0;
+};
+
+// The transactions after it, up to the next mark or the end of the term, were proposed in the hundredth of a second that
+// begins at `time_ms` since 1970.
+struct TimeMark {
+  static constexpr uint64_t kStepMs = 10;
+  static TimeMark at(uint64_t now_ms) { return {now_ms - now_ms % kStepMs}; }
+
+  uint64_t time_ms = 0;
+};
 
 // Says whether a later drop of the database is inferred from a deleted file, and not ordered. The last mark counts.
-// Like a time mark it is an abort, which older versions pass over. Its set is the ID with one of these bits.
 struct DropMark {
-  static constexpr uint64_t kInferredBit = uint64_t{1} << 59;
-  static constexpr uint64_t kOrderedBit = uint64_t{1} << 58;
-
   DatabaseId database = 0;
   bool is_inferred = false;
 };
-Bytes encode_drop_mark(const DropMark& mark);
-std::optional<DropMark> drop_mark_of(const TransactionAbort& abort);
 
-// Changes no database, but counts as a transaction when an archive's histories are compared (extension/archive/lineage.h).
-// Like a time mark it is an abort, which older versions pass over.
-constexpr uint64_t kChoiceMarkSet = uint64_t{1} << 57;
-Bytes encode_choice_mark();
-bool is_choice_mark(ByteView payload);
+// Counts as a transaction when an archive's histories are compared (extension/archive/lineage.h).
+struct ChoiceMark {};
+
+using Command = std::variant<CreateDatabase, Transaction, Checkpoint, TransactionFragment, TransactionAbort,
+                             DropDatabase, Preface, NameFence, AbortRecord, TimeMark, DropMark, ChoiceMark>;
+
+// True for a CREATE, a DROP, and an entry with which a transaction takes effect. Reads only the first bytes.
+bool changes_databases(ByteView payload);
 
 // True for a name that `decode` accepts: a relative path that stays within the node's directory. A name must be checked
 // before it is proposed.
@@ -126,5 +141,17 @@ inline bool is_in_subdirectory(std::string_view name) {
 // `encode` trusts its caller; `decode` trusts nobody, and its views point into `payload`.
 Bytes encode(const Command& command);
 Result<Command> decode(ByteView payload);
+
+// Returns the command if it is a `Short`, which is DropDatabase or a type that is stored as an abort. Checks the size
+// first, so that a search of the Raft log decodes no transaction.
+template <typename Short>
+std::optional<Short> decode_short(ByteView payload) {
+  constexpr size_t kShortBytes = 10;
+  if (payload.size() != kShortBytes) return std::nullopt;
+
+  const Result<Command> command = decode(payload);
+  if (!command.is_ok() || !std::holds_alternative<Short>(*command)) return std::nullopt;
+  return std::get<Short>(*command);
+}
 
 }  // namespace dqlite::codec

@@ -9,19 +9,11 @@
 namespace dqlite::extension::archive {
 namespace {
 
-constexpr std::chrono::milliseconds kRestOfMark{codec::kTimeMarkMs - 1};
+constexpr std::chrono::milliseconds kRestOfMark{codec::TimeMark::kStepMs - 1};
 
 std::optional<UtcTime> mark_in(ByteView command) {
-  const std::optional<uint64_t> time_ms = codec::decode_time_mark(command);
-  return time_ms ? std::optional(UtcTime(std::chrono::milliseconds(*time_ms))) : std::nullopt;
-}
-
-// Checking the size first avoids decoding every transaction.
-bool is_drop_command(ByteView command) {
-  constexpr size_t kDropBytes = 10;
-  if (command.size() != kDropBytes) return false;
-  const Result<codec::Command> decoded = codec::decode(command);
-  return decoded && std::holds_alternative<codec::DropDatabase>(*decoded);
+  const std::optional<codec::TimeMark> mark = codec::decode_short<codec::TimeMark>(command);
+  return mark ? std::optional(UtcTime(std::chrono::milliseconds(mark->time_ms))) : std::nullopt;
 }
 
 std::vector<ListedObject> pieces_after(const Line& line, Place after) {
@@ -37,7 +29,7 @@ std::vector<ListedObject> pieces_after(const Line& line, Place after) {
 std::optional<UtcTime> latest_time_of(std::span<const raft::Entry> entries) {
   for (auto entry = entries.rbegin(); entry != entries.rend(); ++entry) {
     if (entry->kind != raft::EntryKind::kCommand || !entry->payload) continue;
-    if (is_drop_command(*entry->payload)) break;
+    if (codec::decode_short<codec::DropDatabase>(*entry->payload)) break;
     if (const std::optional<UtcTime> mark = mark_in(*entry->payload)) return *mark + kRestOfMark;
   }
   return std::nullopt;
@@ -109,7 +101,7 @@ void EntryReader::take_entries(const Object& piece, const std::vector<PieceEntry
     const std::optional<UtcTime> mark = mark_in(command);
     if (mark) mark_ = mark;
     unmarked.push_back(i);
-    if (!mark_ || is_drop_command(command)) continue;
+    if (!mark_ || codec::decode_short<codec::DropDatabase>(command)) continue;
     for (const size_t first = mark ? 0 : unmarked.size() - 1; unmarked.size() > first; unmarked.pop_back()) {
       entries_[unmarked.back()].time = *mark_;
       entries_[unmarked.back()].latest = *mark_ + kRestOfMark;

@@ -48,7 +48,8 @@ struct Search {
       const bool is_change = codec::changes_databases(entry.payload);
       changes += is_change ? 1 : 0;
       if (is_change) changed_at = piece.time;
-      has_found = is_change ? ends_at_change : ends_at_choice && codec::is_choice_mark(entry.payload);
+      has_found = is_change ? ends_at_change
+                            : ends_at_choice && codec::decode_short<codec::ChoiceMark>(entry.payload);
     }
   }
 };

@@ -250,6 +250,12 @@ struct Replay::State {
     return Status::ok();
   }
   static Status apply(const TimedEntry&, const codec::Checkpoint&) { return Status::ok(); }
+  static Status apply(const TimedEntry&, const codec::Preface&) { return Status::ok(); }
+  static Status apply(const TimedEntry&, const codec::NameFence&) { return Status::ok(); }
+  static Status apply(const TimedEntry&, const codec::AbortRecord&) { return Status::ok(); }
+  static Status apply(const TimedEntry&, const codec::TimeMark&) { return Status::ok(); }
+  static Status apply(const TimedEntry&, const codec::DropMark&) { return Status::ok(); }
+  static Status apply(const TimedEntry&, const codec::ChoiceMark&) { return Status::ok(); }
 
   ObjectStore& objects;
   const RestorePlan plan;

@@ -222,7 +222,7 @@ Result<Place> Planner::locate(const Line& line, UtcTime time) const {
   for (const Line::Item& head : line.heads()) place = head.object.time <= time ? head.last : place;
   // The last piece that is early enough as a whole is read, too, because its last mark counts for the next one.
   for (const Line::Item& piece : line.pieces()) {
-    if (piece.object.time + std::chrono::milliseconds(codec::kTimeMarkMs) > time) break;
+    if (piece.object.time + std::chrono::milliseconds(codec::TimeMark::kStepMs) > time) break;
     place = std::max(place, piece.previous());
   }
   for (EntryReader reader(objects_, line, place); !reader.is_at_end();) {

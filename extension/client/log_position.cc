@@ -5,6 +5,8 @@
 #include <cstdio>
 #include <cstdlib>
 
+#include "codec/command.h"
+
 namespace dqlite::extension {
 
 std::string LogPosition::text() const {
@@ -26,7 +28,8 @@ std::optional<LogPosition> LogPosition::parse(const std::string& text) {
   }
   const LogPosition position{static_cast<uint32_t>(numbers[0]), numbers[1], numbers[2]};
   const bool is_possible =
-      position.name == 0 || (position.name == vfs::Outcomes::name_of(position.name) && position.index != 0);
+      position.name == 0 ||
+      (position.name == codec::transaction_name_of(position.name) && position.index != 0);
   return is_possible && position.text() == text ? std::optional(position) : std::nullopt;
 }
 

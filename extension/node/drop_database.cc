@@ -30,7 +30,7 @@ Result<uint64_t> drop_database(LocalNode& node, vfs::Database& database, DropCau
   // An explicit drop needs a mark only to cancel the mark of a failed inferred drop.
   if (const bool is_inferred = cause == DropCause::kInferred;
       is_inferred || node.storage().database_set().dropped_copies().is_marked(id)) {
-    const auto mark = std::make_shared<const Bytes>(codec::encode_drop_mark({id, is_inferred}));
+    const auto mark = std::make_shared<const Bytes>(codec::encode(codec::DropMark{id, is_inferred}));
     DQLITE_TRY(consensus.propose_anywhere(mark, deadline, 0, fence).status().in(failure));
   }
   consensus.announce_commit();

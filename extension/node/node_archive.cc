@@ -133,7 +133,7 @@ Result<raft::EntryId> NodeArchive::append_choice_mark() {
   const Deadline deadline = Clock::now() + kChoiceTime;
   DQLITE_TRY_VALUE(
       const raft::Index index,
-      node_->propose_anywhere(std::make_shared<const Bytes>(codec::encode_choice_mark()), deadline));
+      node_->propose_anywhere(std::make_shared<const Bytes>(codec::encode(codec::ChoiceMark{})), deadline));
   node_->expect_entry(index);
   DQLITE_TRY(node_->wait_applied(index, deadline));
   DQLITE_TRY_VALUE(const std::vector<raft::Entry> entries, read(index, 1));

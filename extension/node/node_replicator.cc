@@ -82,7 +82,7 @@ void NodeReplicator::propose(vfs::ReplicatedProposal proposal) {
   }
   if (marks_time_ && codec::changes_databases(*proposal.payload)) {
     const auto now = static_cast<uint64_t>(archive::utc_now().time_since_epoch().count());
-    translated.mark = std::make_shared<const Bytes>(codec::encode_time_mark(now));
+    translated.mark = std::make_shared<const Bytes>(codec::encode(codec::TimeMark::at(now)));
   }
   translated.payload = std::move(proposal.payload);
   translated.preface = std::move(proposal.preface);

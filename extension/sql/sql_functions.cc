@@ -111,7 +111,7 @@ Result<SqlRows> name_of_transaction(const ConnectionNode& node, const SqlRow&, c
   vfs::TransactionName named = writing->transaction_name();
   if (named.name == 0) {
     DQLITE_TRY_VALUE(const uint64_t random, base::random_number());
-    named = {vfs::Outcomes::name_of(random), std::max<uint64_t>(position.index, 1)};
+    named = {codec::transaction_name_of(random), std::max<uint64_t>(position.index, 1)};
     writing->name_transaction(named);
   }
   return one_value(LogPosition{position.cluster, named.after, named.name}.text());

@@ -364,24 +364,73 @@ TEST(Command, a_command_with_any_byte_replaced_by_any_other_is_refused_or_anothe
   }
 }
 
+TEST(Command, a_preface_is_an_abort_for_older_versions) {
+  const Bytes bytes{1, 6, 8, 7, 6, 5, 4, 3, 2, 0x81};
+  CHECK(encode(Preface{0x8102030405060708}) == bytes);
+  CHECK(decode_short<Preface>(bytes).value().name == 0x8102030405060708U);
+  // The name of a lease client is any number with kNameBit.
+  CHECK(decode_short<Preface>(encode(Preface{UINT64_MAX})).value().name == UINT64_MAX);
+}
+
+TEST(Command, a_fence_and_an_abort_record_are_aborts_for_older_versions) {
+  const uint64_t name = transaction_name_of(0x7f02030405060708);
+  CHECK(name == 0x9f02030405060708U);
+
+  const Bytes fence{1, 6, 8, 7, 6, 5, 4, 3, 2, 0x5f};
+  CHECK(encode(NameFence{name}) == fence);
+  CHECK(decode_short<NameFence>(fence).value().name == name);
+
+  const Bytes record{1, 6, 8, 7, 6, 5, 4, 3, 2, 0x3f};
+  CHECK(encode(AbortRecord{name}) == record);
+  CHECK(decode_short<AbortRecord>(record).value().name == name);
+}
+
 TEST(Command, a_time_mark_is_an_abort_for_older_versions) {
-  const Bytes mark = encode_time_mark(0x1a2b2a8b82a + 9);
+  const Bytes mark = encode(TimeMark::at(0x1a2b2a8b82a + 9));
   CHECK((mark == Bytes{1, 6, 0x2a, 0xb8, 0xa8, 0xb2, 0xa2, 0x01, 0x00, 0x10}));
-  CHECK(decode_time_mark(mark) == 0x1a2b2a8b82aU);
-  CHECK(std::holds_alternative<TransactionAbort>(*decode(mark)));
+  CHECK(decode_short<TimeMark>(mark).value().time_ms == 0x1a2b2a8b82aU);
   CHECK(!changes_databases(mark) && changes_databases(encode(DropDatabase{1})));
-  for (const uint64_t set : {uint64_t{7}, kTimeMarkBit | kTimeMarkBit << 1, kTimeMarkBit | kTimeMarkBit << 3})
-    CHECK(!decode_time_mark(encode(TransactionAbort{set})));
 }
 
 TEST(Command, a_drop_mark_is_an_abort_for_older_versions) {
-  CHECK((encode_drop_mark({7, true}) == Bytes{1, 6, 7, 0, 0, 0, 0, 0, 0, 0x08}));
+  CHECK((encode(DropMark{7, true}) == Bytes{1, 6, 7, 0, 0, 0, 0, 0, 0, 0x08}));
+  CHECK((encode(DropMark{7, false}) == Bytes{1, 6, 7, 0, 0, 0, 0, 0, 0, 0x04}));
   for (const bool is_inferred : {false, true}) {
-    const auto mark = drop_mark_of(std::get<TransactionAbort>(*decode(encode_drop_mark({7, is_inferred}))));
+    const auto mark = decode_short<DropMark>(encode(DropMark{7, is_inferred}));
     CHECK(mark && mark->database == 7 && mark->is_inferred == is_inferred);
   }
-  CHECK(!drop_mark_of({7}));
-  for (int bit = 60; bit < 64; bit++) CHECK(!drop_mark_of({uint64_t{1} << bit | DropMark::kInferredBit | 7}));
+}
+
+TEST(Command, a_choice_mark_is_an_abort_for_older_versions) {
+  const Bytes mark{1, 6, 0, 0, 0, 0, 0, 0, 0, 0x02};
+  CHECK(encode(ChoiceMark{}) == mark);
+  CHECK(decode_short<ChoiceMark>(mark).has_value());
+}
+
+TEST(Command, the_highest_byte_of_an_abort_decides_its_type_and_no_bit_is_lost) {
+  const auto type_of = [](unsigned highest) -> Command {
+    if (highest >= 0x80) return Preface{};
+    if (highest >= 0x60) return TransactionAbort{};  // no version writes these
+    if (highest >= 0x40) return NameFence{};
+    if (highest >= 0x20) return AbortRecord{};
+    if (highest >= 0x10) return TimeMark{};
+    if (highest >= 0x0c) return TransactionAbort{};  // nor these
+    if (highest >= 0x04) return DropMark{};
+    return TransactionAbort{};
+  };
+  for (unsigned highest = 0; highest < 256; highest++) {
+    const Bytes payload{1, 6, 7, 0, 0, 0, 0, 0, 0, static_cast<uint8_t>(highest)};
+    const Result<Command> command = decode(payload);
+    LONGS_EQUAL(type_of(highest).index(), command->index());
+    CHECK(encode(*command) == payload);
+  }
+}
+
+TEST(Command, only_a_whole_short_command_of_the_wanted_type_is_found) {
+  CHECK(decode_short<DropDatabase>(encode(DropDatabase{9})).has_value());
+  CHECK(!decode_short<DropDatabase>(encode(DropDatabase{0})));
+  CHECK(!decode_short<DropDatabase>(encode(TransactionAbort{9})));
+  CHECK(!decode_short<DropDatabase>(kExample));
 }
 
 TEST(Command, twenty_thousand_mutations_are_refused_or_another_command) {

@@ -487,7 +487,7 @@ mutation("a snapshot passes the first part of a set that is open", "vfs/replica/
 mutation("parts outlive the term of their leader", STAGE, "return set.term < term;", "return set.term + 100 < term;")
 mutation("parts outlive a snapshot", LOG_APPLIER,
          "  stage_.clear();\n", "")
-mutation("an abort is passed over", LOG_APPLIER, "    stage_.end(abort->set);\n", "")
+mutation("an abort is passed over", LOG_APPLIER, "TransactionAbort& command) {\n  stage_.end(command.set);\n", "TransactionAbort& command) {\n")
 mutation("parts outlive another change of their database", LOG_APPLIER,
          "stage_.end_sets_of(change.database);\n}", ";\n}")
 mutation("a closing entry takes what parts there are", STAGE, "if (count != transaction.fragment_count) {", "if (count == 0) {")
@@ -496,7 +496,7 @@ mutation("pages of a set may go back", STAGE, "if (first_page <= change.last_pag
 mutation("a part is not checked before the close", STAGE,
          "return status ? check_checksum_after(database, part.change, index, change.checksum) : status;", "return status;")
 mutation("parts of what is in the file are staged", LOG_APPLIER,
-         " && index > database->committed().mark.index && database->availability()", " && database->availability()")
+         " && index > database->committed().mark.index &&", " &&")
 mutation("a node whose disk is full stops at once", STAGE, "while (status.code() == Code::kFull && !is_cancelled_())", "if (false)")
 mutation("a node that ends goes on waiting for space", STAGE, " && !is_cancelled_()", "")
 mutation("an old set that is given up takes newer ones with it", PARTS, "set.second.term < write_term", "set.second.term != write_term")

@@ -28,13 +28,13 @@ void SimDatabase::applied(const Entry& entry, ProposalId own) {
   outcomes_.applying(entry.index, entry.term);
   const Write write = decode_write(entry.payload);
   if (write.announces != 0)
-    outcomes_.announced(vfs::Outcomes::name_of(write.announces), entry.index, entry.term);
+    outcomes_.announced(codec::transaction_name_of(write.announces), entry.index, entry.term);
   if (write.stream != kLeasedStream) return;
   apply_update(entry.id(), write.update, own);
   check();
 }
 
-// Does what Committer::publish does with an own proposal, and LogApplier::apply_transaction with all others.
+// Does what Committer::publish does with an own proposal, and LogApplier::apply_command with all others.
 void SimDatabase::apply_update(EntryId entry, const Update& update, ProposalId own) {
   if (own == 0 && write_term_ != 0 && !is_drained())
     return world_.checker.fail("a leader with proposals applies the foreign entry " + text(entry));

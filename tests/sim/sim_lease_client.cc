@@ -188,7 +188,7 @@ bool SimLeaseClient::send_proposal() {
   SimDatabase& database = process()->database();
   const ProposalId id = world_.checker.new_write();
   const auto waiter = std::make_shared<vfs::ProposalWaiter>();
-  const vfs::ProposalKey key = key_of(vfs::Outcomes::name_of(change_.transaction), change_.update);
+  const vfs::ProposalKey key = key_of(codec::transaction_name_of(change_.transaction), change_.update);
   if (!database.put_on_followers_tip(base_, grant.term, {id, key, nullptr, waiter})) return false;
   proposal_ = id;
   waiter_ = waiter;
@@ -246,7 +246,7 @@ void SimLeaseClient::attempt() {
   const sharing::Grant grant = lease_->state().grant();
   applied_at_grant_ = grant.applied;
   link_ = lease_->take_link();
-  sharing::Commit request{.name = vfs::Outcomes::name_of(change_.transaction)};
+  sharing::Commit request{.name = codec::transaction_name_of(change_.transaction)};
   retry_.describe(request);
   retry_.sent(grant);
   world_.trace.note(host_.number(), "named commit", change_.transaction, grant.term);

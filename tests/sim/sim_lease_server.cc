@@ -208,7 +208,7 @@ bool SimLeaseServer::propose(const Change& change, const vfs::CommitMark& base, 
       .is_held = is_held};
   if (change.is_named)
     proposal.preface = std::make_shared<const Bytes>(encode(Write{0, 0, {}, change.transaction}, 0));
-  const uint64_t name = change.is_named ? vfs::Outcomes::name_of(change.transaction) : 0;
+  const uint64_t name = change.is_named ? codec::transaction_name_of(change.transaction) : 0;
   if (!database_.put_on_leaders_tip(
           base, term, {write.id, key_of(name, change.update), change.is_large ? nullptr : proposal.payload}))
     return false;

@@ -349,7 +349,7 @@ void FakeReplicator::drop(uint64_t database) {
 
 void FakeReplicator::mark_drop(const codec::DropMark& mark) {
   std::lock_guard lock(mutex_);
-  append({term_, std::make_shared<const Bytes>(codec::encode_drop_mark(mark))}, 0);
+  append({term_, std::make_shared<const Bytes>(codec::encode(mark))}, 0);
 }
 
 void FakeReplicator::commit_foreign(SharedBytes payload) {

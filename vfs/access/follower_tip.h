@@ -2,7 +2,7 @@
 //
 // A lease brings the leader's proposals, which `adopt` puts on the tip here. Each COMMIT under the lease adds its own
 // proposal, sends it to the leader, and passes the lock on at once. The log then decides: an entry with the name of the
-// oldest proposal commits it, and any other entry discards them all (LogApplier::apply_transaction).
+// oldest proposal commits it, and any other entry discards them all (LogApplier::apply_command).
 //
 // Safety depends on none of this. The leader checks each proposal against its own tip, and a COMMIT succeeds only when
 // the log has an entry of its name. Discarding a proposal decides nothing, because the leader may have it: its COMMIT

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "codec/base/random.h"
-#include "vfs/commit/outcomes.h"
+#include "codec/command.h"
 
 namespace dqlite::vfs {
 
@@ -44,7 +44,7 @@ Result<uint64_t> LeaseClient::next_name() {
     if (!first) return first;
     last_name_ = *first;
   }
-  return ++last_name_ | Outcomes::kNameBit;
+  return ++last_name_ | codec::kNameBit;
 }
 
 void LeaseClient::claim(const std::shared_ptr<Lease>& lease) {

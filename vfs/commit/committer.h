@@ -204,7 +204,7 @@ class Committer {
   static Status wait(Pending& pending, Deadline deadline);
   void drop_unsent(uint64_t id);
   void give_up(uint64_t set);
-  void propose_abort(uint64_t set);
+  void propose_abort(const codec::Command& command);  // a TransactionAbort or an AbortRecord
   static void discard(const Pending& pending, uint64_t proposal);
   static Status outcome(const Pending& pending, bool unknown, const Status& reason);
   void finish(const Handle& pending, Status status) DQLITE_REQUIRES(mutex_);

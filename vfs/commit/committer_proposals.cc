@@ -7,7 +7,6 @@
 #include "codec/base/clock.h"
 #include "codec/command.h"
 #include "vfs/commit/committer.h"
-#include "vfs/commit/outcomes.h"
 
 namespace dqlite::vfs {
 namespace {
@@ -186,8 +185,7 @@ Status Committer::wait_for_bases(const std::vector<DatabaseCommit>& parts, Deadl
 Status Committer::propose_on_tips(const Handle& pending, ReplicatedProposal proposal, bool fits_grant) {
   const uint64_t id = proposal.id;
   if (pending->name != 0) {
-    proposal.preface =
-        std::make_shared<const Bytes>(codec::encode(codec::Command(codec::TransactionAbort{pending->name})));
+    proposal.preface = std::make_shared<const Bytes>(codec::encode(codec::Preface{pending->name}));
   }
   try {
     for (size_t i = 0; i < pending->parts.size(); i++) {
@@ -219,7 +217,7 @@ void Committer::close_name(uint64_t name) {
   const auto is_it = [name](const auto& each) { return each.second->name == name; };
   if (MutexLock lock(mutex_); std::any_of(pending_.begin(), pending_.end(), is_it)) return;
   try {
-    propose_abort(Outcomes::abort_record_of(name));
+    propose_abort(codec::AbortRecord{name});
   } catch (const std::bad_alloc&) {
     // The next fence causes another attempt.
   }
@@ -256,7 +254,7 @@ void Committer::retry_aborts(uint64_t write_term) {
     after = due->first;
     try {
       const MutexUnlock unlock(mutex_);
-      propose_abort(after);
+      propose_abort(codec::TransactionAbort{after});
     } catch (const std::bad_alloc&) {
       // The next entry that is applied causes another attempt.
       if (const auto set = sets_.find(after); set != sets_.end()) set->second.aborting = false;
@@ -267,14 +265,13 @@ void Committer::retry_aborts(uint64_t write_term) {
 // Proposes with term 0, so that the check for disk space lets the abort pass: an open set keeps the log from
 // being compacted, and a full log would never recover. In a later term the abort does no harm: no other set
 // of this process has that id, and no other node has a set open while this one leads.
-void Committer::propose_abort(uint64_t set) {
+void Committer::propose_abort(const codec::Command& command) {
   ReplicatedProposal proposal;
   proposal.id = next_proposal_id();
-  proposal.payload =
-      std::make_shared<const Bytes>(codec::encode(codec::Command(codec::TransactionAbort{set})));
+  proposal.payload = std::make_shared<const Bytes>(codec::encode(command));
   auto pending = std::make_shared<Pending>();
   pending->is_of_set = true;
-  pending->aborted_set = set;
+  if (const auto* abort = std::get_if<codec::TransactionAbort>(&command)) pending->aborted_set = abort->set;
   (void)propose(pending, std::move(proposal));
 }
 

@@ -4,13 +4,9 @@
 
 namespace dqlite::vfs {
 
-void Outcomes::announced(uint64_t set, uint64_t index, uint64_t term) {
-  if ((set & kNameBit) != 0) {
-    announced_ = {set, index + 1};
-    announced_term_ = term;
-  } else if (set >= kAbortBit) {
-    remember({name_of(set), index, is_fence(set) ? Outcome::kFenced : Outcome::kClosed});
-  }
+void Outcomes::announced(uint64_t name, uint64_t index, uint64_t term) {
+  announced_ = {name, index + 1};
+  announced_term_ = term;
 }
 
 void Outcomes::applying(uint64_t index, uint64_t term) {

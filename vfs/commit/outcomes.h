@@ -1,13 +1,8 @@
 // Remembers what became of named transactions: for a lease client that got no answer to its COMMIT, and for
 // dqlite_outcome().
 //
-// Names are in the log as TransactionAborts whose set has one of the three highest bits. No real set has
-// them, so versions that know no names pass over these entries, and the log keeps its format.
-//
-//   preface   The next entry is the transaction of this name, if it has the same term.
-//   fence     Somebody has asked about the name. A leader that has applied this proposes no such transaction
-//             (`admit`), and every later leader applies it before it writes.
-//   abort     The leader had applied a fence, and had no such transaction under way. None comes later.
+// A name is in the log as a preface, a fence or an abort record (codec/command.h). A leader that has applied a fence
+// proposes no transaction of that name (`admit`), and every later leader applies the fence before it writes.
 //
 // A transaction is certainly not committed if the log has its abort record, and no preface that counts before it.
 //
@@ -24,23 +19,14 @@ namespace dqlite::vfs {
 
 // The name that an application has asked for (dqlite_transaction()). Only such a name can be fenced.
 struct TransactionName {
-  uint64_t name = 0;   // Outcomes::name_of; 0: there is none
+  uint64_t name = 0;   // see codec::transaction_name_of; 0: there is none
   uint64_t after = 0;  // all entries with the name have a higher log index; not 0
   bool operator==(const TransactionName&) const = default;
 };
 
 class Outcomes {
  public:
-  static constexpr uint64_t kNameBit = uint64_t{1} << 63;  // which is the set of its preface
-  static constexpr uint64_t kFenceBit = uint64_t{1} << 62;
-  static constexpr uint64_t kAbortBit = uint64_t{1} << 61;
   static constexpr size_t kRemembered = 1 << 16;
-
-  // Returns the name that belongs to the set of a fence or an abort record, or to a random number.
-  static uint64_t name_of(uint64_t bits) { return kNameBit | (bits & (kAbortBit - 1)); }
-  static uint64_t fence_of(uint64_t name) { return (name & ~kNameBit) | kFenceBit; }
-  static uint64_t abort_record_of(uint64_t name) { return (name & ~kNameBit) | kAbortBit; }
-  static bool is_fence(uint64_t set) { return (set & (kNameBit | kFenceBit)) == kFenceBit; }
 
   // Each one says more than those before it.
   enum class Outcome : uint8_t { kOpen, kFenced, kClosed, kCommitted };
@@ -50,8 +36,10 @@ class Outcomes {
     bool is_complete = false;  // false: entries that are not remembered may say more [G13]
   };
 
-  // Called for the TransactionAbort at `index`, whatever its set.
-  void announced(uint64_t set, uint64_t index, uint64_t term);
+  // These three are called for the preface, the fence and the abort record of a name, at `index`.
+  void announced(uint64_t name, uint64_t index, uint64_t term);
+  void fenced(uint64_t name, uint64_t index) { remember({name, index, Outcome::kFenced}); }
+  void closed(uint64_t name, uint64_t index) { remember({name, index, Outcome::kClosed}); }
   // Called for each command, before it takes effect.
   void applying(uint64_t index, uint64_t term);
   // Called for each entry, also for one without a command.

@@ -64,14 +64,26 @@ class LogApplier {
   [[nodiscard]] uint64_t staged_bytes() const { return stage_.size_bytes(); }
 
  private:
-  Status apply_command(uint64_t index, uint64_t term, ByteView payload, std::optional<uint64_t> own_proposal);
-  Status apply_create(uint64_t index, uint64_t term, const codec::CreateDatabase& command);
+  struct Entry : LogPoint {
+    bool is_own = false;  // true if this process has proposed it
+  };
+
+  Status apply_payload(uint64_t index, uint64_t term, ByteView payload, std::optional<uint64_t> own_proposal);
+  Status apply_command(Entry entry, const codec::CreateDatabase& command);
+  Status apply_command(Entry entry, const codec::DropDatabase& command);
+  Status apply_command(Entry entry, const codec::Transaction& command);
+  Status apply_command(Entry entry, const codec::TransactionFragment& command);
+  Status apply_command(Entry entry, const codec::DropMark& command);
+  Status apply_command(Entry entry, const codec::Checkpoint& command);
+  Status apply_command(Entry entry, const codec::TransactionAbort& command);
+  Status apply_command(Entry entry, const codec::Preface& command);
+  Status apply_command(Entry entry, const codec::NameFence& command);
+  Status apply_command(Entry entry, const codec::AbortRecord& command);
+  // Only the archive reads these two.
+  static Status apply_command(Entry, const codec::TimeMark&) { return Status::ok(); }
+  static Status apply_command(Entry, const codec::ChoiceMark&) { return Status::ok(); }
   Status rebuild_if_lost(const CheckpointRecord& first);
   void skip_unlisted(uint64_t id, uint64_t index);
-  Status apply_drop(LogPoint entry, const codec::DropDatabase& command);
-  Status apply_transaction(uint64_t index, uint64_t term, const codec::Transaction& command);
-  Status apply_fragment(uint64_t index, uint64_t term, const codec::TransactionFragment& command,
-                        bool is_own);
   Result<DecodedChange> decode(Database& database, const codec::Transaction& command,
                                const codec::DatabaseChange& change, LogPoint entry);
   void enter_term(uint64_t term);

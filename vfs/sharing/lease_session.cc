@@ -213,7 +213,7 @@ bool LeaseSession::serve(const sharing::Proposal& request) {
 }
 
 bool LeaseSession::propose(LeasedLock& leased, const sharing::Proposal& request) {
-  if ((request.name & Outcomes::kNameBit) == 0 || databases_.checks().has_failed()) return false;
+  if ((request.name & codec::kNameBit) == 0 || databases_.checks().has_failed()) return false;
   Committer::RemoteProposal proposal{&leased.writer.database(), leased.grant.term, request.name,
                                      std::make_shared<const Bytes>(request.entry)};
   proposal.fence = request.fence;
@@ -289,7 +289,7 @@ void LeaseSession::store(FrameList& frames, uint32_t page_number, Result<Bytes> 
 }
 
 bool LeaseSession::serve(const sharing::Commit& request) {
-  if (!has_lease() || request.parts.empty() || (request.name & Outcomes::kNameBit) == 0) return false;
+  if (!has_lease() || request.parts.empty() || (request.name & codec::kNameBit) == 0) return false;
   Locks locks;  // a host that exits waits for these, and so for the reply
   for (const sharing::Commit::Part& part : request.parts) locks.push_back(server_.leases().take(part.lease));
   const Result<sharing::Outcome> outcome = commit(request, locks);

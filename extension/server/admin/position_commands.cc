@@ -53,7 +53,6 @@ class OutcomeSearch {
 };
 
 constexpr size_t kSearchedBytes = 1 << 20;  // of the log at a time
-constexpr size_t kLongestNameEntry = 16;    // longer commands are not decoded
 // Limit for one question to the cluster, after which an interrupt is noticed.
 constexpr std::chrono::seconds kQuestionTime{1};
 // Time for the abort record that follows a fence. None follows if the transaction was under way, or the leader changed.
@@ -63,11 +62,11 @@ constexpr std::chrono::milliseconds kAbortRecordTime{250};
 void replay_name(vfs::Outcomes& outcomes, const raft::Entry& entry, uint64_t name) {
   if (entry.kind != raft::EntryKind::kCommand || entry.payload == nullptr) return;
   outcomes.applying(entry.index, entry.term);
-  if (entry.payload->size() > kLongestNameEntry) return;
-  const Result<codec::Command> command = codec::decode(*entry.payload);
-  const auto* abort = command ? std::get_if<codec::TransactionAbort>(&*command) : nullptr;
-  if (abort != nullptr && (abort->set == name || abort->set == vfs::Outcomes::abort_record_of(name)))
-    outcomes.announced(abort->set, entry.index, entry.term);
+
+  const auto preface = codec::decode_short<codec::Preface>(*entry.payload);
+  if (preface && preface->name == name) outcomes.announced(name, entry.index, entry.term);
+  const auto record = codec::decode_short<codec::AbortRecord>(*entry.payload);
+  if (record && record->name == name) outcomes.closed(name, entry.index);
 }
 
 Result<bool> OutcomeSearch::decide() {
@@ -105,7 +104,7 @@ Status OutcomeSearch::ask_cluster() {
     is_caught_up_ = barrier.is_ok();
     return barrier;
   }
-  const codec::Command fence(codec::TransactionAbort{vfs::Outcomes::fence_of(name_)});
+  const codec::Command fence(codec::NameFence{name_});
   return node.propose_anywhere(std::make_shared<const Bytes>(codec::encode(fence)), end).status();
 }
 

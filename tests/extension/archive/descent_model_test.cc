@@ -134,7 +134,7 @@ class Containers {
     for (raft::Index index = std::max(who.stored, listed.object.previous.index) + 1;
          index <= listed.object.last.index; index++) {
       const Bytes& payload = *who.cluster->log.slots[index].entry.payload;
-      const bool is_choice = codec::is_choice_mark(payload);
+      const bool is_choice = codec::decode_short<codec::ChoiceMark>(payload).has_value();
       if (is_choice || codec::changes_databases(payload)) who.last_kept = index;
       for (auto& [id, other] : all_) {
         if (is_choice && who.is_choosing && &other != &who) other.abandoned = other.last_kept;

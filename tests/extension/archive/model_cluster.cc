@@ -276,9 +276,9 @@ void ModelCluster::elect(size_t rank, raft::Term terms) {
 
 void ModelCluster::mark() {
   const auto ms = static_cast<uint64_t>((world.now + skew).time_since_epoch().count());
-  const UtcTime hundredth = world.now + skew - std::chrono::milliseconds(ms % codec::kTimeMarkMs);
+  const UtcTime hundredth = world.now + skew - std::chrono::milliseconds(ms % codec::TimeMark::kStepMs);
   if (leader().has_archive && std::exchange(log.last_mark, hundredth) != hundredth)
-    append(raft::EntryKind::kCommand, codec::encode_time_mark(ms));
+    append(raft::EntryKind::kCommand, codec::encode(codec::TimeMark::at(ms)));
 }
 
 void ModelCluster::write(const std::string& name, uint32_t fragments) {
@@ -331,7 +331,7 @@ void ModelCluster::drop(const std::string& name) {
 }
 
 raft::EntryId ModelCluster::mark_choice() {
-  append(raft::EntryKind::kCommand, codec::encode_choice_mark());
+  append(raft::EntryKind::kCommand, codec::encode(codec::ChoiceMark{}));
   return log.slots.back().entry.id();
 }
 

@@ -4,6 +4,8 @@
 
 #include <array>
 
+#include "codec/command.h"
+
 using namespace dqlite;
 using namespace dqlite::vfs;
 
@@ -74,7 +76,7 @@ TEST(CommitRetry, unreadable_pages_are_no_refusal_of_an_earlier_attempt) {
 }
 
 TEST_GROUP(CommitAdmission) {
-  static constexpr uint64_t kName = Outcomes::kNameBit | 7;
+  static constexpr uint64_t kName = codec::kNameBit | 7;
   Outcomes outcomes;
   codec::sharing::Commit request{.name = kName};
   std::array<LeasedDatabase, 2> databases{{{"a.db", 3, 20, true}, {"b.db", 3, 30, true}}};

@@ -347,7 +347,7 @@ TEST(Committer, A3_a_set_of_an_older_term_that_is_given_up_late_takes_no_newer_o
 }
 
 TEST(Committer, a_name_is_closed_only_when_its_transaction_is_not_under_way) {
-  const uint64_t name = Outcomes::name_of(5);
+  const uint64_t name = codec::transaction_name_of(5);
   std::vector<DatabaseCommit> parts;
   parts.push_back(part(5));
   CHECK_TRUE(committer->commit(std::move(parts), 7, Clock::now(), {}, name).status().code() ==
@@ -356,7 +356,8 @@ TEST(Committer, a_name_is_closed_only_when_its_transaction_is_not_under_way) {
   CHECK_EQUAL(1U, replicator.count());
   committer->drop(replicator.wait_for(0).id, {Code::kNotLeader, "replaced"});
   committer->close_name(name);
-  CHECK_EQUAL(Outcomes::abort_record_of(name), set_of(replicator.wait_for(1)));
+  const auto record = codec::decode_short<codec::AbortRecord>(*replicator.wait_for(1).payload);
+  CHECK_TRUE(record && record->name == name);
 }
 
 TEST(Committer, a_transaction_that_is_not_admitted_leaves_the_tip_as_it_was) {
@@ -364,9 +365,10 @@ TEST(Committer, a_transaction_that_is_not_admitted_leaves_the_tip_as_it_was) {
   std::vector<DatabaseCommit> parts;
   parts.push_back(part(5));
   const auto refuse = [] { return Status(Code::kNotCommitted, "barred"); };
-  const Status status =
-      committer->commit(std::move(parts), 7, in(std::chrono::seconds(60)), {}, Outcomes::name_of(5), refuse)
-          .status();
+  const Status status = committer
+                            ->commit(std::move(parts), 7, in(std::chrono::seconds(60)), {},
+                                     codec::transaction_name_of(5), refuse)
+                            .status();
   CHECK_TRUE(status.code() == Code::kNotCommitted);
   CHECK_EQUAL(0U, replicator.count());
   CHECK_EQUAL(before, on_tip());

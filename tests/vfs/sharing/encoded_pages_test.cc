@@ -46,7 +46,7 @@ TEST_GROUP_BASE(EncodedPages, HostAndGuest) {
     link->queue(pages);
     const CommitMark tip = host.node().database().tip().mark;
     const Result<sharing::Frame> answer = ask(sharing::Commit{
-        {{pages.lease, tip.checksum, tip.page_count, tip.page_count}}, kLongMs, Outcomes::kNameBit});
+        {{pages.lease, tip.checksum, tip.page_count, tip.page_count}}, kLongMs, codec::kNameBit});
     return (answer ? sharing::decode<sharing::Outcome>(*answer).status() : answer.status()).code();
   }
 };

@@ -28,7 +28,7 @@ TEST_GROUP_BASE(LinkHandler, HostAndGuest) {
     dial(guest.route);
     const uint64_t lease = ask<sharing::Grant>(sharing::Acquire{"app.db", kLongMs})->lease;
     const CommitMark tip = host.node().database().tip().mark;
-    return {{{lease, tip.checksum, tip.page_count, tip.page_count}}, kLongMs, Outcomes::kNameBit};
+    return {{{lease, tip.checksum, tip.page_count, tip.page_count}}, kLongMs, codec::kNameBit};
   }
   // Returns a proposal that fits the tip, and raises the counter from 10 to 11.
   sharing::Proposal valid_proposal() {
@@ -36,7 +36,7 @@ TEST_GROUP_BASE(LinkHandler, HostAndGuest) {
     own.run("UPDATE counter SET v = 10; UPDATE counter SET v = 11");
     const SharedBytes entry = host.replicator().log().back().payload;
     own.run("UPDATE counter SET v = 10");
-    return {Outcomes::kNameBit | 1, 0, *entry};
+    return {codec::kNameBit | 1, 0, *entry};
   }
   void acquire_as_member() {
     dial(host.route);
