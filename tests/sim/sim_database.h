@@ -75,7 +75,7 @@ class SimDatabase {
   const SimStateMachine& state_machine_;
   Checks checks_;
   vfs::WriteLock write_lock_{sim_timings(), checks_};
-  vfs::MemoryWal wal_;
+  vfs::MemoryWal wal_{checks_};
   vfs::ProposalList proposals_;
   vfs::Outcomes outcomes_;
   Term write_term_ = 0;

@@ -90,6 +90,9 @@ Result<EncodedChange> ChangeEncoder::next(size_t fragment_bytes) {
     position_++;
   }
   change.checksum_after = checksum_;
+  if (!DQLITE_CHECK(database_.checks(),
+                    change.pages.empty() || change.pages.back().page_number <= page_count_))
+    return database_.checks().failure();
 
   // The bytes may have moved while they grew, so only the sizes of the views are still valid.
   size_t begin = 0;
@@ -132,6 +135,7 @@ codec::DatabaseChange ChangeEncoder::head(uint64_t checksum_before) const {
 }
 
 Result<codec::DatabaseChange> ChangeEncoder::close() {
+  if (!DQLITE_CHECK(database_.checks(), is_done())) return database_.checks().failure();
   codec::DatabaseChange change = head(base_.mark.checksum);
   if (page_count_ >= base_.mark.page_count) return change;
 

@@ -85,11 +85,12 @@ class Committer {
  public:
   // `write_term`: the term in which this node may write, or 0. Whoever changes it discards the proposals on
   // the tips afterwards.
-  Committer(Replicator& replicator, const std::atomic<uint64_t>& write_term,
+  Committer(Replicator& replicator, const std::atomic<uint64_t>& write_term, Checks& checks,
             const TransactionLimits& limits = {}, const LockTimings& timings = kLockTimings)
       : replicator_(replicator),
         batch_(replicator, timings, [this](uint64_t id) { drop_unsent(id); }),
         write_term_(write_term),
+        checks_(checks),
         limits_(limits),
         timings_(timings),
         timer_(timings.min_overdue) {}
@@ -198,7 +199,7 @@ class Committer {
   static Status wait_for_bases(const std::vector<DatabaseCommit>& parts, Deadline deadline);
   // `fits_grant`: a follower can put the proposal on its tip.
   Status propose_on_tips(const Handle& pending, ReplicatedProposal proposal, bool fits_grant);
-  // The id of `proposal` is set. Fails only if `admit` does.
+  // The id of `proposal` is set. Fails only if `admit` does, or after a failed check.
   Status propose(const Handle& pending, ReplicatedProposal proposal);
   static size_t writers_to_wait_for(const Pending& pending);
   static Status wait(Pending& pending, Deadline deadline);
@@ -212,6 +213,7 @@ class Committer {
   Replicator& replicator_;
   ProposalBatch batch_;
   const std::atomic<uint64_t>& write_term_;
+  Checks& checks_;
   const TransactionLimits limits_;
   const LockTimings& timings_;
   std::atomic<uint64_t> size_bytes_{0};

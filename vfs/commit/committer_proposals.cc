@@ -125,6 +125,7 @@ Status Committer::propose_changes(const Handle& pending, uint64_t term, Deadline
                               .is_remote = part.is_remote});
     transaction.changes.push_back(std::move(whole));
   }
+  if (!DQLITE_CHECK(checks_, held.empty() || held.size() == pending->parts.size())) return checks_.failure();
   for (size_t i = 0; i < held.size(); i++) transaction.changes[i].pages = std::move(held[i].change.pages);
   proposal.id = next_proposal_id();
   if (sender.has_begun()) {
@@ -184,7 +185,9 @@ Status Committer::wait_for_bases(const std::vector<DatabaseCommit>& parts, Deadl
 // Puts the transaction on the tips of all its databases, or of none, and proposes it.
 Status Committer::propose_on_tips(const Handle& pending, ReplicatedProposal proposal, bool fits_grant) {
   const uint64_t id = proposal.id;
+  if (!DQLITE_CHECK(checks_, pending->marks.size() == pending->parts.size())) return checks_.failure();
   if (pending->name != 0) {
+    if (!DQLITE_CHECK(checks_, (pending->name & codec::kNameBit) != 0)) return checks_.failure();
     proposal.preface = std::make_shared<const Bytes>(codec::encode(codec::Preface{pending->name}));
   }
   try {
@@ -192,6 +195,7 @@ Status Committer::propose_on_tips(const Handle& pending, ReplicatedProposal prop
       const DatabaseCommit& part = pending->parts[i];
       const CommitMark& base = part.base.mark;
       CommitMark& mark = pending->marks[i];
+      DQLITE_CHECK(checks_, part.base.database != 0);
       mark.proposal = id;
       proposal.bases.push_back(
           {part.base.database, base.index, base.term, base.is_proposed() ? base.proposal : 0});

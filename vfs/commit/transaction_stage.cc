@@ -140,6 +140,7 @@ Result<DecodedChange> TransactionStage::close(Database& database, const codec::T
                                       std::to_string(transaction.fragment_count) +
                                       " parts, but this node has " + std::to_string(count) + " of them");
   }
+  if (!DQLITE_CHECK(database.checks(), found->second.term >= term)) return database.checks().failure();
   // The closing entry depends on what is published, as its fragments do.
   uint64_t checksum = database.committed().mark.checksum;
   DQLITE_TRY(check_base(database, change, index, checksum));

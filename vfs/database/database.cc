@@ -20,6 +20,7 @@ Database::Database(std::string name, std::unique_ptr<DatabaseFile> file, const T
                    const LockTimings& timings, Checks& checks)
     : name_(std::move(name)),
       limits_(limits),
+      checks_(checks),
       versions_(std::move(file)),
       write_lock_(timings, checks),
       file_watcher_(versions_, [this] {
@@ -85,9 +86,9 @@ void Database::tell_observer() {
   if (!observer->changed(wal_, versions_.current(), is_served)) readers_.retire_observer();
 }
 
-void Database::append(const std::vector<PageImage>& frames, const CommitMark& mark) {
+bool Database::append(const std::vector<PageImage>& frames, const CommitMark& mark) {
   try {
-    wal_.append(frames, mark);
+    return wal_.append(frames, mark);
   } catch (const std::bad_alloc&) {
     epoch_++;  // it may have forgotten when a page was changed last, on which `changes_since` relies
     throw;
@@ -274,11 +275,14 @@ Database::Changes Database::changes_since(const DatabaseView& shown, const PageS
 bool Database::put_on_tip(const CommitMark& base, const std::vector<PageImage>& frames,
                           const CommitMark& mark, const std::atomic<uint64_t>& term, TipProposal proposal) {
   MutexLock lock(mutex_);
+  if (!DQLITE_CHECK(checks_, mark.is_proposed() && mark.proposal == proposal.id)) return false;
+  if (mark.term == 0) return false;  // 0 admits no proposal, but a faulty leader could grant it
   // Compared under the mutex: whoever ends the term changes it first, and then discards what is here.
   if (is_dropped_ || term.load() != mark.term || !is_same_commit(base, wal_.tip())) return false;
+  if (!DQLITE_CHECK(checks_, proposals_.all().size() == wal_.proposed_count())) return false;
   proposals_.append(std::move(proposal));
   try {
-    append(frames, mark);
+    if (!append(frames, mark)) return false;
   } catch (const std::bad_alloc&) {
     proposals_.keep(wal_.proposed_count());
     throw;
@@ -307,17 +311,20 @@ size_t Database::keep_proposals(std::span<const ProposalKey> keys) {
 bool Database::commit_if_oldest(const ProposalKey& key, uint64_t index, uint64_t term) {
   MutexLock lock(mutex_);
   if (is_quarantined_ || proposals_.shared_with({&key, 1}) == 0) return false;
-  commit_oldest(index, term);
+  if (!commit_oldest(index, term)) return false;
   readers_.prune();
   report_pending();
   return true;
 }
 
 // The waiter is woken last, so that its next read, in any process, finds the commit.
-void Database::commit_oldest(uint64_t index, uint64_t term) {
-  wal_.commit_oldest(index, term);
+bool Database::commit_oldest(uint64_t index, uint64_t term) {
+  if (!DQLITE_CHECK(checks_, proposals_.all().size() == wal_.proposed_count())) return false;
+  if (!DQLITE_CHECK(checks_, proposals_.all().front().id == wal_.oldest_proposed().proposal)) return false;
+  if (!wal_.commit_oldest(index, term)) return false;
   changed();
   proposals_.commit_oldest(wal_.newest());
+  return true;
 }
 
 std::optional<size_t> Database::commits_after(uint64_t index) {
@@ -353,18 +360,20 @@ bool Database::is_newest(const CommitMark& mark) {
   return is_same_commit(mark, wal_.newest());
 }
 
-void Database::commit(const std::vector<PageImage>& frames, CommitMark& mark) {
+bool Database::commit(const std::vector<PageImage>& frames, CommitMark& mark) {
   MutexLock lock(mutex_);
   if (wal_.has_proposed()) {
-    commit_oldest(mark.index, mark.term);
+    if (!DQLITE_CHECK(checks_, wal_.oldest_proposed().proposal == mark.proposal)) return false;
+    if (!commit_oldest(mark.index, mark.term)) return false;
   } else {
     // The proposal was discarded when this node lost its leadership, and the next leader had the entry.
-    append(frames, mark);
+    if (!append(frames, mark)) return false;
     changed();
   }
   mark.sequence = wal_.newest().sequence;
   readers_.prune();
   report_pending();
+  return true;
 }
 
 bool Database::has_proposed() {
@@ -478,13 +487,14 @@ Status Database::adopt(uint64_t id, uint64_t term) {
   return Status::ok();
 }
 
-void Database::publish(const std::vector<PageImage>& frames, const CommitMark& mark) {
+bool Database::publish(const std::vector<PageImage>& frames, const CommitMark& mark) {
   MutexLock lock(mutex_);
   discard_all_but(0);
-  append(frames, mark);
+  if (!append(frames, mark)) return false;
   changed();
   readers_.prune();
   report_pending();
+  return true;
 }
 
 Status Database::drop(const std::function<Status()>& before_removal) {

@@ -76,6 +76,7 @@ class Database : public std::enable_shared_from_this<Database> {
 
   [[nodiscard]] const std::string& name() const { return name_; }
   [[nodiscard]] uint64_t id();
+  [[nodiscard]] Checks& checks() { return checks_; }
   [[nodiscard]] BlockingWriteLock& write_lock() { return write_lock_; }
   // Allocated by the first call, because it is most of the memory of an idle database.
   [[nodiscard]] WritePredictor& write_predictor();
@@ -149,8 +150,8 @@ class Database : public std::enable_shared_from_this<Database> {
   };
   Changes changes_since(const DatabaseView& shown, const PageSet& known);
   // Puts the state that `frames` make of `base` on the tip. The caller proposes it next, and releases the write
-  // lock only after that. False, and nothing has changed: `base` is not the tip, `term` is not `mark.term` any
-  // more [A1], or the database is dropped.
+  // lock only after that. False, and nothing has changed: `base` is not the tip, `term` is 0 or not `mark.term` any
+  // more [A1], the database is dropped, or a check has failed.
   bool put_on_tip(const CommitMark& base, const std::vector<PageImage>& frames, const CommitMark& mark,
                   const std::atomic<uint64_t>& term, TipProposal proposal);
   // The newest commit, the tip, and the proposals between them.
@@ -175,8 +176,8 @@ class Database : public std::enable_shared_from_this<Database> {
   // True if `mark` is the newest commit.
   [[nodiscard]] bool is_newest(const CommitMark& mark);
   // Commits the proposal of `mark`, whose base is the newest commit, as the log entry that `mark` names;
-  // fills in the sequence of its last frame. `frames` are needed if the proposal was discarded.
-  void commit(const std::vector<PageImage>& frames, CommitMark& mark);
+  // fills in the sequence of its last frame. `frames` are needed if the proposal was discarded. False: a check has failed.
+  bool commit(const std::vector<PageImage>& frames, CommitMark& mark);
   [[nodiscard]] bool has_proposed();
   // Waits until the newest commit is the tip. False: it is not by `deadline`.
   bool wait_drained(Deadline deadline);
@@ -214,8 +215,8 @@ class Database : public std::enable_shared_from_this<Database> {
   // is newer than `index`.
   Status create(uint64_t id, uint32_t page_size, uint64_t index, uint64_t term);
   // Publishes an entry that was decoded from the log: another node's, or this node's from before a restart.
-  // Proposals are discarded, because they depend on the state before it.
-  void publish(const std::vector<PageImage>& frames, const CommitMark& mark);
+  // Proposals are discarded, because they depend on the state before it. False: a check has failed.
+  bool publish(const std::vector<PageImage>& frames, const CommitMark& mark);
   // Moves frames to a spill file if they exceed their memory limit by half.
   void spill_backlog();
   // Replaces the whole database by another copy, from a snapshot (vfs/replica/snapshot.h).
@@ -263,12 +264,12 @@ class Database : public std::enable_shared_from_this<Database> {
   [[nodiscard]] uint64_t durable_point(uint64_t applied, uint64_t* term);
 
  private:
-  void append(const std::vector<PageImage>& frames, const CommitMark& mark) DQLITE_REQUIRES(mutex_);
+  bool append(const std::vector<PageImage>& frames, const CommitMark& mark) DQLITE_REQUIRES(mutex_);
   // Called after whatever changes the newest committed state, or the location of its pages.
   void changed() DQLITE_REQUIRES(mutex_);
   void report_pending() DQLITE_REQUIRES(mutex_);
   void tell_observer() DQLITE_REQUIRES(mutex_);
-  void commit_oldest(uint64_t index, uint64_t term) DQLITE_REQUIRES(mutex_);
+  bool commit_oldest(uint64_t index, uint64_t term) DQLITE_REQUIRES(mutex_);
   void discard_all_but(size_t count) DQLITE_REQUIRES(mutex_);
   void forget_discarded() DQLITE_REQUIRES(mutex_);
   // `mark`: MemoryWal::newest or MemoryWal::tip.
@@ -292,15 +293,16 @@ class Database : public std::enable_shared_from_this<Database> {
 
   const std::string name_;
   const TransactionLimits& limits_;
+  Checks& checks_;
   FileVersions versions_;
   BlockingWriteLock write_lock_;
   FileWatcher file_watcher_;
   SpaceCheck space_check_;            // of checkpoints, which hold FileWatcher::file_mutex
   CopyWait copy_wait_{Clock::now()};  // likewise
   Mutex mutex_;
-  MemoryWal wal_ DQLITE_GUARDED_BY(mutex_);
+  MemoryWal wal_ DQLITE_GUARDED_BY(mutex_){checks_};
   ProposalList proposals_ DQLITE_GUARDED_BY(mutex_);  // one for each proposal of wal_
-  ReaderSet readers_ DQLITE_GUARDED_BY(mutex_){wal_};
+  ReaderSet readers_ DQLITE_GUARDED_BY(mutex_){wal_, checks_};
   CheckpointPlanner planner_ DQLITE_GUARDED_BY(mutex_);
   uint64_t epoch_ DQLITE_GUARDED_BY(mutex_) = 1;
   std::atomic<bool> is_quarantined_{false};  // read without the mutex for speed, changed under it

@@ -76,6 +76,11 @@ Result<DatabaseCheckpoint> Database::try_checkpoint(uint64_t durable_index, Dead
                     "the checkpoint of " + name_ +
                         " waits until the database has been compared with the former file of that name");
     }
+    // If one of these checks fails, `carry_out` writes nothing.
+    const uint64_t file_index = wal_.newest_at(0).index;
+    DQLITE_CHECK(checks_, file_index == versions_.current()->record().index);
+    DQLITE_CHECK(checks_, plan.target.index <= std::max(durable_index, file_index));
+    DQLITE_CHECK(checks_, plan.target.sequence <= wal_.newest().sequence);
     excerpt.emplace(wal_, plan.target);
     readers_.set_checkpoint_target(plan.target.sequence);
   }
@@ -138,6 +143,9 @@ Result<CheckpointCost> Database::carry_out(const CheckpointPlan& plan, Checkpoin
     is_more = excerpt.copy_more(wal_, kFramesAtOnce);
   }
   const std::vector<PageImage> pages = excerpt.changes();
+  DQLITE_CHECK(checks_, pages.empty() || pages.back().number <= target.page_count);
+  // After any failed check the frames may be wrong. The Raft log must then be replayed on the file as it is.
+  if (checks_.has_failed()) return checks_.failure();
   if (MutexLock lock(mutex_); planner_.postpone(plan, record, pages, limits_.reader_timeout, Clock::now())) {
     Deadline since = Clock::now();
     return Status(Code::kBusy, "the checkpoint of " + name_ +

@@ -13,7 +13,7 @@ void ReaderSet::hold(ReadSnapshot& reader, const CommitMark& mark) const {
   reader.of_file = false;
   reader.backfill = wal_.checkpointed();
   reader.sequence = mark.sequence;
-  reader.valid = UINT64_MAX;
+  reader.valid = DQLITE_CHECK(checks_, can_hold(mark)) ? UINT64_MAX : 0;
   reader.writes = false;
   reader.overtaken_at = {};
   // Compares log indexes, because a commit that changed no page has no frames, and the next writer must still
@@ -46,6 +46,7 @@ void ReaderSet::retire_observer() {
 }
 
 void ReaderSet::state_changed() {
+  DQLITE_CHECK(checks_, wal_.checkpointed() >= read_state_.checkpointed.load());
   read_state_.checkpointed.store(wal_.checkpointed());
   read_state_.state.fetch_add(1);
 }

@@ -65,7 +65,7 @@ class DatabaseObserver {
 
 class ReaderSet {
  public:
-  explicit ReaderSet(MemoryWal& wal) : wal_(wal) {}
+  ReaderSet(MemoryWal& wal, Checks& checks) : wal_(wal), checks_(checks) {}
 
   [[nodiscard]] const ReadState& read_state() const { return read_state_; }
   void add(ReadSnapshot& reader) { readers_.push_back(&reader); }
@@ -116,6 +116,7 @@ class ReaderSet {
 
   ReadState read_state_;
   MemoryWal& wal_;
+  Checks& checks_;
   std::vector<ReadSnapshot*> readers_;
   std::shared_ptr<DatabaseObserver> observer_;
   uint64_t checkpoint_target_ = 0;

@@ -54,6 +54,7 @@ void WriteLock::pass_on(Deadline now) {
 bool WriteLock::acquire(Owner owner, Deadline now, bool may_overtake) {
   expire(now);
   const auto entry = find_or_append(owner);
+  DQLITE_CHECK(checks_, holder_ != nullptr || std::ranges::none_of(entries_, &Entry::is_waiting));
   if (holder_ != nullptr && holder_ != owner) {
     Entry& chosen = *find(holder_);
     // Another member would keep the lock for a round, and asks again right after each release.
@@ -93,7 +94,8 @@ bool WriteLock::renew(Owner owner, Deadline until) {
 }
 
 void WriteLock::expire(Deadline now) {
-  if (now >= expires_at_) requeue(holder_, now);
+  if (now < expires_at_) return;
+  if (DQLITE_CHECK(checks_, state(holder_) == LockState::kReserved)) requeue(holder_, now);
 }
 
 void WriteLock::requeue(Owner owner, Deadline now) {
@@ -120,6 +122,7 @@ void WriteLock::end_term() {
     if (entry.state == LockState::kHolding) change(entry, LockState::kIdle);
   }
   std::erase_if(entries_, [](const Entry& entry) { return entry.state == LockState::kIdle; });
+  DQLITE_CHECK(checks_, holder_ == nullptr && expires_at_ == Deadline::max());
 }
 
 LockState WriteLock::state(Owner owner) const {

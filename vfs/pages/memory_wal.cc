@@ -6,6 +6,7 @@
 namespace dqlite::vfs {
 
 void MemoryWal::reset(const CommitMark& base) {
+  DQLITE_CHECK(checks_, marks_.empty() || base.sequence >= tip().sequence);
   frames_.clear();
   frame_bytes_ = 0;
   memory_bytes_ = 0;
@@ -17,8 +18,13 @@ void MemoryWal::reset(const CommitMark& base) {
   shrinks_.clear();
 }
 
-void MemoryWal::append(const std::vector<PageImage>& frames, CommitMark mark) {
+bool MemoryWal::append(const std::vector<PageImage>& frames, CommitMark mark) {
   const CommitMark before = tip();
+  if (!DQLITE_CHECK(checks_, !mark.is_proposed() || mark.proposal != 0)) return false;
+  if (!DQLITE_CHECK(checks_, mark.is_proposed() || !has_proposed())) return false;
+  if (!DQLITE_CHECK(checks_, mark.is_proposed() || mark.index > before.index)) return false;
+  if (!DQLITE_CHECK(checks_, frames_.empty() || frames_.back().sequence <= before.sequence)) return false;
+
   const size_t mark_count = marks_.size();
   try {
     mark.sequence = before.sequence;
@@ -32,6 +38,7 @@ void MemoryWal::append(const std::vector<PageImage>& frames, CommitMark mark) {
     throw;
   }
   if (mark.is_proposed()) proposed_++;
+  return true;
 }
 
 // Computes the position from the end, where usually no frame is missing; searches only if one is.
@@ -63,11 +70,15 @@ void MemoryWal::forget_size(const PageImage& image) {
   if (!image.is_spilled()) memory_bytes_ -= image.size();
 }
 
-void MemoryWal::commit_oldest(uint64_t index, uint64_t term) {
+bool MemoryWal::commit_oldest(uint64_t index, uint64_t term) {
+  if (!DQLITE_CHECK(checks_, has_proposed())) return false;
+  if (!DQLITE_CHECK(checks_, index > newest().index)) return false;
+
   CommitMark& oldest = marks_[marks_.size() - proposed_];
   oldest.index = index;
   oldest.term = term;
   proposed_--;
+  return true;
 }
 
 bool MemoryWal::discard(uint64_t proposal) {
@@ -165,9 +176,12 @@ MemoryWal::Excerpt::Excerpt(const MemoryWal& wal, const CommitMark& mark)
     : mark_(mark),
       checkpointed_(wal.checkpointed()),
       pages_in_file_(wal.marks_.front().page_count),
-      shrinks_(wal.shrinks_) {}
+      shrinks_(wal.shrinks_) {
+  DQLITE_CHECK(wal.checks_, mark.sequence >= wal.whole_since());
+}
 
 bool MemoryWal::Excerpt::copy_more(const MemoryWal& wal, size_t most) {
+  if (!DQLITE_CHECK(wal.checks_, wal.checkpointed() == checkpointed_)) return false;
   const uint64_t last = frames_.empty() ? checkpointed_ : frames_.back().sequence;
   const size_t first = wal.position(last + 1);
   const size_t left = wal.position(mark_.sequence + 1) - first;
@@ -214,6 +228,9 @@ std::vector<PageImage> MemoryWal::Excerpt::changes() const {
 }
 
 void MemoryWal::checkpointed_at(const CommitMark& mark) {
+  if (!DQLITE_CHECK(checks_, mark.sequence >= checkpointed())) return;
+  if (!DQLITE_CHECK(checks_, mark.index <= newest().index)) return;
+
   const CommitMark reached = mark;
   while (marks_.size() > 1 && marks_.front().index < reached.index) marks_.pop_front();
   marks_.front() = reached;
@@ -228,6 +245,7 @@ void MemoryWal::release(uint64_t sequence) {
     frames_.pop_front();
   }
   newest_frames_.forget(sequence);
+  DQLITE_CHECK(checks_, memory_bytes_ <= frame_bytes_ && (frame_bytes_ == 0 || !frames_.empty()));
 }
 
 bool MemoryWal::page_numbers(uint64_t from, uint64_t to, std::vector<uint32_t>& out) const {
@@ -283,6 +301,7 @@ void MemoryWal::replace(const std::vector<Numbered>& spilled) {
     const size_t at = position(page.sequence);
     if (at == frames_.size() || frames_[at].sequence != page.sequence) continue;
     if (frames_[at].image.is_spilled()) continue;
+    if (!DQLITE_CHECK(checks_, frames_[at].image.number == page.image.number)) return;
     memory_bytes_ -= frames_[at].image.size();
     frames_[at].image = page.image;
   }

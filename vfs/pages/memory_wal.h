@@ -29,6 +29,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "codec/base/check.h"
 #include "vfs/pages/page.h"
 
 namespace dqlite::vfs {
@@ -120,6 +121,8 @@ class MemoryWal {
     PageImage page;
   };
 
+  explicit MemoryWal(Checks& checks) : checks_(checks) {}
+
   // Drops all frames. `base` is the state of the file; frames up to its sequence count as being in the file.
   void reset(const CommitMark& base);
 
@@ -127,10 +130,10 @@ class MemoryWal {
   // later frame counts. A transaction that changes the size of the database has a frame of page 1, where the
   // size is stored. `mark.index` tells a proposal from a commit; a commit may follow only commits. After an
   // exception the frames are as before, but `last_change` may have forgotten changes whose frames are not
-  // held.
-  void append(const std::vector<PageImage>& frames, CommitMark mark);
+  // held. This call and the next return false, and change nothing, if a check fails.
+  bool append(const std::vector<PageImage>& frames, CommitMark mark);
   // Turns the oldest proposal into a commit, as this log entry.
-  void commit_oldest(uint64_t index, uint64_t term);
+  bool commit_oldest(uint64_t index, uint64_t term);
   // Removes a proposal and all after it. False if it is not there.
   bool discard(uint64_t proposal);
 
@@ -237,6 +240,7 @@ class MemoryWal {
   [[nodiscard]] static bool cut_off(const std::vector<CommitMark>& shrinks, uint32_t page_number,
                                     uint64_t sequence, uint64_t until);
 
+  Checks& checks_;
   std::deque<Frame> frames_;  // ascending, without gaps but for frames that were pruned
   uint64_t first_ = 1;        // all below were released
   uint64_t whole_since_ = 0;

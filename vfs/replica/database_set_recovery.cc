@@ -203,6 +203,8 @@ Status DatabaseSet::install_copy(Database& database, const CheckpointRecord& cop
     return replaced;
   }
 
+  Checks& checks = databases_.checks();
+  if (!DQLITE_CHECK(checks, database.committed().mark.index == copy.index)) return checks.failure();
   catalog_.set_outdated(database, false);
   (void)catalog_.save();
   databases_.staging().remove(database.id());

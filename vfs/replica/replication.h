@@ -23,8 +23,8 @@ class Replication {
     replicator_ = &replicator;
     leadership_.attach(replicator);
     databases_.checks().on_failure([&replicator](const Status& reason) { replicator.fail(reason); });
-    committer_ = std::make_unique<Committer>(replicator, leadership_.write_term(), databases_.limits(),
-                                             databases_.timings());
+    committer_ = std::make_unique<Committer>(replicator, leadership_.write_term(), databases_.checks(),
+                                             databases_.limits(), databases_.timings());
   }
   [[nodiscard]] bool is_attached() const { return replicator_ != nullptr; }
 

@@ -25,7 +25,8 @@ void WithheldDatabases::withhold(Database& database, uint64_t entry) {
   if (awaited == earlier) return;
 
   if (awaited != 0) by_entry_.emplace(awaited, shared);
-  by_entry_.erase({earlier, shared});
+  const bool was_listed = by_entry_.erase({earlier, shared}) != 0;
+  DQLITE_CHECK(database.checks(), was_listed == (earlier != 0));
   database.set_awaited_entry(awaited);
   released_.notify_all();
 }
@@ -43,7 +44,8 @@ void WithheldDatabases::release_all() {
 
 void WithheldDatabases::release_up_to(uint64_t index) {
   while (!by_entry_.empty() && by_entry_.begin()->first <= index) {
-    by_entry_.begin()->second->set_awaited_entry(0);
+    const auto& [entry, database] = *by_entry_.begin();
+    if (DQLITE_CHECK(database->checks(), database->awaited_entry() == entry)) database->set_awaited_entry(0);
     by_entry_.erase(by_entry_.begin());
     released_.notify_all();
   }

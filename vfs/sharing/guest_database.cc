@@ -127,9 +127,9 @@ std::shared_ptr<Mapping> GuestDatabase::move_on() {
     superseded_.push_back(shown_);
     std::exchange(shown_, newest_)->is_superseded = true;
   }
-  std::erase_if(superseded_, [](const std::weak_ptr<Mapping>& old) {
+  std::erase_if(superseded_, [this](const std::weak_ptr<Mapping>& old) {
     const std::shared_ptr<Mapping> mapping = old.lock();
-    return mapping == nullptr || mapping->discard();
+    return mapping == nullptr || (DQLITE_CHECK(node_.checks(), mapping->is_superseded) && mapping->discard());
   });
   return shown_;
 }

@@ -51,6 +51,7 @@ Result<SharedDatabase> LeaseSession::requested_database(const sharing::Acquire& 
 
 bool LeaseSession::serve(const sharing::Acquire& request) {
   if (has_lease()) return false;
+  if (!DQLITE_CHECK(databases_.checks(), frames_.empty() && frames_stored_.is_ok())) return false;
   const Result<SharedDatabase> database = requested_database(request);
   if (!database) return server_.refuse(link_, database.status());
   const std::shared_ptr<HostWriter> writer = server_.node().writer(**database);
@@ -63,6 +64,7 @@ bool LeaseSession::serve(const sharing::Acquire& request) {
     leased.reset();
     return server_.refuse(link_, server_.is_leaving() ? host_is_exiting() : acquired);
   }
+  if (!DQLITE_CHECK(databases_.checks(), !is_member() || leased->grant.lease == nullptr)) return false;
   sharing::Grant grant = describe_lease(*leased, is_member() && request.takes_tip != 0);
   grant.takes_encoded = is_member() ? 1 : 0;  // on one machine, copying is cheaper than encoding
   upstream_lease_ = leased->grant.lease;

@@ -21,6 +21,8 @@ void LeaseTable::count_lock(int change) {
 
 uint64_t LeaseTable::add(std::unique_ptr<LeasedLock> leased) {
   MutexLock lock(mutex_);
+  // `close` waits for the counted locks only.
+  DQLITE_CHECK(leased->writer.database().checks(), static_cast<int>(leases_.size()) < lock_count_);
   leases_[++last_lease_] = std::move(leased);
   return last_lease_;
 }
@@ -48,6 +50,7 @@ std::unique_ptr<LeasedLock> LeaseTable::begin_use(uint64_t lease) {
 void LeaseTable::end_use(uint64_t lease, std::unique_ptr<LeasedLock> leased) {
   MutexLock lock(mutex_);
   if (leased != nullptr) {
+    DQLITE_CHECK(leased->writer.database().checks(), leases_.at(lease) == nullptr);
     leases_.at(lease) = std::move(leased);
   } else {
     leases_.erase(lease);

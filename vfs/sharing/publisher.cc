@@ -223,6 +223,7 @@ void Publisher::add_frames(const MemoryWal& wal) {
 }
 
 void Publisher::frames_released(uint64_t sequence) noexcept {
+  if (!DQLITE_CHECK(checks_, sequence <= state_.backfill)) return;
   const bool is_idle = sequence == state_.tip.sequence;
   const bool is_surplus = is_idle && publishers_of_process > kMostKeptIdleRings;
   // The frame at `sequence` stays, because Mapping::newest_frame checks that it is still in the rings.
@@ -244,6 +245,7 @@ void Publisher::fit_ring_to_budget() {
 void Publisher::free_ring_before(uint64_t first_kept) {
   if (!may_free_ || ring_bytes_ == 0 || first_kept <= first_kept_) return;
   const uint64_t tip = state_.tip.sequence;
+  if (!DQLITE_CHECK(checks_, first_kept <= tip)) return;
   const size_t kept_bytes = (tip + 1 - first_kept) * state_.page_size;
   if (kept_bytes >= Published::kFrameBytes) return;
 
@@ -263,6 +265,15 @@ void Publisher::free_ring_before(uint64_t first_kept) {
 }
 
 bool Publisher::changed(const MemoryWal& wal, const PinnedVersion& file, bool is_served) noexcept {
+  // A guest that holds an earlier state relies on these. A replaced copy gets a new publisher.
+  if (!DQLITE_CHECK(checks_, wal.newest().index >= state_.newest.index)) return false;
+  if (!DQLITE_CHECK(checks_, wal.newest().sequence >= state_.newest.sequence)) return false;
+  if (!DQLITE_CHECK(checks_, wal.checkpointed() >= state_.backfill)) return false;
+  if (!DQLITE_CHECK(checks_, wal.checkpointed() == state_.backfill || file.get() != file_)) return false;
+  const CheckpointRecord& record = file->record();
+  if (!DQLITE_CHECK(checks_, state_.database == 0 || record.database == state_.database)) return false;
+  if (!DQLITE_CHECK(checks_, state_.database == 0 || record.page_size == state_.page_size)) return false;
+
   try {
     if (file.get() != file_) add_version(file);
   } catch (const std::bad_alloc&) {
@@ -321,6 +332,7 @@ void Publisher::retire_if_unused() {
   WritePredictor& predictor = database_.write_predictor();  // acquires the mutex itself
   MutexLock lock(database_.mutex());
   if (database_.readers().observer().get() != this) return;
+  if (MutexLock guests_lock(mutex_); !DQLITE_CHECK(checks_, guests_.empty())) return;
   predictor.learn_from(published_.writable.write_predictor);
 
   const bool waits_for_guest =

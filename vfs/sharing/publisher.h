@@ -72,6 +72,7 @@ class Publisher final : public DatabaseObserver {
   Result<sharing::Done> read_file(uint64_t file_version, uint32_t page_number);
 
   Database& database_;
+  Checks& checks_ = database_.checks();
   const HeldDescriptor descriptor_;
   const SharedMemory memory_;
   Published& published_;

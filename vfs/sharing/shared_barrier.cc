@@ -11,6 +11,8 @@ Status SharedBarrier::pass(Deadline deadline, const Cancel& is_cancelled,
   constexpr std::chrono::milliseconds kCancelStep{100};
 
   const MutexLock lock(mutex_);
+  if (!DQLITE_CHECK(checks_, last_passed_ <= last_begun_)) return checks_.failure();
+  if (!DQLITE_CHECK(checks_, open_count_ >= 0 && open_count_ <= kMostOpen)) return checks_.failure();
   const uint64_t earlier_barriers = last_begun_;
   const uint64_t earlier_failures = failure_count_;
   while (open_count_ >= kMostOpen) {

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <functional>
 
+#include "codec/base/check.h"
 #include "codec/base/clock.h"
 #include "codec/base/status.h"
 #include "codec/base/threads/mutex.h"
@@ -18,6 +19,8 @@ class SharedBarrier {
   // With only one, a read would wait for the rest of an open barrier and then for the next.
   static constexpr int kMostOpen = 2;
 
+  explicit SharedBarrier(Checks& checks) : checks_(checks) {}
+
   // Returns ok when a barrier has succeeded that began after this call. If this thread has to begin it, it calls `ask`, and returns
   // the result of that. `is_cancelled` may block.
   Status pass(Deadline deadline, const Cancel& is_cancelled, const std::function<Status()>& ask);
@@ -29,6 +32,7 @@ class SharedBarrier {
  private:
   Status open(const std::function<Status()>& ask) DQLITE_REQUIRES(mutex_);
 
+  Checks& checks_;
   Mutex mutex_;
   Condition ended_;
   int open_count_ DQLITE_GUARDED_BY(mutex_) = 0;

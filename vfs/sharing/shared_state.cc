@@ -31,7 +31,9 @@ ReadLeaseView SharedState::read_lease() {
   const ReadLink& link = *mapping().link();
   const uint64_t host = mapping().is_current() && node_->is_writable(true) ? link.generation() + 1 : 0;
   const SharedReadLease* shared = link.read_lease();
-  return shared != nullptr ? shared->view(host) : ReadLeaseView{.host = host};
+  // A view of a current host without a lease would allow every read.
+  if (!DQLITE_CHECK(node_->checks(), shared != nullptr)) return {.host = 0};
+  return shared->view(host);
 }
 
 // Leaves an open snapshot where it is.

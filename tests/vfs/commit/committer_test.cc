@@ -76,7 +76,7 @@ TEST_GROUP(Committer) {
     node = std::make_unique<TestNode>(directory.path());
     Sql sql(*node);
     sql.run("CREATE TABLE t(x); INSERT INTO t VALUES('old')");
-    committer = std::make_unique<Committer>(replicator, write_term);
+    committer = std::make_unique<Committer>(replicator, write_term, node->access().checks());
   }
   void teardown() override {
     node.reset();
@@ -326,7 +326,7 @@ TEST(Committer, an_unknown_proposal_is_somebody_elses) {
 TEST(Committer, A3_a_set_of_an_older_term_that_is_given_up_late_takes_no_newer_one_with_it) {
   Sql second(*node, "second.db");
   second.run("CREATE TABLE t(x)");
-  committer = std::make_unique<Committer>(replicator, write_term,
+  committer = std::make_unique<Committer>(replicator, write_term, node->access().checks(),
                                           TransactionLimits{.fragment_bytes = 1, .fragments_in_flight = 1});
   const Status refused(Code::kBusy, "a test");
   std::future<Status> older = commit(1, std::chrono::seconds(60), 5);
@@ -372,4 +372,38 @@ TEST(Committer, a_transaction_that_is_not_admitted_leaves_the_tip_as_it_was) {
   CHECK_TRUE(status.code() == Code::kNotCommitted);
   CHECK_EQUAL(0U, replicator.count());
   CHECK_EQUAL(before, on_tip());
+}
+
+TEST(Committer, a_proposal_takes_the_place_of_a_dropped_one) {
+  CHECK_TRUE(commit(5, std::chrono::milliseconds(1)).get().code() == Code::kUnknown);
+  committer->drop(replicator.wait_for(0).id, {Code::kNotLeader, "replaced"});
+  CHECK_TRUE(commit(6, std::chrono::milliseconds(1)).get().code() == Code::kUnknown);
+  CHECK_EQUAL(6, on_tip());
+}
+
+TEST(Committer, nothing_gets_on_the_tip_in_term_0) {
+  write_term = 0;
+  CHECK_TRUE(commit(5, std::chrono::seconds(60), 0).get().code() == Code::kNotCommitted);
+  CHECK_EQUAL(0U, replicator.count());
+}
+
+TEST(Committer, after_a_failed_check_nothing_is_proposed_checkpointed_or_applied) {
+  Database& database = node->database();
+  const uint64_t newest = database.committed().mark.index;
+  const uint64_t in_file = database.committed().file->record().index;
+  CHECK_TRUE(in_file < newest);
+  DQLITE_CHECK(database.checks(), newest == 0);
+  CHECK_TRUE(Checks::take_process_failure() != nullptr);
+
+  CHECK_TRUE(commit(5).get().code() == Code::kPoisoned);
+  CHECK_EQUAL(0U, replicator.count());
+  CHECK_FALSE(database.has_proposed());
+
+  CHECK_TRUE(database.checkpoint(newest, in(std::chrono::seconds(60))).status().code() == Code::kPoisoned);
+  CHECK_EQUAL(in_file, database.committed().file->record().index);
+
+  node->cluster().wait_idle();
+  const Bytes entry = codec::encode(codec::ChoiceMark{});
+  const Status applied = node->storage().applier().apply(newest + 1, node->cluster().term(), entry, {});
+  CHECK_TRUE(applied.code() == Code::kPoisoned);
 }

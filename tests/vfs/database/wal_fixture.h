@@ -24,8 +24,9 @@ struct WalFixture : Utest {
     readers->hold(reader, wal.tip());
   }
 
-  MemoryWal wal;
-  const std::unique_ptr<ReaderSet> readers = std::make_unique<ReaderSet>(wal);  // needs its alignment
+  Checks checks;
+  MemoryWal wal{checks};
+  const std::unique_ptr<ReaderSet> readers = std::make_unique<ReaderSet>(wal, checks);  // needs its alignment
   ReadSnapshot reader;
 };
 

@@ -34,7 +34,8 @@ bool equal(const SharedPage& left, const SharedPage& right) {
 }  // namespace
 
 TEST_GROUP(MemoryWal) {
-  MemoryWal wal;
+  Checks checks;
+  MemoryWal wal{checks};
   PageList now;
   PageList file;
   std::vector<PageList> history;  // after each commit
@@ -49,7 +50,7 @@ TEST_GROUP(MemoryWal) {
   void begin_with(uint32_t pages) {
     for (uint32_t i = 0; i < pages; i++) file.push_back(page_of(next_content++));
     now = file;
-    wal.reset({1, index, 1, pages, 0});
+    wal.reset({wal.tip().sequence, index, 1, pages, 0});
   }
   void commit(std::vector<uint32_t> numbers, uint32_t page_count) {
     std::vector<PageImage> frames;
@@ -408,4 +409,19 @@ TEST(MemoryWal, commits_after_an_entry_are_counted_until_a_checkpoint_passes_it)
   checkpoint(0);
   CHECK_FALSE(wal.commits_after(10).has_value());
   CHECK_TRUE(wal.commits_after(11) == 2U);
+}
+
+TEST(MemoryWal, a_commit_that_is_out_of_order_fails_a_check_and_changes_nothing) {
+  commit({1}, 1);
+  const auto is_refused = [this](bool was_done) {
+    return !was_done && Checks::take_process_failure() != nullptr && wal.newest().index == index;
+  };
+  CHECK_TRUE(is_refused(wal.append({{1, page_of(7)}}, {.index = index, .term = 1, .page_count = 1})));
+  CHECK_TRUE(is_refused(wal.commit_oldest(index + 1, 1)));
+
+  CHECK_TRUE(wal.append({{1, page_of(8)}}, {.index = CommitMark::kProposed, .page_count = 1, .proposal = 1}));
+  CHECK_TRUE(is_refused(wal.append({{1, page_of(9)}}, {.index = index + 1, .term = 1, .page_count = 1})));
+  CHECK_TRUE(is_refused(wal.commit_oldest(index, 1)));
+  CHECK_EQUAL(1U, wal.proposed_count());
+  CHECK_EQUAL(2 * kSize, wal.size_bytes());
 }

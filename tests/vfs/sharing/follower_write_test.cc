@@ -62,8 +62,9 @@ TEST(FollowerWrite, G42_commit_returns_when_every_connection_of_the_node_sees_it
 TEST(FollowerWrite, G45_a_follower_whose_copy_has_another_checksum_does_not_write) {
   Database& copy = follower.node().database();
   CommitMark wrong = copy.committed().mark;
+  wrong.index++;
   wrong.checksum++;
-  copy.publish({}, wrong);
+  CHECK_TRUE(copy.publish({}, wrong));
   Session sql(follower);
   sql.run("PRAGMA busy_timeout = 20");
   LONGS_EQUAL(SQLITE_BUSY, sql.attempt(kRaise) & 0xff);

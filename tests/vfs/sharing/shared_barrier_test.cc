@@ -44,7 +44,8 @@ struct BarrierFixture : Utest {
 
   void teardown() override { answer(100); }
 
-  SharedBarrier barrier;
+  Checks checks;
+  SharedBarrier barrier{checks};
   std::atomic<int> answered{0};
   std::atomic<int> asked{0};
   std::atomic<bool> is_failing{false};
