@@ -7,18 +7,19 @@ belong here.
 
 import collections
 
-Mutation = collections.namedtuple("Mutation", "name file edits process_test sim_group by_check")
+Mutation = collections.namedtuple("Mutation", "name file edits process_test sim_group by_check unit_test")
 ALL = []
 
 
-def mutation(name, file, *texts, process_test=None, sim_group=None, by_check=False):
+def mutation(name, file, *texts, process_test=None, sim_group=None, by_check=False, unit_test=None):
     """texts: what is there, what takes its place, and again.
 
     process_test: the name of a test in tests/process, which is run instead of the unit tests.
     sim_group: the name of a group in tests/sim, which is run instead of the unit tests.
+    unit_test: "Group.name" of a unit test, which is run alone. Other tests may hang after a failed check, before it is reported.
     by_check: True if the fault counts as noticed only when the output of a failed test names a failed DQLITE_CHECK.
     """
-    ALL.append(Mutation(name, file, list(zip(texts[::2], texts[1::2])), process_test, sim_group, by_check))
+    ALL.append(Mutation(name, file, list(zip(texts[::2], texts[1::2])), process_test, sim_group, by_check, unit_test))
 
 
 # --- directories that were set back ---
@@ -666,7 +667,7 @@ CHANGE_CODEC = "vfs/commit/change_codec.cc"
 # FollowerTip.an_equal_update_of_another_node_does_not_commit_a_proposal_W2
 mutation("a proposal is matched by its checksums instead of its name", "vfs/database/proposal_list.cc", "proposals_[count].key == keys[count]",
          "proposals_[count].key.checksum_before == keys[count].checksum_before && proposals_[count].key.checksum_after == keys[count].checksum_after")
-mutation("a foreign entry leaves the proposals on the tip", TIP, "  discard_all_but(0);\n  append(frames, mark);", "  append(frames, mark);")
+mutation("a foreign entry leaves the proposals on the tip", TIP, "  discard_all_but(0);\n  if (!append(", "  if (!append(")
 # FollowerTip.G46_nothing_is_committed_under_the_lease_of_a_deposed_leader_W6
 mutation("a new term leaves the proposals on a follower's tip", "vfs/replica/leadership.cc",
          "database->discard_all();\n  follow_term_.store(term);", "(void)database;\n  follow_term_.store(term);")
@@ -907,6 +908,24 @@ mutation("a transfer trusts the page sums of an overwritten file", STAGED,
          "    if (copy.has_read_local_) DQLITE_TRY(copy.find_corrupt_pages(local, is_cancelled));\n", "")
 mutation("a restore keeps the schema cookie of its file", "vfs/access/page_restore.cc",
          "codec::get_big_endian(&present[kSchemaCookieOffset]) + 1", "codec::get_big_endian(&page[kSchemaCookieOffset])")
+
+# --- faults of the VFS that a check notices before any data is wrong ---
+AFTER_DROP = "Committer.a_proposal_takes_the_place_of_a_dropped_one"
+mutation("checks: a discarded proposal stays in the list", TIP,
+         "  readers_.proposals_discarded();\n  proposals_.keep(wal_.proposed_count());\n", "  readers_.proposals_discarded();\n",
+         by_check=True, unit_test=AFTER_DROP)
+mutation("checks: the frames of a discarded proposal stay", MEMORY_WAL, "  cut_frames(tip().sequence);\n", "", by_check=True, unit_test=AFTER_DROP)
+mutation("checks: a COMMIT succeeds before it is published", COMMITTER,
+         "if (pending.decided.wait_until(deadline)) return pending.status;", "(void)pending.decided.wait_until(deadline);\n  return pending.status;",
+         by_check=True, unit_test=AFTER_DROP)
+mutation("checks: a checkpoint passes the durable index", "vfs/database/checkpoint_planner.cc",
+         "plan.target = wal.newest_at(bound);", "plan.target = wal.newest();",
+         by_check=True, unit_test="ChangeCodec.A4_random_transactions_keep_two_nodes_equal")
+mutation("checks: the shared memory frees frames that are not in the file", "vfs/database/reader_set.cc",
+         "uint64_t needed = wal_.checkpointed();", "uint64_t needed = wal_.newest().sequence;",
+         by_check=True, unit_test="Publisher.a_checkpoint_frees_the_ring_of_an_idle_database")
+mutation("checks: a writer loses the lock when its former reservation expires", LOCK, "  expires_at_ = Deadline::max();\n", "",
+         by_check=True, unit_test="WriteLock.random_events_leave_one_holder_at_most_and_no_waiter_beside_a_free_lock")
 
 # --- access to the store of files ---
 mutation("an existing store stays readable", "vfs/replica/node_permissions.cc", "give_writers(path, writers, 0);", "give_writers(path, writers, S_IROTH);",
