@@ -205,11 +205,4 @@ void ConfigurationHistory::reset(const LogStart& start) {
   history_.emplace_back(start.configuration_index, start.configuration);
 }
 
-bool ConfigurationHistory::is_ascending() const {
-  for (size_t i = 1; i < history_.size(); i++) {
-    if (history_[i].first <= history_[i - 1].first) return false;
-  }
-  return true;
-}
-
 }  // namespace dqlite::raft

@@ -110,7 +110,6 @@ class ConfigurationHistory {
   bool truncate_from(Index from);
   void compact_to(Index start);
   void reset(const LogStart& start);
-  [[nodiscard]] bool is_ascending() const;
 
  private:
   std::vector<std::pair<Index, Configuration>> history_;  // never empty

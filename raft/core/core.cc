@@ -21,7 +21,7 @@ Core::State::State(const CoreOptions& core_options, const Recovered& recovered)
       vote(recovered.hard_state.vote),
       log(recovered.start.last, recovered.term_runs, recovered.last_index),
       configurations(recovered.start, recovered.configurations),
-      storage(recovered.hard_state, recovered.last_index),
+      storage(recovered.hard_state, recovered.last_index, checks),
       commit(std::max(recovered.commit, recovered.start.last.index)),
       applied(recovered.start.last.index),
       apply_told(recovered.start.last.index),
@@ -31,6 +31,9 @@ Core::State::State(const CoreOptions& core_options, const Recovered& recovered)
       may_consent(recovered.was_restored),
       former_end(recovered.former_end),
       asked(core_options.first_question) {
+  // `poison` must wait for `take`, because the step that has failed may be iterating over `peers`.
+  checks.on_failure([this](const Status& reason) { fault = fault.value_or(reason); });
+
   if (recovered.last_index < commit) {
     poison({Code::kPoisoned, "committed entries were lost: the Raft log ends at index " +
                                  std::to_string(recovered.last_index) + ", but index " +
@@ -124,11 +127,16 @@ void Core::State::tick() {
 }
 
 Output Core::State::take() {
-  if (fault) {
-    Output last;
-    if (!std::exchange(fault_told, true)) last.poisoned = fault;
-    return last;
-  }
+  if (!fault) complete_output();
+  if (checks.has_failed()) poison(checks.failure());
+  if (!fault) return std::exchange(out, {});
+
+  Output last;
+  if (!std::exchange(fault_told, true)) last.poisoned = fault;
+  return last;
+}
+
+void Core::State::complete_output() {
   started = true;
   if (is_resuming) maybe_resume();
   if (role == Role::kLeader) {
@@ -145,7 +153,9 @@ Output Core::State::take() {
   // ahead of the log after a crash [R11].
   const Index ready = std::min(commit, storage.durable_index());
   if (ready > apply_told) out.apply_to = apply_told = ready;
-  return std::exchange(out, {});
+
+  check_log();
+  check_role();
 }
 
 void Core::State::persisted(uint64_t token) {
@@ -194,22 +204,24 @@ void Core::State::evict_handed_out() {
     if (is_in_contact(peer)) unneeded = std::min(unneeded, peer.match);
   }
   log.evict(unneeded, kUnneededCacheBytes);
+  DQLITE_CHECK(checks, log.cache_begin() <= storage.durable_index() + 1);
 }
 
 void Core::State::poison(const Status& reason) {
-  if (fault) return;
-  fault = reason;
+  if (!fault) fault = reason;
   role = Role::kFollower;
   leader = 0;
   peers.clear();
 }
 
 void Core::State::send(NodeId to, Term message_term, Body body) {
+  DQLITE_CHECK(checks, is_promise_durable(body));
   note_own_promise(message_term, body);
   out.send.push_back({options.self, to, message_term, std::move(body)});
 }
 
 void Core::State::answer(NodeId to, Term message_term, Index index, Body body) {
+  DQLITE_CHECK(checks, index <= log.last_index());
   if (auto* response = std::get_if<AppendResponse>(&body))
     response->cannot_lead = !may_campaign || is_vote_suspended();
   if (storage.is_durable(index)) return send(to, message_term, std::move(body));
@@ -219,13 +231,16 @@ void Core::State::answer(NodeId to, Term message_term, Index index, Body body) {
 
 void Core::State::commit_to(Index index) {
   if (index <= commit) return;
+  if (!DQLITE_CHECK(checks, index <= log.last_index())) return;
+
   if (role == Role::kLeader) {
     for (Index i = std::max(commit + 1, noop); i <= index; i++) {
       // An uncommitted entry was never handed out to be applied, so it is still in memory.
-      if (const Entry* entry = log.cached(i)) {
-        uncommitted_bytes -= std::min(uncommitted_bytes, entry->size_bytes());
-      }
+      const Entry* entry = log.cached(i);
+      if (!DQLITE_CHECK(checks, entry != nullptr && entry->size_bytes() <= uncommitted_bytes)) return;
+      uncommitted_bytes -= entry->size_bytes();
     }
+    DQLITE_CHECK(checks, index < log.last_index() || uncommitted_bytes == 0);
   }
   commit = index;
 }
@@ -412,6 +427,9 @@ NodeId Core::leader() const {
 Index Core::commit_index() const {
   return state_->commit;
 }
+Term Core::commit_term() const {
+  return state_->log.term_at(state_->commit).value_or(0);
+}
 void Core::tell_commit() {
   state_->commit_asked = true;
 }
@@ -527,8 +545,8 @@ bool Core::is_in_contact(NodeId id) const {
   return peer != state_->peers.end() && state_->is_in_contact(peer->second);
 }
 
-Status Core::check_invariants() const {
-  return state_->check_invariants();
+Checks& Core::checks() const {
+  return state_->checks;
 }
 
 }  // namespace dqlite::raft

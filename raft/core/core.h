@@ -29,6 +29,7 @@
 #include <string>
 #include <vector>
 
+#include "codec/base/check.h"
 #include "codec/base/status.h"
 #include "raft/core/configuration.h"
 #include "raft/core/message.h"
@@ -362,6 +363,7 @@ class Core {
   [[nodiscard]] NodeId self() const;
   [[nodiscard]] NodeId leader() const;  // 0: unknown
   [[nodiscard]] Index commit_index() const;
+  [[nodiscard]] Term commit_term() const;         // of the newest committed entry
   [[nodiscard]] bool has_commit_to_tell() const;  // some follower may not know the commit index yet
   // True if a leader would send a small new entry to nobody before an answer comes (`gathered_bytes`), and
   // could not commit it alone.
@@ -393,8 +395,8 @@ class Core {
   // True if the member has answered this leader within an election time-out, or is this node itself.
   [[nodiscard]] bool is_in_contact(NodeId id) const;
 
-  // Checks every invariant that one member alone can know, and returns a text for the first that is broken.
-  [[nodiscard]] Status check_invariants() const;
+  // Returns the checks of the core and of its driver. After a failed one, inputs are ignored and `take` returns only Output::poisoned.
+  [[nodiscard]] Checks& checks() const;
 
  private:
   struct State;

@@ -133,6 +133,7 @@ void Core::State::campaign_pre_vote() {
 }
 
 void Core::State::campaign(bool transfer_asked) {
+  DQLITE_CHECK(checks, storage.durable_index() == log.last_index());  // [E13]
   is_resuming = false;
   role = Role::kCandidate;
   leader = 0;
@@ -192,6 +193,10 @@ bool Core::State::is_unanimous() const {
 }
 
 void Core::State::become_leader() {
+  DQLITE_CHECK(checks, storage.durable_hard_state() == HardState(term, options.self));
+  // Nothing is left of a term that this member led before.
+  DQLITE_CHECK(checks, stored_told == 0 && lease_holders.members.empty() && !reads.is_pending());
+
   role = Role::kLeader;
   leader = options.self;
   votes.clear();

@@ -93,6 +93,10 @@ void Core::State::accept_entries(NodeId from, const AppendRequest& request) {
 }
 
 bool Core::State::append_as_follower(const std::vector<Entry>& entries, size_t first) {
+  DQLITE_CHECK(checks, role == Role::kFollower && !installing);
+  // An entry that is committed, or that the leader has too, must not be truncated, because this member may have acknowledged it.
+  if (!DQLITE_CHECK(checks, entries[first].index > commit && !log.holds(entries[first].id()))) return false;
+
   std::vector<std::pair<Index, Configuration>> changes;
   for (size_t i = first; i < entries.size(); i++) {
     if (entries[i].kind != EntryKind::kConfiguration) continue;
@@ -109,7 +113,10 @@ bool Core::State::append_as_follower(const std::vector<Entry>& entries, size_t f
     log.truncate_from(entries[first].index);
     storage.truncate_from(entries[first].index);
     if (configurations.truncate_from(entries[first].index)) set_configuration_changed();
+    DQLITE_CHECK(checks, &configurations.at(log.last_index()).second == &configuration());
   }
+  DQLITE_CHECK(checks, log.last().term <= entries[first].term);
+
   for (size_t i = first; i < entries.size(); i++) {
     storage.append(entries[i]);
     log.append(entries[i]);
@@ -168,6 +175,8 @@ void Core::State::snapshot_installed(const LogStart& start) {
                                         " replaced a Raft log that was committed up to " +
                                         std::to_string(commit) + " and ended at " + text(log.last())});
   }
+  if (!DQLITE_CHECK(checks, !storage.changes_log())) return;
+
   log.reset(start.last);
   configurations.reset(start);
   storage.reset(start.last.index);

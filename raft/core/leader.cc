@@ -95,6 +95,8 @@ EntryId Core::State::append_as_leader(EntryKind kind, SharedBytes payload) {
 }
 
 void Core::State::advance_commit() {
+  if (!DQLITE_CHECK(checks, role == Role::kLeader)) return;
+
   std::vector<Index> matches;
   for (const Member& member : configuration().members) {
     if (member.role != MemberRole::kVoter) continue;
@@ -110,6 +112,9 @@ void Core::State::advance_commit() {
   // Entries of earlier terms are never committed by counting (dissertation 3.6.2, figure 3.7); the first
   // entry of this term commits them.
   if (agreed <= commit || log.term_at(agreed) != term) return;
+  // A commit by counting includes the no-op, and only followers can commit an entry that this member's disk lacks.
+  if (!DQLITE_CHECK(checks, agreed >= noop && (agreed <= storage.durable_index() || !peers.empty()))) return;
+
   const bool changes_members = configurations.newest_index() > commit;
   commit_to(agreed);
   confirm_reads();

@@ -113,28 +113,4 @@ void LogWindow::forget_front() {
   cache_.pop_front();
 }
 
-Status LogWindow::check_invariants() const {
-  auto broken = [](const std::string& what, Index index) {
-    return Status(Code::kPoisoned, "Raft log window: " + what + " at index " + std::to_string(index));
-  };
-  if (last_index_ < start_.index) return broken("the log ends before its start", last_index_);
-  if (runs_.empty() != (last_index_ == start_.index)) return broken("runs do not cover the log", last_index_);
-  for (size_t i = 0; i < runs_.size(); i++) {
-    if (i == 0 && runs_[0].index != start_.index + 1)
-      return broken("L1 a gap after the start", runs_[0].index);
-    if (i == 0 && runs_[0].term < start_.term)
-      return broken("L1 terms decrease after the start", runs_[0].index);
-    if (i > 0 && (runs_[i].index <= runs_[i - 1].index || runs_[i].term <= runs_[i - 1].term)) {
-      return broken("L1 runs are not in ascending order", runs_[i].index);
-    }
-    if (runs_[i].index > last_index_) return broken("L1 a run beyond the end", runs_[i].index);
-  }
-  for (size_t i = 0; i < cache_.size(); i++) {
-    if (cache_[i].index != cache_begin() + i) return broken("L2 the cache has a gap", cache_[i].index);
-    if (!holds(cache_[i].id()))
-      return broken("L2 the term of a cached entry differs from that of its run", cache_[i].index);
-  }
-  return Status::ok();
-}
-
 }  // namespace dqlite::raft

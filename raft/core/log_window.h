@@ -13,7 +13,6 @@
 #include <optional>
 #include <vector>
 
-#include "codec/base/status.h"
 #include "raft/core/types.h"
 
 namespace dqlite::raft {
@@ -51,8 +50,6 @@ class LogWindow {
   [[nodiscard]] bool has_bytes(Index from, size_t bytes) const;
   // Drops the oldest entries at or below `up_to` from memory, until `cache_bytes` are left.
   void evict(Index up_to, size_t cache_bytes);
-
-  [[nodiscard]] Status check_invariants() const;
 
  private:
   void forget_front();

@@ -57,6 +57,10 @@ void Core::State::note_own_promise(Term in, const Body& body) {
   made.erase(made.begin());
 }
 
+bool Core::State::is_promise_durable(const Body& body) const {
+  return storage.is_durable(promised_index(body)) || promises_nothing(body);
+}
+
 HeardCommit Core::State::newest_committed() const {
   if (heard.entry.index > commit && !is_void(heard)) return heard;
   return {{commit, log.term_at(commit).value_or(0)}, term};

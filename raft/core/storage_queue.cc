@@ -14,11 +14,13 @@ Persist& StorageQueue::open() {
 }
 
 void StorageQueue::set_hard_state(HardState hard_state) {
+  DQLITE_CHECK(checks_, hard_state.term != hard_state_.term || hard_state_.vote == 0);
   hard_state_ = hard_state;
   open().hard_state = hard_state;
 }
 
 void StorageQueue::append(const Entry& entry) {
+  DQLITE_CHECK(checks_, entry.index == tail_ + 1);
   Persist& persist = open();
   persist.entries.push_back(entry);
   tail_ = entry.index;
@@ -66,6 +68,9 @@ std::vector<Persist> StorageQueue::take(Index commit, uint64_t now) {
 }
 
 void StorageQueue::persisted(uint64_t token, uint64_t now) {
+  const uint64_t first_untaken_token = queued_.empty() ? next_token_ : queued_.front().token;
+  if (!DQLITE_CHECK(checks_, token < first_untaken_token)) return;
+
   finished_at_ = now;
   while (!written_.empty() && written_.front().token <= token) {
     durable_index_ = std::max(durable_index_, written_.front().durable_to);

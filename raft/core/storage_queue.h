@@ -21,8 +21,9 @@ namespace dqlite::raft {
 
 class StorageQueue {
  public:
-  StorageQueue(HardState hard_state, Index last_index)
-      : durable_hard_state_(hard_state),
+  StorageQueue(HardState hard_state, Index last_index, Checks& checks)
+      : checks_(checks),
+        durable_hard_state_(hard_state),
         hard_state_(hard_state),
         durable_index_(last_index),
         tail_(last_index) {}
@@ -41,6 +42,9 @@ class StorageQueue {
   // Tells that a durable snapshot at `index` has replaced the log.
   void reset(Index index);
 
+  // These two return what will be durable when the disk has finished its work.
+  [[nodiscard]] Index last_index() const { return tail_; }
+  [[nodiscard]] HardState hard_state() const { return hard_state_; }
   [[nodiscard]] Index durable_index() const { return durable_index_; }
   [[nodiscard]] HardState durable_hard_state() const { return durable_hard_state_; }
   [[nodiscard]] bool is_idle() const { return queued_.empty() && written_.empty(); }
@@ -61,6 +65,7 @@ class StorageQueue {
 
   Persist& open();
 
+  Checks& checks_;
   uint64_t next_token_ = 1;
   HardState durable_hard_state_;
   HardState hard_state_;

@@ -134,7 +134,8 @@ Status Log::State::poison(const Status& cause) {
 
 Status Log::State::fault_status() const {
   MutexLock lock(mutex);
-  return fault ? *fault : Status::ok();
+  if (fault) return *fault;
+  return checks.has_failed() ? checks.failure() : Status::ok();
 }
 
 // --- opening ---
@@ -281,6 +282,7 @@ Result<std::vector<Entry>> Log::read(Index from, Index to, size_t max_bytes) {
       bytes += extent.record_bytes - kRecordHeaderBytes;
       if (at > from && bytes > max_bytes) break;
       uint64_t position = static_cast<uint32_t>(extent.segment - state.segments.front()->sequence);
+      if (!DQLITE_CHECK(state.checks, position < state.segments.size())) return state.checks.failure();
       locations.push_back({state.segments[position], {at, extent.term}, extent.offset, extent.record_bytes});
     }
   }
@@ -304,12 +306,12 @@ Status Log::State::drop_prefix(const std::optional<LogStart>& new_start) {
   std::deque<std::shared_ptr<Segment>> dropped;
   {
     MutexLock state_lock(state);
+    DQLITE_TRY(fault_status());
     DurableState next = state_file.current();
     if (new_start) next.start = *new_start;
     const EntryId last = next.start.last;
     {
       MutexLock lock(mutex);
-      if (fault) return *fault;
       if (new_start && last.index <= start.last.index) return Status::ok();
       if (index.term_at(last.index) != last.term) {
         return {Code::kInvalid, "cannot compact the Raft log up to entry " + std::to_string(last.index) +
@@ -321,7 +323,11 @@ Status Log::State::drop_prefix(const std::optional<LogStart>& new_start) {
       // an append under way has made live.
       uint64_t first = static_cast<uint32_t>(active->sequence);
       if (index.contains(last.index + 1)) first = index.extent(last.index + 1).segment;
-      const Segment& segment = *segments[static_cast<uint32_t>(first - segments.front()->sequence)];
+      const auto position = static_cast<uint32_t>(first - segments.front()->sequence);
+      if (!DQLITE_CHECK(checks, position < segments.size())) return checks.failure();
+
+      const Segment& segment = *segments[position];
+      if (!DQLITE_CHECK(checks, segment.sequence <= active->sequence)) return checks.failure();
       if (!new_start && segment.sequence == next.first_segment) return Status::ok();
       next.first_segment = segment.sequence;
       next.first_batch = segment.first_batch;

@@ -17,7 +17,7 @@
 //
 // Failures: a failed write or sync poisons the log. Every later call that would promise durability then fails
 // with the text of the first failure, for the lifetime of the object. A call that would break the log poisons
-// it, too: a gap, a truncation of committed entries, a vote taken back. Only after kFull may the same call be
+// it, too: a gap, a truncation of committed entries, a vote taken back. So does a failed check. Only after kFull may the same call be
 // made again, and it continues where it stopped. The space for all segments that an append needs is taken
 // before its first byte is written [B5], but a copy-on-write file system, or one without room for another
 // name, can still run out.

@@ -96,12 +96,21 @@ Status put_begin(BatchEncoder& encoder, const Segment& segment, const BatchPart&
 // the same batch may be written to the same offset again; after any other failure the caller poisons the log.
 // `records` are those that `part` names.
 Result<WrittenBatch> write_batch(const Segment& segment, const BatchPosition& position, const BatchPart& part,
-                                 std::span<const NewRecord> records) {
+                                 std::span<const NewRecord> records, Checks& checks) {
+  // Recovery would take a batch that breaks these rules for a torn write, or its torn write for corruption [A8].
+  DQLITE_CHECK(checks, part.begins == (position.offset == kSegmentHeaderBytes));
+  DQLITE_CHECK(checks, position.commit < part.next);
+  if (checks.has_failed()) return checks.failure();
+
   WrittenBatch written;
   BatchEncoder encoder(segment, position);
   if (part.begins) DQLITE_TRY(put_begin(encoder, segment, part));
   for (size_t i = 0; i < records.size(); i++) {
     const NewRecord& record = records[i];
+    DQLITE_CHECK(checks, record.type != RecordType::kTruncate || record.index > position.commit);
+    DQLITE_CHECK(checks, encoder.end() + record.bytes() + kFooterBytes <= segment.header.size_bytes);
+    if (checks.has_failed()) return checks.failure();
+
     RecordHeader header;
     header.type = record.type;
     header.kind = record.type == RecordType::kEntry ? static_cast<uint8_t>(record.kind) : uint8_t{0};
@@ -286,6 +295,12 @@ Status Log::State::write(Work work, const Call& call) {
   }
   commit_known = std::max(commit_known, work.committed);
   if (batch.parts.empty()) return Status::ok();
+
+  const BatchPart& last_part = batch.parts.back();
+  DQLITE_CHECK(checks, last_part.first_record + last_part.record_count == batch.records.size());
+  DQLITE_CHECK(checks, !unfinished.has_value());
+  if (checks.has_failed()) return checks.failure();
+
   unfinished = std::move(batch);
   return write_unfinished(call);
 }
@@ -351,6 +366,8 @@ Status Log::State::make_live(Batch& batch) {
   }
   batch.fresh.clear();
   MutexLock lock(mutex);
+  if (!DQLITE_CHECK(checks, batch.live.front()->sequence == segments.back()->sequence + 1))
+    return checks.failure();
   segments.insert(segments.end(), batch.live.begin(), batch.live.end());
   return Status::ok();
 }
@@ -364,7 +381,10 @@ Status Log::State::write_part(const BatchPart& part, const std::shared_ptr<Segme
   position.batch = next_batch;
   position.previous = previous;
   position.commit = durable_commit(std::span(all).subspan(part.first_record));
-  DQLITE_TRY_VALUE(WrittenBatch written, write_batch(*segment, position, part, records));
+
+  // The state file names this batch when the segment has become the oldest one.
+  DQLITE_CHECK(checks, segment == last_segment || segment->first_batch == next_batch);
+  DQLITE_TRY_VALUE(WrittenBatch written, write_batch(*segment, position, part, records, checks));
   sync_count++;
   next_batch++;
   previous = written.previous;
@@ -379,7 +399,7 @@ Status Log::State::write_part(const BatchPart& part, const std::shared_ptr<Segme
       index.append(record.term, segment->sequence, written.offsets[i], record.bytes());
     }
   }
-  return Status::ok();
+  return DQLITE_CHECK(checks, index.last_index() + 1 == part.next_after) ? Status::ok() : checks.failure();
 }
 
 // The commit index to record with the next batch: never above what was durable here before that batch, and

@@ -13,6 +13,7 @@
 #include <string>
 #include <vector>
 
+#include "codec/base/check.h"
 #include "codec/base/threads/mutex.h"
 #include "raft/log/batch_plan.h"
 #include "raft/log/entry_index.h"
@@ -114,6 +115,7 @@ struct Log::State {
   HardState hard_state DQLITE_GUARDED_BY(mutex);
   std::optional<Status> fault DQLITE_GUARDED_BY(mutex);
 
+  Checks checks;  // a failed one counts as `fault`
   std::atomic<uint64_t> sync_count{0};
   std::atomic<bool> is_stuck{false};  // `unfinished` is set
   SpareSegments spares;               // the last member, so that its thread ends first

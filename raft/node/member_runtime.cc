@@ -366,6 +366,8 @@ void MemberRuntime::iterate() {
   compactor_.maybe_begin();
   update_shared_state();
   read_leases_.after_outputs(first_sync_.is_complete());
+  if (core_.checks().has_failed()) return services_.poison(core_.checks().failure());
+
   // Followers learn of the commit soon. Mostly the next transaction carries it before.
   if (core_.has_commit_to_tell()) services_.loop.call_soon(kLazyMs);
 }
@@ -403,6 +405,7 @@ void MemberRuntime::tell_core_persisted() {
   const uint64_t durable = services_.writer.durable_token();
   while (!outstanding_.empty() && outstanding_.front().token <= durable) {
     core_.persisted(outstanding_.front().token);
+    if (core_.checks().has_failed()) return;
     for (const Message& message : outstanding_.front().after) services_.network.send(message);
     outstanding_.pop_front();
   }
@@ -417,9 +420,13 @@ void MemberRuntime::process(Output& output) {
   if (output.repaired) repaired();
   for (const LeadershipEvent& event : output.leadership) process_leadership(event);
   for (const ProposalOutcome& outcome : output.proposals) proposer_.handle_outcome(outcome);
-  for (Persist& persist : output.persist) process_persist(persist);
+  for (Persist& persist : output.persist) {
+    if (!process_persist(persist)) return;
+  }
   for (const Message& message : output.send) services_.network.send(message);
   if (output.apply_to != 0) applies_.apply_to(output.apply_to);
+  if (core_.checks().has_failed()) return;
+
   for (const ReadOutcome& read : output.reads) {
     const auto found = reads_.find(read.id);
     if (found == reads_.end()) continue;
@@ -540,13 +547,22 @@ void MemberRuntime::process_leadership(const LeadershipEvent& event) {
   services_.applier.change_leadership(event);
 }
 
-void MemberRuntime::process_persist(Persist& persist) {
+// Returns false if a check has failed.
+bool MemberRuntime::process_persist(Persist& persist) {
+  Checks& checks = core_.checks();
+  // With an older token, the messages that wait for this write would leave before it.
+  DQLITE_CHECK(checks, persist.token > (outstanding_.empty() ? services_.writer.durable_token()
+                                                             : outstanding_.back().token));
+  DQLITE_CHECK(checks, persist.truncate_from == 0 || persist.truncate_from > applies_.sent());
+  if (checks.has_failed()) return false;
+
   if (persist.truncate_from != 0) {
     services_.applier.truncated(persist.truncate_from);
     catch_up_.log_ends_at(persist.truncate_from - 1);
   }
   outstanding_.push_back({persist.token, std::move(persist.after)});
   services_.writer.put(std::move(persist));
+  return true;
 }
 
 void MemberRuntime::read_log(const LogReadRequest& request) {

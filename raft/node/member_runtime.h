@@ -188,7 +188,7 @@ class MemberRuntime {
   void become_excluded();
   void become_removed();
   void process_leadership(const LeadershipEvent& event);
-  void process_persist(Persist& persist);
+  [[nodiscard]] bool process_persist(Persist& persist);
   void note_log_read(Index from, const Status& outcome);
   void read_log(const LogReadRequest& request);
   void installed(const LogStart& start);

@@ -86,6 +86,12 @@ Status Applier::apply_one(const Entry& entry) {
     return {Code::kCorrupt,
             "cannot apply entry " + std::to_string(entry.index) + " after entry " + std::to_string(applied_)};
   }
+
+  // A leader writes on the state that it has applied, so its leadership must end before another leader's entry [A1].
+  DQLITE_CHECK(checks_, led_term_ == 0 || entry.term == led_term_);
+  DQLITE_CHECK(checks_, !gaining_ || entry.index != gaining_->noop || entry.term == gaining_->term);
+  if (checks_.has_failed()) return checks_.failure();
+
   const std::optional<Origin> own = decide(entry);
   const bool is_of_state_machine = own && own->ticket == 0;
   Status applied = state_machine_.apply(
@@ -93,10 +99,9 @@ Status Applier::apply_one(const Entry& entry) {
   if (!applied) return applied.in("applying entry " + std::to_string(entry.index));
   applied_ = entry.index;
   if (gaining_ && entry.index == gaining_->noop) {
-    leads_ = true;
-    const Term term = gaining_->term;
+    led_term_ = gaining_->term;
     gaining_.reset();
-    state_machine_.leadership_gained(term);
+    state_machine_.leadership_gained(led_term_);
   }
   // Only now: whoever sees that the no-op is applied, such as the write that founds a cluster, expects to write.
   shared_.applied.store(applied_);
@@ -132,16 +137,27 @@ std::optional<Origin> Applier::decide(const Entry& entry) {
 void Applier::handle(LeadershipEvent& event) {
   if (failed_ || poisoned_.load()) return;
   if (event.gained) {
+    DQLITE_CHECK(checks_, led_term_ == 0 && !gaining_);
+    DQLITE_CHECK(checks_, event.noop > applied_);
+    if (checks_.has_failed()) return fail(checks_.failure());
+
     gaining_ = event;
     return;
   }
   gaining_.reset();
-  if (!leads_) return;
-  leads_ = false;
+  if (led_term_ == 0) return;
+  led_term_ = 0;
   state_machine_.leadership_lost();
 }
 
 void Applier::handle(Appended& appended) {
+  if (failed_) return;
+
+  // `decide` looks only at the first pending proposal, so one that is out of order would get no outcome.
+  DQLITE_CHECK(checks_, appended.entry.index > applied_);
+  DQLITE_CHECK(checks_, pending_.empty() || pending_.back().first.index < appended.entry.index);
+  if (checks_.has_failed()) return fail(checks_.failure());
+
   pending_.emplace_back(appended.entry, appended.origin);
 }
 
@@ -175,6 +191,8 @@ void Applier::drop(Origin origin, const Status& reason) {
 
 void Applier::handle(Install& install) {
   if (failed_ || poisoned_.load()) return;
+  if (!DQLITE_CHECK(checks_, led_term_ == 0 && !gaining_)) return fail(checks_.failure());
+
   Status installed = install.sink->install();
   install.sink.reset();
   if (installed) {
@@ -210,6 +228,8 @@ void ApplyScheduler::skip_to(Index index) {
 // has not.
 void ApplyScheduler::apply_to(Index to) {
   if (to <= sent_) return;
+  if (!DQLITE_CHECK(core_.checks(), to <= std::min(core_.commit_index(), core_.durable_index()))) return;
+
   std::vector<Entry> entries;
   if (applier_.backlog_bytes() < base::memory_share(kMaxApplierBacklog))
     entries = core_.cached(sent_ + 1, to);

@@ -10,7 +10,7 @@
 //      node's log may still be committed by another leader. It is dropped only when another entry is
 //      committed at its index, or one of a later term before it. No outcome follows after `poisoned`.
 //   3. Entries arrive once and without a gap.
-// A failed apply is reported once, and nothing is applied after it.
+// A failed apply or check is reported once, and nothing is applied after it.
 #pragma once
 
 #include <algorithm>
@@ -155,7 +155,8 @@ class Applier {
   // Entries cut from this node's log that may still be committed: another member that has them may lead.
   std::vector<std::pair<EntryId, Origin>> overwritten_;
   std::optional<LeadershipEvent> gaining_;  // its no-op is not applied yet
-  bool leads_ = false;
+  Term led_term_ = 0;                       // 0 unless the state machine has gained leadership
+  Checks checks_;
   bool failed_ = false;
   const std::unique_ptr<SerialExecutor> executor_;  // declared last: its thread ends first
 };

@@ -6,6 +6,7 @@
 #include <deque>
 #include <optional>
 
+#include "codec/base/check.h"
 #include "codec/read_lease.h"
 #include "raft/core/message.h"
 
@@ -21,7 +22,8 @@ class LeaseHolder {
   static constexpr std::chrono::seconds kIdleTime{3};
 
   // An earlier process of this member may have heard a leader until `started_at`.
-  explicit LeaseHolder(Deadline started_at) : heard_at_(started_at), heard_older_at_(started_at) {}
+  LeaseHolder(Deadline started_at, Checks& checks)
+      : checks_(checks), heard_at_(started_at), heard_older_at_(started_at) {}
 
   // Called when this member has a message of the leader of `term`, or is that leader.
   void note_leader(Term term, Deadline now);
@@ -56,6 +58,7 @@ class LeaseHolder {
 
   void void_lease();
 
+  Checks& checks_;
   Term heard_term_ = 0;
   Deadline heard_at_;
   Deadline heard_older_at_;  // when a leader of a term below `heard_term_` was last heard

@@ -65,7 +65,7 @@ lease_mutation("a member that stops keeps its lease", HOLDER, "  is_stopped_ = t
 lease_mutation("a report precedes its durable term", LEASES, " || core_.durable_term() != core_.term()", "")
 lease_mutation("a new leader does not wait for older leases", LEASES, "if (grantor_->has_older_leases()) return;", "")
 lease_mutation("one silent voter ends the older leases", GRANTOR, "silent_voters >= elected_with_.quorum()", "silent_voters >= 1")
-lease_mutation("a restart counts as a long silence", LEASES, "holder_(parts_.loop.boot_time())", "holder_(Deadline())")
+lease_mutation("a restart counts as a long silence", LEASES, "holder_(parts_.loop.boot_time(),", "holder_(Deadline(),")
 lease_mutation("a follower does not note when it heard its leader", LEASES, "if (term == core_.term()) holder_", "if (term == 0) holder_")
 lease_mutation("a holder is removed", "raft/core/membership.cc", "has_unknown || holds_lease(member.id))", "has_unknown)")
 lease_mutation("a holder of an older lease is removed", "raft/core/membership.cc", "lease_holders.has_unknown || ", "")
@@ -475,6 +475,22 @@ mutation("a deposed leader sends snapshot pieces", SENDER,
          "core_.role() == Role::kLeader && core_.term() == stream.term", "stream.term != 0")
 mutation("a lost piece of a snapshot is not sent again", SENDER,
          "    stream.next =\n        stream.acknowledged < stream.total ? stream.acknowledged : begin_of_last_piece(stream.total);\n", "")
+
+# --- faults of Raft that a check notices before any data is wrong; each comment names a test for the fault below it ---
+# MemberRuntime.an_acknowledgement_leaves_when_the_log_writer_is_done_and_not_before
+mutation("checks: a follower does not store its new term", ELECTION,
+         "    vote = 0;\n    storage.set_hard_state({term, vote});", "    vote = 0;", by_check=True)
+# Log.a_batch_that_crosses_segments_is_read_back_whole
+mutation("checks: a new segment has the wrong first batch", APPEND, "next_batch + i + 1;", "next_batch + i;", by_check=True)
+# MemberRuntime.A1_a_proposal_that_the_next_leader_cut_off_at_once_hides_none_of_a_later_term
+mutation("checks: the state machine is not told of a lost leadership", "raft/node/member_runtime.cc",
+         "  services_.applier.change_leadership(event);", "  if (event.gained) services_.applier.change_leadership(event);", by_check=True)
+# SimBarriers.F7_a_leader_without_a_committed_noop_answers_barriers_and_grants_no_lease
+mutation("checks: a read lease is granted before the no-op is committed", "raft/node/member_runtime.cc",
+         "begin_read(std::move(done), core_.term());", "begin_read(std::move(done));", sim_group="SimBarriers", by_check=True)
+# LeaseGrantor.only_a_request_renews_a_lease
+mutation("checks: a member may be removed before its read lease ends", GRANTOR,
+         "std::max(known.holds_until, now + codec::kReadLeaseTime)", "now + codec::kReadLeaseTime / 2", by_check=True)
 
 # --- large transactions ---
 STAGE = "vfs/commit/transaction_stage.cc"

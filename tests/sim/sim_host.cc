@@ -245,6 +245,8 @@ void SimHost::run(uint64_t generation, const std::function<void()>& event) {
 // True if this host gave the node a reason to fail. On a full disk a log may find no segment to begin behind
 // a snapshot, and the state is replaced by then, so there is no way back.
 bool SimHost::may_be_poisoned(const Status& reason) const {
+  if (reason.message().contains("internal check failed")) return false;
+
   const bool has_no_way_back =
       is_full_ && reason.message().find("installing a snapshot") != std::string::npos;
   return has_no_way_back || disk_failed_ || is_damaged_ || is_stopping_ || disk.is_off();

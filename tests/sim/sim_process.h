@@ -228,7 +228,6 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   Index observed_commit_ = 0;
   Index seen_start_ = kNoIndex;
   Term seen_term_ = 0;
-  uint64_t iterations_ = 0;
   Index seen_applied_ = 0;
   uint32_t seen_level_ = kFirstFeatureLevel;  // of the committed configuration
   Role seen_role_ = Role::kFollower;

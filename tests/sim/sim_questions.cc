@@ -1,14 +1,12 @@
 // Part of SimProcess: requests of clients and operators, their answers, and what is observed after each iteration.
 #include "codec/base/clock.h"
 #include "raft/membership/peer_links.h"
+#include "tests/raft/core/core_invariants.h"
 #include "tests/sim/sim_process.h"
 
 namespace dqlite::raft::sim {
 
 namespace {
-
-// Iterations between two calls of Core::check_invariants, which is also called when the term or the role changes.
-constexpr uint64_t kInvariantsInterval = 16;
 
 // Returns the answer if it is there, and never waits.
 template <typename T>
@@ -385,12 +383,8 @@ void SimProcess::note_logged() {
 void SimProcess::observe() {
   const Core& core = SimProcess::core();
   InvariantChecker& checker = host_.world.checker;
-  // `check_invariants` reads the whole log, so it is not called after every iteration.
-  const bool is_due =
-      ++iterations_ % kInvariantsInterval == 0 || core.term() != seen_term_ || core.role() != seen_role_;
-  if (const Status status = is_due ? core.check_invariants() : Status::ok(); !status)
-    checker.fail(status.message());
   const std::string who = "h" + std::to_string(host()) + ": ";
+  if (const char* broken = broken_invariant(core)) checker.fail(who + broken);
   if (core.term() < seen_term_) checker.fail(who + "the term went back");
   if (core.commit_index() < seen_commit_) checker.fail(who + "the commit index went back");
   if (core.applied_index() < seen_applied_) checker.fail(who + "the applied index went back");

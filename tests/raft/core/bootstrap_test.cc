@@ -74,7 +74,7 @@ TEST(Bootstrap, C2_a_member_that_continues_alone_keeps_its_tail_in_a_new_term) {
   cluster.pump(2);
   CHECK(cluster.core(2).role() == Role::kLeader);
   CHECK(cluster.core(2).applied_index() > last);
-  CHECK(cluster.core(2).check_invariants().is_ok());
+  STRCMP_EQUAL("", cluster.observer.violation.c_str());
 }
 
 TEST(Bootstrap, C2_who_leads_or_has_no_state_of_its_own_does_not_continue_alone) {

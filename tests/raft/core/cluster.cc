@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "tests/raft/core/core_invariants.h"
+
 namespace dqlite::raft {
 
 namespace {
@@ -140,7 +142,7 @@ void Cluster::observe(TestMember& m) {
   const bool leads = core.role() == Role::kLeader;
   if (leads && !m.seen_leading) observer.became_leader(m);
   m.seen_leading = leads;
-  if (Status status = core.check_invariants(); !status) observer.fail(name(m) + ": " + status.message());
+  if (const char* broken = broken_invariant(core)) observer.fail(name(m) + ": " + broken);
 }
 
 void Cluster::route(TestMember& m, Message message) {
@@ -151,6 +153,7 @@ void Cluster::route(TestMember& m, Message message) {
 void Cluster::collect(TestMember& m) {
   Output out = m.core->take();
   if (out.poisoned) m.poisoned = out.poisoned;
+  if (m.core->checks().has_failed()) observer.fail(name(m) + ": " + m.core->checks().failure().message());
   if (out.repaired) m.disk.vote_suspended_below = 0;
   for (Persist& persist : out.persist) {
     if (persist.truncate_from != 0) m.log.resize(persist.truncate_from - m.disk.start.last.index - 1);
@@ -158,7 +161,11 @@ void Cluster::collect(TestMember& m) {
       if (entry.index != m.disk.start.last.index + m.log.size() + 1) {
         observer.fail(name(m) + " persists entry " + name(entry.id()) + " behind a gap");
       }
-      observer.entry_appended(entry, m.log.empty() ? m.disk.start.last.term : m.log.back().term, m.id);
+      const Term previous_term = m.log.empty() ? m.disk.start.last.term : m.log.back().term;
+      const bool is_own_noop = std::ranges::contains(out.leadership, entry.index, &LeadershipEvent::noop);
+      if (is_own_noop && previous_term == entry.term)
+        observer.fail(name(m) + " has entries of its term before its no-op");
+      observer.entry_appended(entry, previous_term, m.id);
       m.log.push_back(entry);
     }
     m.writes.push_back(std::move(persist));

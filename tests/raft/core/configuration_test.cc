@@ -120,7 +120,7 @@ TEST(Configuration, the_history_follows_append_truncation_and_compaction) {
   history.compact_to(13);
   CHECK_EQUAL(12, history.at(13).first);
   CHECK_EQUAL(14, history.newest_index());
-  CHECK_TRUE(history.is_ascending());
+  CHECK_EQUAL(12, history.at(0).first);
   history.reset({{90, 2}, only(5), 88});
   CHECK_EQUAL(88, history.newest_index());
 }

@@ -17,8 +17,13 @@ LogWindow window(EntryId start, const std::vector<Term>& terms) {
   return log;
 }
 
+// Checks the invariants L1 and L2.
 void check(const LogWindow& log) {
-  STRCMP_EQUAL("", log.check_invariants().message().c_str());
+  CHECK(log.start().index <= log.last_index() && log.holds(log.last()));
+  for (Index index = log.start().index + 1; index <= log.last_index(); index++) {
+    CHECK(log.term_at(index).has_value() && log.term_at(index - 1) <= log.term_at(index));
+    if (index >= log.cache_begin()) CHECK(log.cached(index)->id() == (EntryId{index, *log.term_at(index)}));
+  }
 }
 
 }  // namespace

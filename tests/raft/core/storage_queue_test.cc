@@ -16,10 +16,12 @@ Message message(NodeId to) {
 
 }  // namespace
 
-TEST_GROUP(StorageQueue){};
+TEST_GROUP(StorageQueue) {
+  Checks checks;
+};
 
 TEST(StorageQueue, changes_of_one_iteration_share_one_persist) {
-  StorageQueue queue({1, 0}, 4);
+  StorageQueue queue({1, 0}, 4, checks);
   CHECK_TRUE(queue.is_idle());
   queue.set_hard_state({2, 3});
   queue.truncate_from(4);
@@ -42,7 +44,7 @@ TEST(StorageQueue, changes_of_one_iteration_share_one_persist) {
 }
 
 TEST(StorageQueue, a_truncation_never_joins_a_persist_whose_promises_it_would_undo) {
-  StorageQueue queue({1, 0}, 0);
+  StorageQueue queue({1, 0}, 0, checks);
   queue.append(empty_entry(1, 1));
   queue.after(message(2));
   queue.truncate_from(1);
@@ -61,7 +63,7 @@ TEST(StorageQueue, a_truncation_never_joins_a_persist_whose_promises_it_would_un
 }
 
 TEST(StorageQueue, a_completion_counts_only_for_the_log_of_now) {
-  StorageQueue queue({1, 0}, 0);
+  StorageQueue queue({1, 0}, 0, checks);
   for (Index i = 1; i <= 3; i++) queue.append(empty_entry(i, 1));
   const auto first = queue.take(0, 0);
   queue.truncate_from(2);
@@ -74,7 +76,7 @@ TEST(StorageQueue, a_completion_counts_only_for_the_log_of_now) {
 }
 
 TEST(StorageQueue, one_completion_covers_all_before_it) {
-  StorageQueue queue({1, 0}, 0);
+  StorageQueue queue({1, 0}, 0, checks);
   queue.append(empty_entry(1, 1));
   queue.take(0, 5);
   queue.append(empty_entry(2, 1));
@@ -84,7 +86,7 @@ TEST(StorageQueue, one_completion_covers_all_before_it) {
 }
 
 TEST(StorageQueue, the_disk_hangs_while_it_finishes_nothing_and_not_while_its_queue_is_long) {
-  StorageQueue queue({1, 0}, 0);
+  StorageQueue queue({1, 0}, 0, checks);
   std::vector<uint64_t> tokens;
   for (Index i = 1; i <= 3; i++) {
     queue.append(empty_entry(i, 1));
@@ -101,7 +103,7 @@ TEST(StorageQueue, the_disk_hangs_while_it_finishes_nothing_and_not_while_its_qu
 }
 
 TEST(StorageQueue, tokens_ascend_and_a_promise_alone_is_a_persist_too) {
-  StorageQueue queue({1, 0}, 0);
+  StorageQueue queue({1, 0}, 0, checks);
   queue.append(empty_entry(1, 1));
   const auto first = queue.take(0, 0);
   CHECK_TRUE(queue.changes_log());
@@ -115,7 +117,7 @@ TEST(StorageQueue, tokens_ascend_and_a_promise_alone_is_a_persist_too) {
 }
 
 TEST(StorageQueue, a_snapshot_makes_its_index_durable_and_old_completions_worthless) {
-  StorageQueue queue({1, 0}, 0);
+  StorageQueue queue({1, 0}, 0, checks);
   queue.append(empty_entry(1, 1));
   const auto old = queue.take(0, 0);
   queue.reset(50);
@@ -125,7 +127,7 @@ TEST(StorageQueue, a_snapshot_makes_its_index_durable_and_old_completions_worthl
 }
 
 TEST(StorageQueue, no_persist_calls_an_entry_committed_that_the_next_one_removes) {
-  StorageQueue queue({1, 0}, 0);
+  StorageQueue queue({1, 0}, 0, checks);
   for (Index i = 1; i <= 4; i++) queue.append(empty_entry(i, 1));
   queue.truncate_from(4);
   queue.append(empty_entry(4, 2));

@@ -187,6 +187,16 @@ TEST(Applier, a_gap_is_refused_before_it_is_applied) {
   FAILS_WITH(Code::kCorrupt, "cannot apply entry 3 after entry 1", failure);
 }
 
+TEST(Applier, the_entry_of_another_leader_is_not_applied_before_leadership_is_lost) {
+  applier.change_leadership(gained(1, 1));
+  applier.apply({noop(1, 1), command(2, 2, "theirs")});
+  applier.dropped({8, 0}, {Code::kBusy, "late"});
+  settle();
+  CHECK(state_machine.events() == (Events{"gained 1"}));
+  FAILS_WITH(Code::kPoisoned, "internal check failed", failure);
+  CHECK(Checks::take_process_failure() != nullptr);
+}
+
 TEST(Applier, nothing_is_applied_or_answered_after_the_poison) {
   applier.close();
   CHECK(applier.wait_ended(timeout()));

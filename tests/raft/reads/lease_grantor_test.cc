@@ -20,7 +20,8 @@ TEST_GROUP(LeaseGrantor) {
 
   Configuration members = five_members();
   Deadline now = Deadline(1h);
-  LeaseGrantor grantor{1, members, now};
+  Checks checks;
+  LeaseGrantor grantor{1, members, now, checks};
   uint64_t sequence = 0;
 
   // For `run_for`.
@@ -99,6 +100,16 @@ TEST(LeaseGrantor, a_refusal_leaves_the_earlier_lease_until_it_is_returned) {
 
   CHECK(report(2, {.needs_reply = true}) == LeaseVerdict::kNoted);
   CHECK(grantor.holders().empty());
+}
+
+TEST(LeaseGrantor, a_holder_stays_one_if_it_is_refused_after_the_clock_has_gone_back) {
+  tick_for(1s, 9);
+  CHECK(ask(2, 9) == LeaseVerdict::kGranted);
+  now -= 1min;
+  CHECK(ask(2, 0) == LeaseVerdict::kRefused);
+
+  pass(1s);
+  CHECK(grantor.holders() == std::vector<NodeId>{2});
 }
 
 TEST(LeaseGrantor, reordered_and_repeated_reports_are_ignored) {
@@ -246,6 +257,7 @@ TEST(LeaseGrantor, F6_older_leases_end_without_any_report) {
 }
 
 TEST(LeaseGrantor, a_subscriber_hears_of_each_release_once_and_again_when_it_asks) {
+  pass(codec::kReadLeaseTime);  // the leases of earlier leaders end
   ask(2, 5);
   report(3, {.boot = 6, .awaits_releases = true, .needs_reply = true});
   const auto replies = grantor.take_releases(9);

@@ -10,7 +10,8 @@ using namespace std::chrono_literals;
 TEST_GROUP(LeaseHolder) {
   static constexpr uint64_t kBoot = 4;
   Deadline now = Deadline(1h);
-  LeaseHolder holder{now};
+  Checks checks;
+  LeaseHolder holder{now, checks};
 
   void setup() override {
     holder.note_leader(1, now);
