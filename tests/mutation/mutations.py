@@ -617,8 +617,8 @@ mutation("a statement requests a lease after its reservation has expired", "vfs/
 mutation("a transaction requests a lease after its reservation has expired", "vfs/sqlite/lock_client.cc",
          "&& !is_write) return grant;", "&& !is_write) {}")
 mutation("a ROLLBACK tells of rows that may never be", WRITE, "  await_reads();\n", "")
-mutation("a constraint error from a lost row is returned", "vfs/sqlite/connection.cc", "  if (write_.owes_error()) fail_unconfirmed();\n", "")
-mutation("a process is killed although it runs a node", "vfs/sqlite/connection.cc", "return prepare_kill(request_.path.directory);", "return true;",
+mutation("a constraint error from a lost row is returned", "vfs/sqlite/connection.cc", "  if (write_.owes_error()) errors_.fail_unconfirmed();\n", "")
+mutation("a process is killed although it runs a node", "vfs/sqlite/error_delivery.cc", "return prepare_kill(request_.path.directory);", "return true;",
          process_test="test_a_guest_that_hosts_another_node_is_not_killed")
 mutation("a program is killed although the node of its launcher ends with it", "vfs/sqlite/sqlite_vfs.cc",
          'launcher->second == directory + "/" && ', "",

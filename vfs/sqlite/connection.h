@@ -10,7 +10,7 @@
 //   the commit frame   commit_phase_one  SnapshotUpgrade validates the transaction
 //   unlock of WRITE    shm_lock          SQLite has committed (PendingWrite is sealed) or rolled back
 //   COMMIT_PHASETWO    commit_phase_two  CommitGroup proposes the frames, and waits for the outcome
-//   unlock of READ     unlock_read       WalView ends the snapshot
+//   unlock of READ     unlock_read       WalView ends the snapshot, and ErrorDelivery fails unconfirmed reads
 //
 // One thread at a time uses a connection, as SQLite's mutex ensures. Other threads may call only what says so. In this
 // class and its parts, methods that return an int return an SQLite result code. SQLite is cited as of version 3.40.
@@ -23,6 +23,7 @@
 #include "codec/options/parameters.h"
 #include "vfs/options/open_request.h"
 #include "vfs/sqlite/commit_group.h"
+#include "vfs/sqlite/error_delivery.h"
 #include "vfs/sqlite/joining_schema.h"
 #include "vfs/sqlite/open_mark.h"
 #include "vfs/sqlite/read_check.h"
@@ -77,15 +78,6 @@ class Connection {
   int wal_read(void* out, int amount, sqlite3_int64 offset);
   int wal_write(const void* data, int amount, sqlite3_int64 offset);
 
-  // Called when SQLite is about to get any error but that of a busy lock, so that `fail_unconfirmed` does not replace it.
-  void keep_error(int code) const noexcept;
-  // Called with the result of a read, or of a read lock.
-  void report_if_read_refused(int code) const;
-  // Called when SQLite is about to get an error that ends the write transaction (unchecked_commit.h).
-  void write_failed(int code) const noexcept;
-  // True if the SQLITE_NOMEM of the last transaction means that its reads are unconfirmed (`fail_unconfirmed`).
-  [[nodiscard]] bool has_forced_error() const { return has_forced_error_; }
-
   // Called once, when a handle has been opened with this connection as its main database, and before anything
   // else reads it. With a shared cache `handle()` may be another one, which another thread uses.
   void opened(sqlite3* new_handle);
@@ -104,8 +96,7 @@ class Connection {
   [[nodiscard]] const DatabaseAccess& access() const { return access_; }
   // Makes writes fail unless this node leads, as the clients of the gateway expect.
   void write_on_leader_only() { lock_.forbid_leases(); }
-  // Declares that the caller checks the result of sqlite3_reset, so that none of its commits is reported as unchecked.
-  void set_checks_resets() { checks_resets_ = true; }
+  [[nodiscard]] ErrorDelivery& errors() { return errors_; }
   [[nodiscard]] const ConnectionOptions& options() const { return options_; }
   [[nodiscard]] const codec::Fence& fence() const { return fence_; }
   // Replaces the fence of this process, on a connection that serves another process.
@@ -172,10 +163,6 @@ class Connection {
   Status follow_node();
   Status move_to(NodeAccess& node, uint64_t id);
   int unlock_read();
-  void unlock_write();
-  void fail_unconfirmed();
-  int check_blob_lock();
-  [[nodiscard]] bool may_end_process(int code) const;
   int lock_write();
   int acquire_write();
   int write_after_reading(LockClient::Attempt& attempt);
@@ -207,12 +194,11 @@ class Connection {
   uint32_t first_page_size_ = 0;     // from SQLite's WAL header, for a database without pages
   int delayed_refusal_ = SQLITE_OK;  // see `lock_read`
   bool lacks_own_write_ = false;
-  bool checks_resets_ = false;
-  bool has_forced_error_ = false;
   bool has_seen_content_ = false;
   std::atomic<bool> has_written_{false};
   CheckpointState checkpoint_;
   const OpenRequest request_;  // with which a forked child opens the database again
+  ErrorDelivery errors_;
   codec::Fence fence_ = request_.fence;
   std::optional<OpenMark> open_mark_{std::in_place, request_.path};
 };

@@ -88,12 +88,12 @@ int guarded_io(sqlite3_file* file, Function&& function) noexcept {
   const int rc = guarded(std::forward<Function>(function));
   if (rc == SQLITE_OK || rc == SQLITE_IOERR_SHORT_READ) return rc;
 
-  const Connection& failed = connection(file);
+  Connection& failed = connection(file);
   if (failed.is_writing(failed.handle())) {
-    failed.write_failed(rc);
+    failed.errors().write_failed(rc);
   } else {
-    failed.keep_error(rc);
-    failed.report_if_read_refused(rc);
+    failed.errors().keep_error(rc);
+    failed.errors().report_if_read_refused(rc);
   }
   return rc;
 }
@@ -194,7 +194,8 @@ int main_file_control(sqlite3_file* file, int operation, void* argument) {
     return connection(file).file_control(operation, argument);
   });
 
-  if (operation == SQLITE_FCNTL_COMMIT_PHASETWO && result != SQLITE_OK) connection(file).write_failed(result);
+  if (operation == SQLITE_FCNTL_COMMIT_PHASETWO && result != SQLITE_OK)
+    connection(file).errors().write_failed(result);
   return result;
 }
 
@@ -219,7 +220,7 @@ int main_shm_lock(sqlite3_file* file, int offset, int count, int flags) {
       return rc == codec::kDropped ? rc : SQLITE_IOERR_SHMLOCK;
   }
   const int rc = guarded([&] { return connection(file).shm_lock(offset, count, flags); });
-  if (rc != SQLITE_OK && (rc & 0xff) != SQLITE_BUSY) connection(file).keep_error(rc);
+  if (rc != SQLITE_OK && (rc & 0xff) != SQLITE_BUSY) connection(file).errors().keep_error(rc);
   return rc;
 }
 

@@ -3,7 +3,7 @@
 // Outside a transaction, INSERT ... RETURNING yields its rows first, and commits in its last sqlite3_step. A driver's call
 // for one row omits that step. SQLite then commits in sqlite3_reset or sqlite3_finalize, and many drivers discard the
 // result. The same holds for sqlite3_blob_close. No error reaches such a program, so the VFS tells the operator, and ends the
-// process if Connection::write_failed allows that.
+// process if ErrorDelivery::write_failed allows that.
 //
 // The warning is the file `dqlite-node/unchecked-commit`, with one line of text. A message to the host would not do,
 // because the host's exit or suspension may be why a guest's commit has failed. The file is empty if the disk was full.

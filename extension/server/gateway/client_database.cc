@@ -147,7 +147,7 @@ Failure ClientDatabase::set_up() {
   vfs::Connection* connection = vfs::connection_of(handle_, "main");
   if (connection != nullptr && node_ != nullptr) connection->write_on_leader_only();
   if (connection != nullptr) connection->set_fence({});  // this process may have one
-  if (connection != nullptr) connection->set_checks_resets();
+  if (connection != nullptr) connection->errors().set_checks_resets();
   vfs_ = sqlite3_vfs_find("dqlite");
   sqlite3_extended_result_codes(handle_, 1);
   sqlite3_limit(handle_, SQLITE_LIMIT_LENGTH, static_cast<int>(kLongestRequest));

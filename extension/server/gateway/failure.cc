@@ -31,8 +31,8 @@ bool is_of_this_vfs(int code) {
 
 // The VFS can fail a rollback only with SQLITE_NOMEM, but a client can be told the real cause.
 bool has_forced_error(sqlite3* handle) {
-  const vfs::Connection* connection = handle == nullptr ? nullptr : vfs::connection_of(handle, "main");
-  return connection != nullptr && connection->has_forced_error();
+  vfs::Connection* connection = handle == nullptr ? nullptr : vfs::connection_of(handle, "main");
+  return connection != nullptr && connection->errors().has_forced_error();
 }
 
 // Codes with which early versions of Canonical's dqlite said "not leader" and "leadership lost", and

@@ -126,7 +126,7 @@ TEST(UncheckedCommit, a_write_to_a_blob_fails_once_its_lock_is_lost) {
 }
 
 TEST(UncheckedCommit, a_caller_that_checks_its_resets_is_not_reported) {
-  connection_of(sql->handle(), "main")->set_checks_resets();
+  connection_of(sql->handle(), "main")->errors().set_checks_resets();
   node->cluster().fill_log(true);
   CHECK_EQUAL(SQLITE_FULL, sqlite3_reset(start()));
   STRCMP_EQUAL("", warning().c_str());
