@@ -1052,7 +1052,7 @@ mutation("pages: a database leaves the form without its journal", FILES + "holde
 mutation("files: a growing file is read beyond its size at the moment", FILES + "holder/open_files.cc", "if (known.has_only_grown) info = moment;", "")
 mutation("files: a closed file is not read whole", FILES + "holder/open_files.cc", "if ((mask & (IN_MODIFY | IN_ATTRIB)) == 0) known.whole_read_at = {};", "")
 mutation("files: an outdated list of chunks is trusted", FILES + "waiter/patch.cc", "former.digest() == known.digest", "former.is_file()")
-mutation("pages: an unstable file blocks the others", FILES + "holder/recorder.cc", "hold_back(key, Cause::kUnstable, Scope::kFile);", ";")
+mutation("pages: an unstable file blocks the others", FILES + "holder/recorder.cc", "hold_back(key, Cause::kUnstable, Event::kHoldUnstable);", ";")
 mutation("pages: a file is patched before its rename is durable", FILES + "waiter/mirror.cc", "if (!patched_.empty()) DQLITE_TRY(sync_directories());", "",
          "::fsync(place.parent.get()) != 0", "false")
 mutation("pages: a patch is not synced", FILES + "waiter/patch.cc", "::fsync(file.get()) == 0", "true")

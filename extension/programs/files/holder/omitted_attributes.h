@@ -1,6 +1,6 @@
 // Remembers the stored attributes that this machine could not give its files: the ACL entries of unknown users and groups, and all that
 // a file system cannot hold. Otherwise the next change of such a file would remove them on all machines, and the removal of an entry that
-// denies access would grant it. Part of the Recorder. One thread; calls block on the disk.
+// denies access would grant it. Part of the ContentReader. One thread; calls block on the disk.
 #pragma once
 
 #include <sys/types.h>

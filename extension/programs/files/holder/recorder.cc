@@ -8,7 +8,6 @@
 
 #include "codec/base/io/file_use.h"
 #include "codec/base/io/node_files.h"
-#include "codec/checksum.h"
 
 namespace dqlite::launcher::files {
 namespace {
@@ -63,9 +62,12 @@ void Recorder::drain() {
   must_publish_ |= mounted_.find_writes();
 }
 
-Status Recorder::watch(const std::string& prefix, const std::function<void(const std::string&)>& take) {
-  const auto hold = [this](const std::string& key) { hold_back(key, Cause::kUnreadable, Scope::kTree); };
-  return watch_.watch(prefix, {.key = take, .unreadable = hold, .excluded = take});
+// Watches a tree, and adds the keys that it has on the disk or in the store.
+Status Recorder::scan(const std::string& prefix, std::set<std::string>& keys) {
+  const auto add = [&keys](const std::string& key) { keys.insert(key); };
+  const auto hold = [this](const std::string& key) { hold_back(key, Cause::kUnreadable, Event::kHoldTree); };
+  DQLITE_TRY(watch_.watch(prefix, {.key = add, .unreadable = hold, .excluded = add}));
+  return store_.list(prefix, [&add](const std::string& key, const std::optional<Entry>&) { add(key); });
 }
 
 Status Recorder::load_last_run() {
@@ -77,7 +79,7 @@ Status Recorder::load_last_run() {
   // The caller is told only of later mounts.
   DQLITE_TRY(tree_.check_mounts());
   DQLITE_TRY(mounted_.begin(watch_, stored.marks));
-  DQLITE_TRY(omitted_.load(store_));
+  DQLITE_TRY(reader_.load());
   return held_.load();
 }
 
@@ -88,12 +90,7 @@ Status Recorder::begin(const std::set<std::string>& kept, Changes unverified) {
   DQLITE_TRY(load_last_run());
   changes_.keys = kept;
 
-  const auto add = [&unverified](const std::string& key) { unverified.keys.insert(key); };
-  for (const std::string& prefix : unverified.trees) {
-    DQLITE_TRY(watch(prefix, add));
-    DQLITE_TRY(
-        store_.list(prefix, [&add](const std::string& key, const std::optional<Entry>&) { add(key); }));
-  }
+  for (const std::string& prefix : unverified.trees) DQLITE_TRY(scan(prefix, unverified.keys));
   for (const std::string& key : unverified.keys) {
     if (!tree_.is_tracked(key) && !tree_.is_stored_empty(key)) continue;
 
@@ -154,7 +151,7 @@ bool Recorder::is_as_compared(const std::string& key) {
   const Result<std::optional<Entry>> stored = store_.find(*database);
   if (!stored.is_ok() || *stored) return false;
 
-  hold_back(main_file_of(key), Cause::kLocalDatabase, Scope::kFile);
+  hold_back(main_file_of(key), Cause::kLocalDatabase, Event::kHoldFile);
   return true;
 }
 
@@ -276,7 +273,7 @@ Result<bool> Recorder::read_round(bool wants_silence) {
   open_files_.begin_round({.min_bytes = wants_silence ? settings.large_bytes : kChunkBytes,
                            .large_bytes = settings.large_bytes,
                            .whole_read_spacing = settings.whole_read_spacing});
-  const auto take_commit = std::bind_front(&Recorder::note_entry, this);
+  const auto take_commit = std::bind_front(&ContentReader::note_entry, &reader_);
   DQLITE_TRY_VALUE(std::set<std::string> unstable, databases_.fix_moment(take_commit));
 
   Changes taken = std::exchange(changes_, {});
@@ -327,13 +324,9 @@ Status Recorder::scan_trees(Changes& taken) {
   }
 
   // A deleted file is no longer in its directory, so the keys also come from the states and from the store.
-  const auto add = [&taken](const std::string& key) { taken.keys.insert(key); };
   for (const std::string& prefix : taken.trees) {
     for (const std::string& key : states_.keys_below(prefix)) handle(key, Event::kTreeChanged, taken);
-
-    DQLITE_TRY(watch(prefix, add));
-    DQLITE_TRY(
-        store_.list(prefix, [&add](const std::string& key, const std::optional<Entry>&) { add(key); }));
+    DQLITE_TRY(scan(prefix, taken.keys));
   }
   return Status::ok();
 }
@@ -384,7 +377,7 @@ bool Recorder::keeps_stored_version(const std::string& key) const {
 
 // A key that has vanished meanwhile counts as deleted. Its event makes the next round read it again.
 Status Recorder::read_key(const std::string& key) {
-  if (tree_.is_stored_empty(key)) return read_excluded_directory(key);
+  if (tree_.is_stored_empty(key)) return reader_.read_excluded_directory(key);
   if (keeps_stored_version(key)) return Status::ok();
 
   links_.forget_symbolic_link(key);
@@ -392,7 +385,7 @@ Status Recorder::read_key(const std::string& key) {
       tree_.is_tracked(key) ? tree_.examine(key) : std::optional<Tree::Found>();
   if (const std::string parent = tree_.selection().parent_of(key);
       is_unreadable(examined.status()) && !parent.empty()) {
-    hold_back(parent, Cause::kUnreadable, Scope::kTree);
+    hold_back(parent, Cause::kUnreadable, Event::kHoldTree);
     return Status::ok();
   }
   DQLITE_TRY(examined);
@@ -414,120 +407,13 @@ Status Recorder::read_key(const std::string& key) {
     return Status::ok();
   }
 
-  if (found && S_ISREG(found->info.st_mode)) return read_file(key, found->place);
-  if (found && S_ISLNK(found->info.st_mode)) return read_link(key, *found);
+  if (found && S_ISREG(found->info.st_mode)) return reader_.read_file(key, found->place);
+  if (found && S_ISLNK(found->info.st_mode)) return reader_.read_link(key, *found);
 
   // The node's key may be in the store. If its deletion were published, other machines would delete their own keys.
   if (tree_.secrets().contains(key)) return Status::ok();
 
-  return read_directory(key, found);
-}
-
-// Anything else counts as missing.
-Status Recorder::read_directory(const std::string& key, const std::optional<Tree::Found>& found) {
-  std::optional<Entry> entry;
-  if (found && S_ISDIR(found->info.st_mode)) {
-    DQLITE_TRY_VALUE(entry, found->place.attributes(found->info));
-  }
-  note_entry(key, std::move(entry));
-  return Status::ok();
-}
-
-// Network storage is not stored, because the program would write to the local disk of a machine that has not mounted it.
-Status Recorder::read_excluded_directory(const std::string& key) {
-  const Result<std::optional<Tree::Found>> examined =
-      remote_mounts_.contains(key) ? std::optional<Tree::Found>() : tree_.examine(key);
-  if (is_unreadable(examined.status())) return Status::ok();
-  DQLITE_TRY(examined);
-
-  // A machine may link the name to another disk, and the next machine still needs the directory.
-  const mode_t mode = *examined ? (*examined)->info.st_mode : 0;
-  DQLITE_TRY_VALUE(const std::optional<Entry> stored, store_.find(key));
-  if (S_ISLNK(mode) && stored && stored->is_directory()) return Status::ok();
-
-  return read_directory(key, *examined);
-}
-
-Status Recorder::read_link(const std::string& key, const Tree::Found& found) {
-  DQLITE_TRY_VALUE(const std::optional<Entry> stored, store_.find(key));
-  links_.note_symbolic_link(key, /*has_replaced_data=*/stored && !stored->is_link());
-
-  // A directory may have been moved to another disk and replaced by a link. Storing that link would delete all its stored files.
-  if (stored && stored->is_directory() && links_.leads_to_outside_directory(key)) {
-    hold_back(key, Cause::kOutsideLink, Scope::kTree);
-    return Status::ok();
-  }
-
-  Result<std::string> target = found.place.read_link();
-  states_.note_read(key, std::nullopt);
-  if (target.status().code() == Code::kNotFound) return Status::ok();
-
-  Entry entry = attributes_of(found.info);
-  entry.extended.emplace();  // a link can have none
-  DQLITE_TRY_VALUE(entry.target, std::move(target));
-  states_.note_read(key, std::move(entry));
-  return Status::ok();
-}
-
-Status Recorder::read_file(const std::string& key, const Place& place) {
-  FileInfo info{};
-  const Result<Descriptor> file = place.open_file(info);
-  if (file.status().code() == Code::kNotFound) {
-    states_.note_read(key, std::nullopt);
-    return Status::ok();
-  }
-
-  DQLITE_TRY_VALUE(const Entry last, last_content(key, info));
-  const std::vector<ChunkRef>& likely = last.chunks;
-  const auto is_database = [&] { return held_.is_database(key); };
-  const size_t unchanged = file.is_ok() ? open_files_.begin_read(key, *file, info, last, is_database) : 0;
-  DQLITE_TRY_VALUE(Entry entry, file.is_ok() ? attributes_of(info, file->get(), place.path) : Entry());
-  for (const ChunkRef& chunk : std::span(likely).first(unchanged))
-    writer_.keep_chunk(entry.chunks.emplace_back(chunk));
-
-  Status stored;
-  const auto store_chunk = [&](ByteView data) {
-    const size_t index = entry.chunks.size();
-    const uint64_t checksum = codec::checksum(data);
-    const bool is_unchanged = index < likely.size() && likely[index].checksum == checksum;
-    const Result<ChunkRef> chunk = is_unchanged ? likely[index] : writer_.add_chunk(data, checksum);
-    if (chunk.is_ok()) writer_.keep_chunk(entry.chunks.emplace_back(*chunk));
-    writer_.note_progress(key);
-    stored = chunk.status();
-    return stored;
-  };
-
-  // The file may have outgrown the limit or become unreadable since it was examined, so both are checked again.
-  const auto size = static_cast<uint64_t>(info.st_size);
-  const uint64_t wanted = size > writer_.limits().file_bytes ? 0 : size;
-  const Result<uint64_t> read =
-      file.is_ok() ? read_chunks(*file, place.path, unchanged * kChunkBytes, wanted, store_chunk)
-                   : file.status();
-  DQLITE_TRY(stored);
-  if (is_unreadable(read.status()) || wanted != size) {
-    hold_back(key, wanted != size ? Cause::kTooLarge : Cause::kUnreadable, Scope::kFile);
-    return Status::ok();
-  }
-  DQLITE_TRY(read);
-
-  if (open_files_.end_read(key, *file, last, *read)) read_again(key);
-  entry.size = *read;
-  note_entry(key, std::move(entry));
-  return Status::ok();
-}
-
-void Recorder::note_entry(const std::string& key, std::optional<Entry> entry) {
-  if (entry) omitted_.add_to(key, *entry);
-  states_.note_read(key, std::move(entry));
-}
-
-// Returns the size and the chunks that the same file had last. At the same offset, an equal checksum is taken for equal content.
-Result<Entry> Recorder::last_content(const std::string& key, const FileInfo& info) {
-  const std::string former = open_files_.former_key(key, info);
-  const auto read = states_.batch().find(former);
-  const bool was_read = read != states_.batch().end() && read->second;
-  DQLITE_TRY_VALUE(const std::optional<Entry> last, was_read ? Result(read->second) : store_.find(former));
-  return last && !last->is_paged() ? *last : Entry();
+  return reader_.read_directory(key, found);
 }
 
 Status Recorder::publish(int64_t flushed_ns) {
@@ -597,11 +483,7 @@ Result<Form> Recorder::maybe_follow(const std::string& key, Use use) {
 
 // --- files that are held back ---
 
-void Recorder::hold_back(const std::string& key, Cause cause, Scope scope) {
-  Event event = Event::kHoldFile;
-  if (cause == Cause::kUnstable) event = Event::kHoldUnstable;
-  if (scope == Scope::kTree) event = Event::kHoldTree;
-
+void Recorder::hold_back(const std::string& key, Cause cause, Event event) {
   handle(key, event, changes_);
   held_.note_held(key, cause);
 
@@ -618,7 +500,7 @@ void Recorder::hold_back(const std::string& key, Cause cause, Scope scope) {
 Result<bool> Recorder::maybe_hold_back(const std::string& key, const Tree::Found& found) {
   if (const std::optional<Cause> cause = why_unstorable(tree_, found, writer_.limits());
       cause && cause != Cause::kTooLarge) {
-    hold_back(key, *cause, S_ISDIR(found.info.st_mode) ? Scope::kTree : Scope::kFile);
+    hold_back(key, *cause, S_ISDIR(found.info.st_mode) ? Event::kHoldTree : Event::kHoldFile);
     return true;
   }
 
@@ -638,14 +520,14 @@ Result<bool> Recorder::maybe_hold_back(const std::string& key, const Tree::Found
   if (form == Form::kPaged) return false;
 
   if (form == Form::kTooLarge || exceeds_limit) {
-    hold_back(form == Form::kTooLarge ? main_file_of(key) : key, Cause::kTooLarge, Scope::kFile);
+    hold_back(form == Form::kTooLarge ? main_file_of(key) : key, Cause::kTooLarge, Event::kHoldFile);
     return true;
   }
 
   // Comparing a whole database at each commit would take too long.
   if (use != Use::kLarge || !is_database() || !held_.is_database(key)) return false;
 
-  hold_back(key, Cause::kLargeOpenDatabase, Scope::kFile);
+  hold_back(key, Cause::kLargeOpenDatabase, Event::kHoldFile);
   return true;
 }
 
@@ -695,7 +577,7 @@ void Recorder::hold_back_unstable_files(std::set<std::string> keys) {
     if (databases_.make_ordinary(key)) {
       handle(key, Event::kFollowEnded, changes_);
     } else {
-      hold_back(key, Cause::kUnstable, Scope::kFile);
+      hold_back(key, Cause::kUnstable, Event::kHoldUnstable);
     }
   }
 }
@@ -763,18 +645,13 @@ Result<bool> Recorder::find_unstored_attributes() {
 
 Result<bool> Recorder::do_background_work() {
   DQLITE_TRY_VALUE(const bool is_surveying, find_unstored_attributes());
-  DQLITE_TRY_VALUE(const bool has_more, maintain_store());
-  return is_surveying || has_more;
-}
-
-Result<bool> Recorder::maintain_store() {
-  if (!may_have_garbage_) return false;
+  if (!may_have_garbage_) return is_surveying;
 
   DQLITE_TRY_VALUE(const bool has_more_garbage, writer_.collect_garbage());
   if (has_more_garbage) return true;
 
   DQLITE_TRY_VALUE(may_have_garbage_, writer_.shrink());
-  return may_have_garbage_;
+  return is_surveying || may_have_garbage_;
 }
 
 UnprotectedList Recorder::unprotected() const {

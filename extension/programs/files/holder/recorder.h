@@ -7,6 +7,7 @@
 // that they had then.
 //
 // FileStates decides what becomes of each file. This class examines the disk, reports events to that table, and carries out its actions.
+// ContentReader reads the content of each key.
 #pragma once
 
 #include <map>
@@ -15,16 +16,15 @@
 
 #include "codec/base/clock.h"
 #include "extension/programs/files/holder/change_watch.h"
+#include "extension/programs/files/holder/content_reader.h"
 #include "extension/programs/files/holder/file_states.h"
 #include "extension/programs/files/holder/followed_databases.h"
 #include "extension/programs/files/holder/held_back.h"
 #include "extension/programs/files/holder/link_survey.h"
 #include "extension/programs/files/holder/mounted_files.h"
-#include "extension/programs/files/holder/omitted_attributes.h"
 #include "extension/programs/files/holder/open_files.h"
 #include "extension/programs/files/holder/store_writer.h"
 #include "extension/programs/files/local/applied_state.h"
-#include "extension/programs/files/tree/mounts.h"
 
 namespace dqlite::launcher::files {
 
@@ -87,14 +87,13 @@ class Recorder {
 
  private:
   using Event = FileStates::Event;
-  enum class Scope : uint8_t { kFile, kTree };
 
   void handle(const std::string& key, Event event, Changes& to_read);
   void drain();
   void poll();
   Status load_last_run();
   Status resume_databases();
-  Status watch(const std::string& prefix, const std::function<void(const std::string&)>& take);
+  Status scan(const std::string& prefix, std::set<std::string>& keys);
   bool is_as_compared(const std::string& key);
   [[nodiscard]] bool keeps_stored_version(const std::string& key) const;
   [[nodiscard]] bool is_left_out(const std::string& key) const;
@@ -103,24 +102,17 @@ class Recorder {
   Status read_changes(Changes& taken);
   Status scan_trees(Changes& taken);
   Status check_volume(const std::set<std::string>& keys) const;
-  Status read_excluded_directory(const std::string& key);
   Status read_key(const std::string& key);
-  Status read_directory(const std::string& key, const std::optional<Tree::Found>& found);
-  Status read_link(const std::string& key, const Tree::Found& found);
-  Status read_file(const std::string& key, const Place& place);
-  void note_entry(const std::string& key, std::optional<Entry> entry);
-  Result<Entry> last_content(const std::string& key, const FileInfo& info);
   Status publish(int64_t flushed_ns);
   Status record_applied(const Batch& published, int64_t flushed_ns);
 
   Result<FollowedDatabases::Form> maybe_follow(const std::string& key, FollowedDatabases::Use use);
-  void hold_back(const std::string& key, Cause cause, Scope scope);
+  void hold_back(const std::string& key, Cause cause, Event event);
   Result<bool> maybe_hold_back(const std::string& key, const Tree::Found& found);
   Status review_held_files(Changes& taken);
   void hold_back_unstable_files(std::set<std::string> keys);
 
   Result<bool> find_unstored_attributes();
-  Result<bool> maintain_store();
 
   Tree& tree_;
   Store& store_;
@@ -136,10 +128,10 @@ class Recorder {
   HeldBack held_{tree_, store_, applied_, states_};
   LinkSurvey links_{tree_};
   MountedFiles mounted_{tree_};
-  OmittedAttributes omitted_{tree_};
   OpenFiles open_files_{tree_, changes_.keys};
   FollowedDatabases databases_{tree_, store_, writer_, watch_, open_files_, [this] { drain(); }};
-  const std::set<std::string> remote_mounts_ = remote_mount_keys(tree_);
+  ContentReader reader_{{tree_, store_, writer_, states_, open_files_, links_, held_, changes_.keys,
+                         std::bind_front(&Recorder::hold_back, this)}};
   std::set<std::string> mapped_;
   std::set<std::string> small_mapped_;  // those that each flush reads
   bool has_unwritten_mapping_ = false;  // true if a larger one would be marked by its first write
