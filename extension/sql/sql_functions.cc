@@ -338,7 +338,8 @@ Status exec_on_leader(sqlite3_context* context, Arguments arguments) {
 }
 
 Status stop(sqlite3_context*, ConnectionNode& node, Arguments) {
-  node_registry().stop(node.connection->node(), Clock::now() + kExitTime);
+  NodeEntry& entry = node_registry().entry_of(node.connection->node());
+  node_registry().stopper().stop_until_restart(entry, Clock::now() + kExitTime);
   return Status::ok();
 }
 

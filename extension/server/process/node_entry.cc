@@ -118,6 +118,14 @@ bool NodeEntry::has_ended() const {
          !any_in(server(), [](NodeServer& each) { return !each.has_ended(); });
 }
 
+std::shared_ptr<NodeEntry> NodeTable::current(const std::string& canonical_directory) {
+  for (const std::shared_ptr<NodeEntry>& entry : entries) {
+    if (!entry->is_retired() && entry->directory() == canonical_directory && entry->access() != nullptr)
+      return entry;
+  }
+  return nullptr;
+}
+
 NodeUse::NodeUse(std::shared_ptr<NodeEntry> entry)
     : entry_(std::move(entry)), server_(entry_->is_guest() ? nullptr : entry_->server()) {
   entry_->uses_++;

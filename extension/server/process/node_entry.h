@@ -10,9 +10,11 @@
 #include <atomic>
 #include <cstdint>
 #include <memory>
+#include <set>
 #include <string>
 #include <thread>
 #include <utility>
+#include <vector>
 
 #include "codec/base/io/descriptor_table.h"
 #include "codec/base/io/node_files.h"
@@ -74,7 +76,7 @@ class NodeEntry {
   [[nodiscard]] Deadline last_use() const { return last_use_; }
   [[nodiscard]] std::thread::id last_user() const { return last_user_; }
 
-  // Keeps opens from finding the entry. Called under the registry's mutex.
+  // Keeps opens from finding the entry. Called under the mutex of the NodeTable.
   void retire();
   [[nodiscard]] bool is_retired() const { return is_retired_; }
   // True if the node was stopped, and none of its threads uses the entry any more.
@@ -104,8 +106,23 @@ class NodeEntry {
   ino_t parent_inode_ = 0;
 };
 
+// The entries of this process. NodeRegistry adds them, and NodeStopper removes them.
+struct NodeTable {
+  using Entries = std::vector<std::shared_ptr<NodeEntry>>;
+
+  // Returns the entry that an open finds, or null.
+  std::shared_ptr<NodeEntry> current(const std::string& canonical_directory) DQLITE_REQUIRES(mutex);
+
+  Mutex mutex;  // never held while a NoFork is created
+  // Changed only under a NoFork. An entry that is here alone has no user, and gets one only under the mutex.
+  Entries entries DQLITE_GUARDED_BY(mutex);
+  // Directories whose node is being started or attached to.
+  std::set<std::string> opening DQLITE_GUARDED_BY(mutex);
+  Condition opened;
+};
+
 // One use of a node, from the beginning of an open until the close. It keeps the entry alive. The destructor may wait
-// for the disk, but calls neither SQLite nor the registry (LocalNode::remove_user).
+// for the disk, but calls neither SQLite nor the registry (NodeUsage::remove_user).
 class NodeUse {
  public:
   explicit NodeUse(std::shared_ptr<NodeEntry> entry);

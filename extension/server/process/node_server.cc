@@ -115,7 +115,7 @@ void NodeServer::consider_resigning() noexcept {
     const bool has_leader = state == raft::NodeState::kLeader || state == raft::NodeState::kFollower;
     ResignationCause cause = ResignationCause::kNone;
     if (refuses_guests || !has_leader) cause = resignation_cause(node_.consensus().status(), refuses_guests);
-    if (cause == ResignationCause::kNone || !resigner_.may_resign(node_, cause)) return resignation_.reset();
+    if (cause == ResignationCause::kNone || !resigner_.may_resign(cause)) return resignation_.reset();
     if (!resignation_) resignation_.emplace(node_.node_directory());
     resignation_->announce(cause);
     if (!has_volunteer(node_.node_directory())) return;

@@ -26,7 +26,7 @@ class NodeServer final : private NodeShutdown::Servers {
  public:
   // The part of a resignation that concerns the whole process.
   struct Resigner {
-    std::function<bool(LocalNode&, ResignationCause)> may_resign;
+    std::function<bool(ResignationCause)> may_resign;
     std::function<void(NodeServer&, ResignationCause)> resign;  // has a thread of its own, and may throw
   };
 

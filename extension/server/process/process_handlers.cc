@@ -29,7 +29,7 @@ void at_exit() {
   try {
     if (::getpid() != owner) return;
     vfs::end_log();
-    node_registry().stop_all(Clock::now() + kExitTime);
+    node_registry().stopper().stop_all(Clock::now() + kExitTime);
     base::flush_events(Clock::now() + kLastLinesTime, true);
   } catch (...) {
     // Memory has run out: the process exits as if it was killed, and loses nothing.

@@ -93,7 +93,7 @@ TEST_GROUP(NodeRegistryExit) {
 TEST(NodeRegistryExit, B6_nodes_in_use_stop_first_and_then_the_most_recently_used) {
   start_nodes("abcde");
   close("cea");
-  registry.stop_all(test_deadline());
+  registry.stopper().stop_all(test_deadline());
 
   CHECK_IS("dbaec", removals.order());
   for (const char name : std::string("abcde")) {
@@ -106,7 +106,7 @@ TEST(NodeRegistryExit, B6_open_transactions_keep_no_node_from_stopping) {
   start_nodes("ab");
   CHECK_IS("", connect('a').sql("BEGIN; INSERT INTO t VALUES('x')"));
   CHECK_IS("b", connect('b').sql("BEGIN; SELECT * FROM t"));
-  registry.stop_all(test_deadline());
+  registry.stopper().stop_all(test_deadline());
 
   CHECK_IS("ba", removals.order());
   CHECK_HAS("error: ", connect('a').sql("COMMIT"));
@@ -118,7 +118,7 @@ TEST(NodeRegistryExit, B6_open_transactions_keep_no_node_from_stopping) {
 
 TEST(NodeRegistryExit, all_nodes_stop_even_if_no_time_is_left) {
   start_nodes("abc");
-  registry.stop_all(Clock::now());
+  registry.stopper().stop_all(Clock::now());
 
   CHECK_IS("cba", removals.order());
   const Deadline deadline = test_deadline();

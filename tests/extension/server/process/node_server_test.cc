@@ -26,9 +26,8 @@ TEST_GROUP(NodeServer) {
   }
 
   Result<std::unique_ptr<NodeServer>> open() {
-    return NodeServer::open(
-        directory.path(), parameters, {StartCaller::Kind::kOpenOrCreate},
-        {[](LocalNode&, ResignationCause) { return true; }, [](NodeServer&, ResignationCause) {}});
+    return NodeServer::open(directory.path(), parameters, {StartCaller::Kind::kOpenOrCreate},
+                            {[](ResignationCause) { return true; }, [](NodeServer&, ResignationCause) {}});
   }
   void start() {
     server.reset();
