@@ -1,5 +1,7 @@
 #include "extension/node/database_opener.h"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -26,29 +28,30 @@ constexpr std::chrono::milliseconds kWaitOfOneOpen{500};
 
 }  // namespace
 
-DatabaseOpener::DatabaseOpener(LocalNode& node, const StartPlan& plan, std::string adoption_refusal)
+DatabaseOpener::DatabaseOpener(LocalNode& node, const StartPlan& plan, std::string adoption_refusal,
+                               std::function<bool()> has_guests)
     : node_(node),
+      settings_(node.settings()),
       databases_(node.databases()),
       set_(node.storage().database_set()),
       repairer_(node.storage().repairer()),
       consensus_(node.consensus()),
       formation_(node.formation()),
       adoption_refusal_(std::move(adoption_refusal)),
+      has_guests_(std::move(has_guests)),
       has_created_node_(plan.creates_node),
       restore_(plan.may_be_provisional ? Restore::kUnmarked : Restore::kFinal),
       adopter_(
           node.access(),
           [this](const vfs::OpenRequest& request) {
-            return node_.first_files().found_for(request, node_.settings().timeout_ms);
+            return node_.first_files().found_for(request, settings_.timeout_ms);
           },
           [this](const std::string& name) { node_.existing_data().reserve_for_adoption(name); }) {
   if (set_.on_delete() != vfs::OnDelete::kDrop) return;
 
   deleted_files_ = std::make_unique<DeletedFiles>(
-      set_, [this] { return node_.has_original_directory(); },
-      [this](vfs::Database& database) {
-        return drop_database(node_, database, DropCause::kInferred, node_.settings().deadline()).status();
-      });
+      set_, [this] { return node_.location().is_original(); },
+      [this](vfs::Database& database) { return drop_deleted(database, settings_.deadline()); });
 }
 
 void DatabaseOpener::stop() {
@@ -56,8 +59,45 @@ void DatabaseOpener::stop() {
 }
 
 Deadline DatabaseOpener::deadline_for(const vfs::OpenParameters& parameters) const {
-  const int timeout_ms = std::min(node_.settings().timeout_ms_of(parameters), node_.settings().timeout_ms);
+  const int timeout_ms = std::min(settings_.timeout_ms_of(parameters), settings_.timeout_ms);
   return Clock::now() + std::chrono::milliseconds(timeout_ms);
+}
+
+Status DatabaseOpener::check_parameters(const vfs::OpenParameters& parameters, vfs::Origin origin) {
+  DQLITE_TRY(check_addresses(parameters));
+  DQLITE_TRY(check_other_archive(parameters, settings_.values));
+  DQLITE_TRY(check_address_and_key(parameters, origin));
+
+  // The node would become a member that may vote.
+  if (parameters.values.text(parameter::kRole) == "standby" && !settings_.replica.is_standby &&
+      consensus_.node_state() <= raft::NodeState::kJoining)
+    return {Code::kRefused, difference_warnings({{parameter::kRole.name, "standby"}}, settings_.values)};
+
+  node_.health().note_parameter_error(parameters.parameter_error);
+  node_.health().note_parameter_error(difference_warnings(given_values(parameters), settings_.values));
+  return Status::ok();
+}
+
+Status DatabaseOpener::check_address_and_key(const vfs::OpenParameters& parameters,
+                                             vfs::Origin origin) const {
+  const std::string& running = settings_.addresses.listen;
+  const std::string listen = listen_address(parameters, running);
+  if (listen == running && settings_.security.fits(parameters)) return Status::ok();
+
+  const bool is_guest = origin == vfs::Origin::kGuest;
+  const std::string runs = " in the URI, but the node of " + node_.directory() + " is already running in " +
+                           (is_guest ? "process " + std::to_string(::getpid()) : "this process");
+  const std::string end =
+      is_guest || has_guests_() ? "; stop all programs that use the node" : "; stop the process";
+  if (listen != running) {
+    return {Code::kRefused, "listen=" + listen + runs +
+                                (running.empty() ? " without a network address" : " at " + running) + end +
+                                " to change the address"};
+  }
+  const std::string key = settings_.security.path();
+  return {Code::kRefused, "tls=" + (parameters.tls->empty() ? "off" : *parameters.tls) + runs +
+                              (key.empty() ? " without a key" : " with the key " + key) + end +
+                              " to change tls="};
 }
 
 Status DatabaseOpener::open(const vfs::OpenRequest& request, bool create) {
@@ -73,11 +113,11 @@ Status DatabaseOpener::open(const vfs::OpenRequest& request, bool create) {
 }
 
 Status DatabaseOpener::prepare_and_open(const vfs::OpenRequest& request, bool create) {
-  const int timeout_ms = node_.settings().timeout_ms_of(request.parameters);
+  const int timeout_ms = settings_.timeout_ms_of(request.parameters);
   const auto prepare = [&](vfs::Database& database) { return database_opened(database, request.parameters); };
   DQLITE_TRY(node_.file_survey().before_open(request.path.name));
   if (consensus_.node_state() <= raft::NodeState::kJoining) DQLITE_TRY(prepare_new_node(request));
-  node_.existing_data().note_open(request, request.parameters.join || !node_.settings().is_meant_to_join);
+  node_.existing_data().note_open(request, request.parameters.join || !settings_.is_meant_to_join);
   if (request.path.name == vfs::kNodeOnly) return find_cluster(request.parameters);
 
   DQLITE_TRY(make_restore_final());
@@ -120,8 +160,9 @@ Status DatabaseOpener::prepare_new_node(const vfs::OpenRequest& request) {
   }
 
   // A process that exits without a transaction must have made its choice, too. After a failure the archiver retries.
+  DescentFile& descent = node_.stored_facts().descent();
   if (node_.archiver() != nullptr &&
-      node_.descent().of(consensus_.status().identity).duty == archive::Descent::Duty::kAbandon)
+      descent.of(consensus_.status().identity).duty == archive::Descent::Duty::kAbandon)
     (void)node_.archiver()->archive_now([this] { return node_.shutdown().has_begun(); },
                                         archive::Archiver::Order::kFlush);
 
@@ -190,7 +231,7 @@ Status DatabaseOpener::await_record(const std::string& name, Deadline end) {
       // The start of a copied directory leaves a changed or missing file to the repairer.
       const bool awaits_repairer = decide(database->versions().file().state(), vfs::Members::kSeveral,
                                           set_.on_delete()) == vfs::FileAction::kMoveAside &&
-                                   node_.members() == vfs::Members::kSeveral &&
+                                   !is_only_member(consensus_.status()) &&
                                    repairer_.fetches_first_copy(*database);
       if (awaits_repairer && backoff.pause(end)) continue;
       return Status::ok();
@@ -209,11 +250,12 @@ Status DatabaseOpener::prepare_file(const std::string& name, Deadline deadline) 
   const bool is_missing = base::inode_at(node_.directory() + "/" + name) == 0;
   // Only the replayed Raft log shows whether the file had all commits.
   const bool is_stale =
-      (deleted_files_ && !consensus_.wait_caught_up(node_.settings().deadline())) || database->file_lags();
+      (deleted_files_ && !consensus_.wait_caught_up(settings_.deadline())) || database->file_lags();
   const vfs::FileState missing = is_stale ? vfs::FileState::kMissingStale : vfs::FileState::kMissing;
-  if (is_missing && decide(missing, node_.members(), set_.on_delete()) == vfs::FileAction::kDrop) {
-    const Status dropped =
-        drop_database(node_, *database, DropCause::kInferred, node_.settings().deadline()).status();
+  const vfs::Members members =
+      is_only_member(consensus_.status()) ? vfs::Members::kAlone : vfs::Members::kSeveral;
+  if (is_missing && decide(missing, members, set_.on_delete()) == vfs::FileAction::kDrop) {
+    const Status dropped = drop_deleted(*database, settings_.deadline());
     if (database->is_dropped()) return Status::ok();
     base::queue_log(dropped.message());
   }
@@ -222,17 +264,19 @@ Status DatabaseOpener::prepare_file(const std::string& name, Deadline deadline) 
   if (reopened.is_ok()) return Status::ok();
   if (!is_missing) return {Code::kRefused, reopened.message() + adoption_refusal_};
 
-  if (node_.archiver() != nullptr && node_.members() == vfs::Members::kAlone)
+  if (node_.archiver() != nullptr && is_only_member(consensus_.status()))
     return lost_file(node_.directory(), name, node_.archiver()->location());
   return {Code::kRefused, reopened.message()};
+}
+
+Status DatabaseOpener::drop_deleted(vfs::Database& database, Deadline deadline) {
+  return drop_database(node_.access(), consensus_, database, DropCause::kInferred, deadline).status();
 }
 
 void DatabaseOpener::drop_deleted_at_exit(Deadline deadline) {
   if (!deleted_files_) return;
   const Deadline end = part_of_time(deadline, 1, 2);
-  deleted_files_->before_exit(end, [&](vfs::Database& database) {
-    return drop_database(node_, database, DropCause::kInferred, end).status();
-  });
+  deleted_files_->before_exit(end, [&](vfs::Database& database) { return drop_deleted(database, end); });
 }
 
 Status DatabaseOpener::database_opened(vfs::Database& database, const vfs::OpenParameters& parameters) {
@@ -242,7 +286,7 @@ Status DatabaseOpener::database_opened(vfs::Database& database, const vfs::OpenP
        database.is_quarantined() && repairer_.fetches_first_copy(database) && backoff.pause(end);) {
   }
 
-  const int timeout_ms = node_.settings().timeout_ms_of(parameters);
+  const int timeout_ms = settings_.timeout_ms_of(parameters);
   // After the timeout, statements wait in their busy handler.
   const Deadline limit = Clock::now() + std::chrono::milliseconds(timeout_ms);
   for (Backoff backoff; !warning_about(database.name()).empty() && backoff.pause(limit);) {
@@ -255,7 +299,7 @@ Status DatabaseOpener::find_cluster(const vfs::OpenParameters& parameters, bool 
   if (!parameters.join) return Status::ok();
   const bool has_joined = consensus_.node_state() > raft::NodeState::kJoining;
   // A replica may be removed before it knows any member.
-  if (has_joined || node_.settings().replica.is_standby) consensus_.set_discovery_addresses(*parameters.join);
+  if (has_joined || settings_.replica.is_standby) consensus_.set_discovery_addresses(*parameters.join);
   if (has_joined) {
     if (!formation_.summary().has_checked_join)
       (void)formation_.run(
@@ -272,7 +316,7 @@ Status DatabaseOpener::find_cluster(const vfs::OpenParameters& parameters, bool 
   } while (joined.code() == Code::kTimeout && formation_.get(&Formation::is_downloading));
 
   if (joined.code() == Code::kRefused && node_.existing_data().was_refused())
-    return give_up_misplaced_node(node_.node_directory(), has_created_node_, joined);
+    return give_up_misplaced_node(node_.location().node_directory(), has_created_node_, joined);
   if (failure_class(joined.code()) != FailureClass::kTemporary) return joined;
   // The disk had no space for the target. Nothing continues in the background then.
   if (consensus_.node_state() == raft::NodeState::kNew) return joined;
@@ -302,7 +346,8 @@ Status DatabaseOpener::mark_restore_provisional() {
 
 Status DatabaseOpener::make_restore_final() {
   const MutexLock lock(mutex_);
-  if (restore_ == Restore::kProvisional) DQLITE_TRY(remove_provisional_mark(node_.node_directory()));
+  if (restore_ == Restore::kProvisional)
+    DQLITE_TRY(remove_provisional_mark(node_.location().node_directory()));
   restore_ = Restore::kFinal;
   return Status::ok();
 }

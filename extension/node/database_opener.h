@@ -10,7 +10,8 @@
 #include "codec/base/threads/mutex.h"
 #include "extension/node/deleted_files.h"
 #include "extension/node/formation/formation_driver.h"
-#include "extension/node/start/start_plan.h"
+#include "extension/node/start/node_settings.h"
+#include "vfs/sharing/lease_server.h"
 #include "vfs/sqlite/adopter.h"
 
 namespace dqlite::extension {
@@ -25,8 +26,12 @@ class DatabaseOpener {
   static constexpr Code kWaits = Code::kNotCommitted;
 
   // `node` owns this object, and its consensus is running. `adoption_refusal`: see OpenedDatabases.
-  DatabaseOpener(LocalNode& node, const StartPlan& plan, std::string adoption_refusal);
+  DatabaseOpener(LocalNode& node, const StartPlan& plan, std::string adoption_refusal,
+                 std::function<bool()> has_guests);
 
+  // Checks that the URI of a further open, in this process or in a guest, fits the running node. A value that has no
+  // effect becomes a warning.
+  Status check_parameters(const vfs::OpenParameters& parameters, vfs::Origin origin);
   // A join that outlasts the timeout continues in the background.
   Status open(const vfs::OpenRequest& request, bool create);
   // Returns why statements on a database that has just been opened will find it locked, or an empty text.
@@ -43,6 +48,7 @@ class DatabaseOpener {
  private:
   enum class Restore : uint8_t { kFinal, kUnmarked, kProvisional };
 
+  [[nodiscard]] Status check_address_and_key(const vfs::OpenParameters& parameters, vfs::Origin origin) const;
   [[nodiscard]] Deadline deadline_for(const vfs::OpenParameters& parameters) const;
   Status prepare_and_open(const vfs::OpenRequest& request, bool create);
   Status confirm_missing_name(const vfs::OpenRequest& request, int timeout_ms);
@@ -52,6 +58,7 @@ class DatabaseOpener {
   Status make_restore_final();
   // Deals with a file that was deleted, or that was unusable at the start, before its database is opened.
   Status prepare_file(const std::string& name, Deadline deadline);
+  Status drop_deleted(vfs::Database& database, Deadline deadline);
   Status await_record(const std::string& name, Deadline end);
   Status database_opened(vfs::Database& database, const vfs::OpenParameters& parameters);
   // Joins the cluster of `join`, or tells a member where to find the others.
@@ -60,12 +67,14 @@ class DatabaseOpener {
   void report_other_cluster();
 
   LocalNode& node_;
+  const NodeSettings& settings_;
   vfs::DatabaseDirectory& databases_;
   vfs::DatabaseSet& set_;
   vfs::Repairer& repairer_;
   raft::Node& consensus_;
   FormationDriver& formation_;
   const std::string adoption_refusal_;
+  const std::function<bool()> has_guests_;
   const bool has_created_node_;
   Mutex mutex_;  // is held over disk calls, so that no open overtakes the marking
   Restore restore_ DQLITE_GUARDED_BY(mutex_);

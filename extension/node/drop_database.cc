@@ -14,10 +14,9 @@ Status as_not_committed(Status outcome, const codec::Fence& fence) {
 
 }  // namespace
 
-Result<uint64_t> drop_database(LocalNode& node, vfs::Database& database, DropCause cause, Deadline deadline,
-                               const codec::Fence& fence) {
+Result<uint64_t> drop_database(vfs::HostAccess& node, raft::Node& consensus, vfs::Database& database,
+                               DropCause cause, Deadline deadline, const codec::Fence& fence) {
   const std::string failure = "cannot drop " + database.name();
-  raft::Node& consensus = node.consensus();
   if (fence.is_set()) DQLITE_TRY(as_not_committed(consensus.check_fence(fence), fence).in(failure));
 
   const uint64_t id = database.id();
@@ -48,12 +47,12 @@ Result<uint64_t> drop_database(LocalNode& node, vfs::Database& database, DropCau
   return *index;
 }
 
-Result<uint64_t> drop_database(LocalNode& node, const std::string& name, Deadline deadline,
-                               const codec::Fence& fence) {
-  if (Status current = node.access().read_barrier(deadline); !current)
-    return current.in("cannot drop " + name);
+Result<uint64_t> drop_database(vfs::HostAccess& node, raft::Node& consensus, const std::string& name,
+                               Deadline deadline, const codec::Fence& fence) {
+  if (Status current = node.read_barrier(deadline); !current) return current.in("cannot drop " + name);
   const vfs::SharedDatabase database = node.databases().find_name(name);
-  if (database != nullptr) return drop_database(node, *database, DropCause::kOrdered, deadline, fence);
+  if (database != nullptr)
+    return drop_database(node, consensus, *database, DropCause::kOrdered, deadline, fence);
   return Status(Code::kNotFound,
                 "cannot drop " + name + ": the cluster has no database of that name; see dqlite_databases");
 }

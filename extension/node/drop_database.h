@@ -6,7 +6,8 @@
 
 #include <string>
 
-#include "extension/node/local_node.h"
+#include "raft/node.h"
+#include "vfs/access/host_access.h"
 
 namespace dqlite::extension {
 
@@ -15,10 +16,10 @@ enum class DropCause : uint8_t { kOrdered, kInferred };
 
 // Returns the log index of the drop when this node has applied it. A database that was never written exists on this
 // node alone, and its drop has index 0. kUnknown: the database may or may not be dropped.
-Result<uint64_t> drop_database(LocalNode& node, vfs::Database& database, DropCause cause, Deadline deadline,
-                               const codec::Fence& fence = {});
+Result<uint64_t> drop_database(vfs::HostAccess& node, raft::Node& consensus, vfs::Database& database,
+                               DropCause cause, Deadline deadline, const codec::Fence& fence = {});
 // Drops the database that has this name in the cluster when the call begins. kNotFound: there is none.
-Result<uint64_t> drop_database(LocalNode& node, const std::string& name, Deadline deadline,
-                               const codec::Fence& fence = {});
+Result<uint64_t> drop_database(vfs::HostAccess& node, raft::Node& consensus, const std::string& name,
+                               Deadline deadline, const codec::Fence& fence = {});
 
 }  // namespace dqlite::extension

@@ -10,7 +10,6 @@
 #include <optional>
 #include <string>
 
-#include "codec/base/io/descriptor_table.h"
 #include "extension/archive/archiver.h"
 #include "extension/node/database_opener.h"
 #include "extension/node/formation/formation_driver.h"
@@ -18,13 +17,11 @@
 #include "extension/node/import/file_survey.h"
 #include "extension/node/import/first_files.h"
 #include "extension/node/node_health.h"
+#include "extension/node/node_location.h"
 #include "extension/node/node_replicator.h"
 #include "extension/node/node_shutdown.h"
-#include "extension/node/node_usage.h"
-#include "extension/node/start/descent_file.h"
 #include "extension/node/start/node_settings.h"
 #include "extension/node/start/node_start.h"
-#include "extension/node/start/parameter_changes.h"
 #include "extension/node/stored_facts.h"
 #include "raft/node.h"
 #include "vfs/access/host_access.h"
@@ -50,7 +47,7 @@ class LocalNode {
     std::function<void(raft::net::ClientArrival)> client_arrived;  // see raft::NodeOptions for these two
     std::function<void()> each_second;
     bool may_call_sqlite = false;    // true if a thread of the node may
-    bool raises_generation = false;  // true if `note_generation_raised` follows `start`
+    bool raises_generation = false;  // true if the caller clears ReadLease::has_earlier_readers after `start`
   };
 
   // `directory` is a canonical path.
@@ -62,8 +59,8 @@ class LocalNode {
   // Set if `start` has stored new parameters. After a failure the caller passes this to `restore_parameters`.
   [[nodiscard]] const std::optional<raft::Identity>& previous_identity() const { return previous_identity_; }
 
-  [[nodiscard]] const std::string& directory() const { return paths_.directory; }
-  [[nodiscard]] const std::string& node_directory() const { return paths_.node_directory; }
+  [[nodiscard]] const std::string& directory() const { return location_.paths().directory; }
+  [[nodiscard]] const NodeLocation& location() const { return location_; }
   [[nodiscard]] vfs::NodeStorage& storage() { return *storage_; }
   [[nodiscard]] vfs::DatabaseDirectory& databases() { return storage_->databases(); }
   [[nodiscard]] vfs::HostAccess& access() { return *access_; }
@@ -71,7 +68,6 @@ class LocalNode {
   [[nodiscard]] raft::Node& consensus() { return *consensus_; }
   [[nodiscard]] FormationDriver& formation() { return *formation_; }
   [[nodiscard]] DatabaseOpener& opener() { return *opener_; }
-  [[nodiscard]] DescentFile& descent() { return descent_; }
   [[nodiscard]] FirstFiles& first_files() { return *first_files_; }
   [[nodiscard]] FileSurvey& file_survey() { return *file_survey_; }
   [[nodiscard]] ExistingData& existing_data() { return *existing_data_; }
@@ -79,26 +75,12 @@ class LocalNode {
   [[nodiscard]] archive::Archiver* archiver();
   [[nodiscard]] StoredFacts& stored_facts() { return stored_facts_; }
   [[nodiscard]] NodeHealth& health() { return health_; }
-  [[nodiscard]] NodeUsage& usage() { return usage_; }
   [[nodiscard]] NodeShutdown& shutdown() { return shutdown_; }
   [[nodiscard]] const NodeSettings& settings() const { return settings_; }
-  [[nodiscard]] const NodeValues& values() const { return values_; }
 
-  [[nodiscard]] vfs::Members members();
-  // Called when the guests of the previous host can see that its read lease is no longer theirs.
-  void note_generation_raised() { read_lease_->lease().has_earlier_readers = false; }
-  // True if guests of an earlier host were there at the start.
-  [[nodiscard]] bool inherits_guests() const { return inherits_guests_; }
-  // False if the directory was removed. A directory of that name then belongs to another node [G33]. Also false if the
-  // program has closed the descriptor of the directory's lock [G43].
-  [[nodiscard]] bool has_original_directory() const;
-
-  // Checks that the URI of a further open, in this process or in a guest, fits the running node. A value that has no
-  // effect becomes a warning.
-  Status check_parameters(const vfs::OpenParameters& parameters, vfs::Origin origin);
   // Does the periodic work: deletes what has expired, checks the health, and begins a leadership transfer if another member
-  // should lead. One thread at a time.
-  void maintain();
+  // should lead. One thread at a time. While `is_unused`, the application may be removing the directory.
+  void maintain(const std::function<bool()>& is_unused);
 
  private:
   friend class NodeShutdown;  // must know which parts a failed start has left
@@ -110,30 +92,22 @@ class LocalNode {
                          RememberedParameters& remembered);
   Status start_consensus(std::unique_ptr<raft::IdentityFile> file, const StartPlan& plan);
   void start_access(const StartPlan& plan, const std::string& adoption_refusal);
-  [[nodiscard]] Status check_address_and_key(const vfs::OpenParameters& parameters, vfs::Origin origin) const;
 
-  const vfs::NodePaths paths_;
   const Hooks hooks_;
 
   // Constant after `start`.
-  uint64_t inode_ = 0;  // of the node's directory
-  const uint32_t descriptor_epoch_ = base::known_descriptor_epoch();
-  bool inherits_guests_ = false;
+  NodeLocation location_;
   NodeSettings settings_;
-  NodeValues values_;
   std::optional<raft::Identity> previous_identity_;
 
   NodeHealth health_{*this};
-  NodeUsage usage_{*this, hooks_.has_guests};
   NodeShutdown shutdown_{*this};
-  StoredFacts stored_facts_{*this};
+  StoredFacts stored_facts_{location_};
 
   // Members in the order in which they are created; each uses those above it.
   std::unique_ptr<vfs::SharedReadLease> read_lease_;
   NodeReplicator replicator_;
-  DescentFile descent_{paths_.node_directory};
   std::unique_ptr<vfs::NodeStorage> storage_;
-  std::unique_ptr<FoundingRestore> founding_restore_;
   std::unique_ptr<FormationDriver> formation_;  // uses the consensus, too
   std::unique_ptr<FirstFiles> first_files_;
   std::unique_ptr<FileSurvey> file_survey_;

@@ -129,11 +129,11 @@ void NodeHealth::add_warnings(HealthFacts& facts) {
   warnings.push_back(stop_notice(facts.status.stop_obstacle));
 }
 
-void NodeHealth::observe() {
+void NodeHealth::observe(bool is_unused) {
   monitor_.take_sample(node_.access(), node_.storage().applier(), node_.consensus().is_caught_up());
 
   // The recreation of a deleted file must not disturb the removal of the whole directory.
-  const bool may_be_in_removal = node_.usage().is_unused() && removal_watch_.has_changed(node_.directory());
+  const bool may_be_in_removal = is_unused && removal_watch_.has_changed(node_.directory());
   if (!may_be_in_removal) monitor_.check_files(node_.databases());
 }
 

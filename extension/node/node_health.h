@@ -63,7 +63,7 @@ class NodeHealth {
 
   // One thread at a time calls these two, about once a second.
   // Samples the rate of commits, and checks some of the node's files.
-  void observe();
+  void observe(bool is_unused);
   // Tells the consensus whether the node is fit to lead, and reports new warnings. Returns the node's status if it is fit.
   std::optional<raft::NodeStatus> report();
 

@@ -115,7 +115,7 @@ void NodeShutdown::Steps::run() {
 
 // Without its directory the node makes no checkpoint, because the paths of its files may be another node's.
 bool NodeShutdown::Steps::is_last_process() const {
-  return node_.has_original_directory() && !servers_.has_successor();
+  return node_.location().is_original() && !servers_.has_successor();
 }
 
 // A host that resigns continues as a guest. A member of several cannot catch up without a leader.
@@ -127,7 +127,7 @@ bool NodeShutdown::Steps::must_flush_archive() const {
   if (state == raft::NodeState::kLeader) return true;
 
   const bool is_leaderless = state == raft::NodeState::kLeaderless;
-  if (node_.members() == vfs::Members::kAlone) return is_leaderless || state == raft::NodeState::kPoisoned;
+  if (is_only_member(consensus.status())) return is_leaderless || state == raft::NodeState::kPoisoned;
 
   const bool replaces_leader =
       state == raft::NodeState::kFollower && !node_.archive_->can_leave_to_leader(consensus.status());
@@ -193,7 +193,7 @@ bool NodeShutdown::Steps::begin() {
 
 void NodeShutdown::Steps::drain() {
   const Deadline linger = std::min(Clock::now() + kLinger, part_of_time(deadline(), 1, 4));
-  for (Backoff backoff; node_.has_original_directory() && node_.hooks_.has_guests();) {
+  for (Backoff backoff; node_.location().is_original() && node_.hooks_.has_guests();) {
     if (!backoff.pause(linger)) break;
   }
   servers_.end_client_service(part_of_time(deadline(), 1, 8));
@@ -243,13 +243,13 @@ Deadline NodeShutdown::Steps::prepare_as_last() {
   servers_.remove_guest_socket();
   // A short program ends before the first periodic check.
   node_.health().monitor().report_rollback(node_.directory(), consensus.status());
-  node_.stored_facts().save_archiving_member();
+  if (!node_.settings().has_archive) node_.stored_facts().save_archiving_member(consensus);
   node_.opener().drop_deleted_at_exit(deadline());
 
-  const Deadline applied = part_of_time(deadline(), 1, node_.inherits_guests() ? 2 : 4);
+  const Deadline applied = part_of_time(deadline(), 1, node_.settings().inherits_guests ? 2 : 4);
   const Clock::duration checkpoint_time = deadline() - part_of_time(deadline(), 5, 8);
   // Entries that are not applied in time are in the Raft log.
-  if (node_.inherits_guests()) (void)consensus.wait_caught_up(applied);
+  if (node_.settings().inherits_guests) (void)consensus.wait_caught_up(applied);
   (void)consensus.wait_applied(consensus.status().commit_index, applied);
 
   await_members(raft::LeaveStep::kHandOver);

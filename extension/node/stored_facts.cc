@@ -3,7 +3,6 @@
 #include <cstdlib>
 
 #include "codec/base/log/log_queue.h"
-#include "extension/node/local_node.h"
 
 namespace dqlite::extension {
 namespace {
@@ -13,25 +12,25 @@ constexpr const char* kBroughtDataParameter = "brought_data";
 
 }  // namespace
 
-StoredFacts::StoredFacts(LocalNode& node) : node_(node), writer_(node.node_directory()) {}
-
-void StoredFacts::load(RememberedParameters& remembered, bool is_archive_given) {
+Status StoredFacts::load(RememberedParameters& remembered, bool is_archive_given) {
   if (is_archive_given) remembered.set(kArchivingMember, "");
   archiving_member_ = std::strtoull(remembered.value(kArchivingMember).c_str(), nullptr, 10);
   lock_history_.load(remembered);
+  DQLITE_TRY(descent_.load());
 
   const MutexLock lock(mutex_);
   brought_data_ = remembered.value(kBroughtDataParameter);
+  return Status::ok();
 }
 
 void StoredFacts::save_lock_history() {
-  if (node_.has_original_directory()) lock_history_.save(writer_);
+  if (location_.is_original()) lock_history_.save(writer_);
 }
 
-void StoredFacts::save_archiving_member() {
-  if (node_.settings().has_archive || !node_.has_original_directory()) return;
+void StoredFacts::save_archiving_member(raft::Node& consensus) {
+  if (!location_.is_original()) return;
 
-  const raft::NodeStatus status = node_.consensus().recent_status();
+  const raft::NodeStatus status = consensus.recent_status();
   raft::NodeId id = archiving_member_;
   for (const raft::MemberStatus& each : status.members) {
     if (each.has_archive == true) id = each.member.id;

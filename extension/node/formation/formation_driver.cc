@@ -73,7 +73,7 @@ void FormationDriver::begin(raft::Node& node) {
 }
 
 void FormationDriver::cancel() {
-  parts_.restore.cancel();
+  parts_.restore->cancel();
   const MutexLock lock(mutex_);
   step(formation::Stop());
 }
@@ -237,7 +237,7 @@ Status FormationDriver::join(const std::string& typed, Deadline deadline, bool i
 }
 
 Status FormationDriver::take_restore(const vfs::OpenRequest& open) {
-  DQLITE_TRY_VALUE(RestoreRequest wanted, parts_.restore.request_of(open.parameters));
+  DQLITE_TRY_VALUE(RestoreRequest wanted, parts_.restore->request_of(open.parameters));
   if (wanted.at.empty()) return Status::ok();
 
   // After the refusal of one name, an open of another name may still restore.
@@ -293,7 +293,7 @@ Status FormationDriver::block_on(raft::Node& node, const formation::Effect& effe
     case kCheckAddress:
       return node.check_unclaimed(request.file != StartFacts::File::kEmpty);
     case kStoreRestore:
-      return parts_.restore.store_duty(effect.restore);
+      return parts_.restore->store_duty(effect.restore);
     case kStoreMachines:
       DQLITE_TRY(parts_.storage.databases().check_directory());
       return parts_.writer.store(kAwaitedMachines, awaited_machines_text(effect.machines))
@@ -316,7 +316,7 @@ Status FormationDriver::block_on(raft::Node& node, const formation::Effect& effe
 void FormationDriver::ask_archive(const formation::Effect& effect) {
   const auto attempt = [this](const formation::Effect& asked, const std::string& name) {
     const auto report = [this](std::string text) { note(formation::RestoreProgressed{std::move(text)}); };
-    note(parts_.restore.attempt(asked.restore, asked.resumes, name, report));
+    note(parts_.restore->attempt(asked.restore, asked.resumes, name, report));
   };
 
   try {
@@ -329,7 +329,7 @@ void FormationDriver::ask_archive(const formation::Effect& effect) {
 
 Status FormationDriver::install() {
   note(formation::RestoreProgressed{"this node is installing the databases that it has restored"});
-  Status installed = parts_.restore.install();
+  Status installed = parts_.restore->install();
   note(formation::RestoreProgressed());
   return installed;
 }

@@ -6,6 +6,7 @@
 
 #include <atomic>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <thread>
 
@@ -29,7 +30,7 @@ class FormationDriver : public raft::FirstState {
 
   struct Parts {
     vfs::NodeStorage& storage;
-    FoundingRestore& restore;
+    std::unique_ptr<FoundingRestore> restore;
     ParameterWriter& writer;
     std::string listen{};
     bool is_confined = false;  // see NodeSecurity
@@ -78,8 +79,8 @@ class FormationDriver : public raft::FirstState {
   void tick();
 
   Result<raft::Index> poll() override;
-  uint32_t feature_level() override { return parts_.restore.feature_level(); }
-  Status prepare(const raft::ClusterId& cluster) override { return parts_.restore.prepare(cluster); }
+  uint32_t feature_level() override { return parts_.restore->feature_level(); }
+  Status prepare(const raft::ClusterId& cluster) override { return parts_.restore->prepare(cluster); }
   Status install() override;
 
  private:

@@ -7,6 +7,7 @@
 #include <string>
 
 #include "codec/base/clock.h"
+#include "extension/node/start/parameter_changes.h"
 #include "extension/node/start/remembered_parameters.h"
 #include "extension/node/start/start_plan.h"
 #include "raft/node.h"
@@ -32,6 +33,9 @@ struct NodeSettings {
   bool drops_deleted = false;     // true with on_delete=drop
   bool is_meant_to_join = false;  // true if the URI of this start has join=
   bool has_archive = false;
+  // The start sets these two, because they need the disk.
+  bool inherits_guests = false;  // true if guests of an earlier host were there
+  NodeValues values{};           // with which further opens are compared
 
   // True if only processes of this machine can notice whether the node runs: it has no address and no archive.
   [[nodiscard]] bool is_private() const {

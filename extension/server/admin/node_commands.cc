@@ -91,7 +91,8 @@ Result<int64_t> drop_named_database(LocalNode& node, const CommandCall& call,
   }
   if (key == admin::kWithClientKey) DQLITE_TRY(check_client_access(node.databases(), name));
 
-  DQLITE_TRY_VALUE(const uint64_t index, drop_database(node, name, call.deadline(), call.fence));
+  DQLITE_TRY_VALUE(const uint64_t index,
+                   drop_database(node.access(), node.consensus(), name, call.deadline(), call.fence));
   return static_cast<int64_t>(index);
 }
 
@@ -99,7 +100,7 @@ Result<int64_t> drop_named_database(LocalNode& node, const CommandCall& call,
 // such pages, because it needs their content.
 bool is_beyond_repair(LocalNode& node, vfs::Database& database, const CommandCall& call) {
   if (is_lost(node.storage().repairer(), database, node.consensus().status())) return true;
-  if (database.id() == 0 || node.members() != vfs::Members::kAlone) return false;
+  if (database.id() == 0 || !is_only_member(node.consensus().status())) return false;
 
   const vfs::CopyFinding finding = vfs::verify_copy(database, call.is_cancelled);
   return finding.wrong_pages != 0 || database.versions().file().state() == vfs::FileState::kOverwritten;
@@ -125,8 +126,8 @@ Result<int64_t> drop_lost_database(LocalNode& node, const CommandCall& call, con
     DQLITE_TRY(vfs::move_aside(files, file.path(), file.path() + base::kChangedSuffix));
   }
 
-  DQLITE_TRY_VALUE(const uint64_t index,
-                   drop_database(node, *database, DropCause::kInferred, call.deadline()));
+  DQLITE_TRY_VALUE(const uint64_t index, drop_database(node.access(), node.consensus(), *database,
+                                                       DropCause::kInferred, call.deadline()));
   return static_cast<int64_t>(index);
 }
 
@@ -167,7 +168,7 @@ Result<std::string> recover_cluster(LocalNode& node, bool force, Deadline deadli
   if (!force) return text;
 
   DQLITE_TRY(node.formation().run({.kind = FormationDriver::Kind::kRelease}, deadline));
-  if (node.settings().has_archive) DQLITE_TRY(node.descent().expect_new_cluster(former));
+  if (node.settings().has_archive) DQLITE_TRY(node.stored_facts().descent().expect_new_cluster(former));
   return text;
 }
 

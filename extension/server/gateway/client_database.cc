@@ -120,7 +120,7 @@ Failure ClientDatabase::open(const ClientRequest& request) {
                          "invalid database name '" + std::string(request.text) + "': " + mistake};
   if (Failure failure = check_leader()) return failure;
   // The path may lead to another node by now.
-  if (node_ != nullptr && !node_->has_original_directory())
+  if (node_ != nullptr && !node_->location().is_original())
     return ClientFailure{SQLITE_CANTOPEN,
                          "cannot open the database: the node's directory was deleted or moved"};
 

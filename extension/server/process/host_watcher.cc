@@ -84,7 +84,7 @@ Status HostWatcher::attach(const vfs::OpenRequest& request, bool create) {
 
 void HostWatcher::attach_former_host(LocalNode& node, HostWatcher* earlier) {
   const MutexLock lock(mutex_);
-  host_ = settings_of(node);
+  host_ = settings_of(node.settings());
   first_generation_ = dialer_.peer();
   guest_.inherit_names(node.access());
   if (earlier != nullptr) {
@@ -441,8 +441,8 @@ void HostWatcher::move_in(LocalNode& node) {
   }
   guest_.renew_mappings(timeout_ms_);
   const MutexLock lock(mutex_);
-  host_ = settings_of(node);
-  pending_.forget_equal(node.values());
+  host_ = settings_of(node.settings());
+  pending_.forget_equal(node.settings().values);
   if (own_node_ == &node) guest_.supersede(node.access());
 }
 

@@ -42,7 +42,7 @@ NodeEntry::~NodeEntry() {
 
 NodeServer* NodeEntry::add(std::unique_ptr<NodeServer> server) {
   // The node does not learn when the uses of a former guest end, so it counts as used from now on.
-  if (is_kept_ || has_uses()) server->node().usage().add_user();
+  if (is_kept_ || has_uses()) server->usage().add_user();
   return push_front(servers_, std::move(server));
 }
 
@@ -101,7 +101,7 @@ void NodeEntry::set_serving(bool is_serving) {
 }
 
 void NodeEntry::keep() {
-  if (!is_kept_.exchange(true) && server() != nullptr) server()->node().usage().add_user();
+  if (!is_kept_.exchange(true) && server() != nullptr) server()->usage().add_user();
 }
 
 bool NodeEntry::may_idle() const {
@@ -129,11 +129,11 @@ std::shared_ptr<NodeEntry> NodeTable::current(const std::string& canonical_direc
 NodeUse::NodeUse(std::shared_ptr<NodeEntry> entry)
     : entry_(std::move(entry)), server_(entry_->is_guest() ? nullptr : entry_->server()) {
   entry_->uses_++;
-  if (server_ != nullptr) server_->node().usage().add_user();
+  if (server_ != nullptr) server_->usage().add_user();
 }
 
 NodeUse::~NodeUse() {
-  if (server_ != nullptr) server_->node().usage().remove_user();
+  if (server_ != nullptr) server_->usage().remove_user();
   entry_->last_use_ = Clock::now();
   entry_->last_user_ = std::this_thread::get_id();
   entry_->uses_--;

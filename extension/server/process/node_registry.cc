@@ -162,7 +162,7 @@ Result<vfs::OpenedNode> NodeRegistry::open_once(const vfs::OpenRequest& request,
   }
   LocalNode& node = server->node();
   Status status =
-      is_first ? Status::ok() : node.check_parameters(request.parameters, vfs::Origin::kOwnProcess);
+      is_first ? Status::ok() : node.opener().check_parameters(request.parameters, vfs::Origin::kOwnProcess);
   if (status) status = node.opener().open(request, create);
   if (!status) return status;
 

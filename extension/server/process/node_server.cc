@@ -33,7 +33,7 @@ NodeServer::NodeServer(const std::string& directory, Resigner resigner)
             {.lease_service = lease_service_,
              .servers = *this,
              .listen_for_http = [this](const std::string& address) { return http_.listen(address); },
-             .has_guests = [this] { return has_guests(node_.node_directory()); },
+             .has_guests = [this] { return has_guests(node_directory()); },
              .client_arrived = std::bind_front(&NodeServer::connection_arrived, this),
              .each_second = [this] { each_second(); },
              .may_call_sqlite = Gateway::may_call_sqlite(),
@@ -48,7 +48,7 @@ Result<std::unique_ptr<NodeServer>> NodeServer::open(const std::string& director
   Status status = has_lock ? server->begin_serving() : has_lock.status();
   if (status) return server;
   const std::optional<raft::Identity> before = server->node_.previous_identity();
-  const std::string node_directory = server->node_.node_directory();
+  const std::string node_directory = server->node_directory();
   server.reset();  // unlocks the directory
   if (before) restore_parameters(node_directory, *before);
   return status;
@@ -57,10 +57,12 @@ Result<std::unique_ptr<NodeServer>> NodeServer::open(const std::string& director
 Status NodeServer::begin_serving() {
   if (Status opened = open_guest_listener().in("other processes cannot use this node"); !opened) {
     // A node runs without the listener, as on a file system without sockets, unless it has guests already.
-    if (node_.inherits_guests()) return opened;
+    if (node_.settings().inherits_guests) return opened;
     node_.health().add_notice(opened.message());
   }
-  node_.note_generation_raised();
+  // The guests of the previous host can now see that its read lease is no longer theirs.
+  node_.access().hosted_read_lease()->has_earlier_readers = false;
+  usage_.emplace(node_.settings(), node_.consensus(), node_.lease_server(), node_.shutdown());
   has_started_ = true;
   if (!node_.settings().addresses.listen.empty()) gateway_.begin();
   http_.begin();
@@ -70,11 +72,11 @@ Status NodeServer::begin_serving() {
 // Nothing may be committed through this process before guests can see that their shared memory belongs to an
 // earlier host generation.
 Status NodeServer::open_guest_listener() {
-  const std::string& where = node_.node_directory();
+  const std::string& where = node_directory();
   Status status = prepare_generation(where, node_.consensus().status().identity.boot_counter);
   Result<std::unique_ptr<GuestListener>> listener = status ? GuestListener::open(where) : status;
   status = listener ? raise_generation(where) : listener.status();
-  if (node_.inherits_guests()) node_.storage().checkpointer().wait_for_guests(Clock::now());
+  if (node_.settings().inherits_guests) node_.storage().checkpointer().wait_for_guests(Clock::now());
   if (status) status = (*listener)->serve(node_.lease_server());
   if (status) guest_listener_ = std::move(*listener);
   return status;
@@ -104,7 +106,7 @@ void NodeServer::connection_arrived(raft::net::ClientArrival arrival) {
 
 void NodeServer::each_second() {
   if (has_started_ && !node_.shutdown().has_begun() && !is_resigning_) consider_resigning();
-  if (has_started_ && !node_.shutdown().has_begun()) node_.maintain();
+  if (has_started_ && !node_.shutdown().has_begun()) node_.maintain([this] { return usage_->is_unused(); });
 }
 
 // Announces why this process should not run the node, and resigns if a guest has volunteered.
@@ -116,9 +118,9 @@ void NodeServer::consider_resigning() noexcept {
     ResignationCause cause = ResignationCause::kNone;
     if (refuses_guests || !has_leader) cause = resignation_cause(node_.consensus().status(), refuses_guests);
     if (cause == ResignationCause::kNone || !resigner_.may_resign(cause)) return resignation_.reset();
-    if (!resignation_) resignation_.emplace(node_.node_directory());
+    if (!resignation_) resignation_.emplace(node_directory());
     resignation_->announce(cause);
-    if (!has_volunteer(node_.node_directory())) return;
+    if (!has_volunteer(node_directory())) return;
     is_resigning_ = true;
     // Another thread does it, because stopping the node waits for this one.
     base::start_thread("dqlite-resign", [this, cause] {

@@ -16,6 +16,7 @@
 #include "extension/server/gateway/gateway.h"
 #include "extension/server/http/endpoints.h"
 #include "extension/server/http/server.h"
+#include "extension/server/process/node_usage.h"
 #include "extension/server/sharing/generation_file.h"
 #include "extension/server/sharing/guest_socket.h"
 #include "extension/server/sharing/lease_service.h"
@@ -38,6 +39,7 @@ class NodeServer final : private NodeShutdown::Servers {
 
   [[nodiscard]] LocalNode& node() { return node_; }
   [[nodiscard]] Gateway& gateway() { return gateway_; }
+  [[nodiscard]] NodeUsage& usage() { return *usage_; }
 
   // See NodeShutdown::run.
   Clock::duration stop(Deadline deadline) { return node_.shutdown().run(deadline); }
@@ -51,6 +53,7 @@ class NodeServer final : private NodeShutdown::Servers {
  private:
   NodeServer(const std::string& directory, Resigner resigner);
 
+  [[nodiscard]] const std::string& node_directory() const { return node_.location().node_directory(); }
   Status begin_serving();
   Status open_guest_listener();
   void connection_arrived(raft::net::ClientArrival arrival);
@@ -58,10 +61,10 @@ class NodeServer final : private NodeShutdown::Servers {
   void consider_resigning() noexcept;
 
   // --- NodeShutdown::Servers ---
-  bool has_successor() override { return has_guests(node_.node_directory(), Rank::kUnable); }
+  bool has_successor() override { return has_guests(node_directory(), Rank::kUnable); }
   void end_client_service(Deadline deadline) override { gateway_.end_service(deadline); }
   void close_guest_listener() override { guest_listener_.reset(); }
-  void remove_guest_socket() override { GuestListener::remove(node_.node_directory()); }
+  void remove_guest_socket() override { GuestListener::remove(node_directory()); }
   void stop_http() override { http_.stop(); }
   void directory_released() override;
   void stop_gateway(Deadline deadline) override { gateway_.stop(deadline); }
@@ -72,6 +75,7 @@ class NodeServer final : private NodeShutdown::Servers {
   http::Endpoints endpoints_{node_};
   http::Server http_{[this](const http::Request& request) { return endpoints_.answer(request); }};
   std::unique_ptr<GuestListener> guest_listener_;  // null if guests cannot connect
+  std::optional<NodeUsage> usage_;                 // set before `has_started_`
   std::atomic<bool> has_started_{false};           // the node's threads call the hooks before that, too
   std::optional<Presence> resignation_;            // the announcement; belongs to the thread of `each_second`
   std::atomic<bool> is_resigning_{false};

@@ -249,7 +249,7 @@ void NodeStopper::retire_unused(size_t limit, bool lacks_descriptors) {
 
     LocalNode& node = entry.server()->node();
     if (!entry.has_left()) {
-      if (!entry.is_in_place() || !node.usage().is_idle()) continue;
+      if (!entry.is_in_place() || !entry.server()->usage().is_idle()) continue;
 
       base::queue_log("stopping the unused node of " + entry.directory() +
                           ": this process has resources for " + std::to_string(limit) +

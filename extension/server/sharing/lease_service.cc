@@ -114,22 +114,22 @@ Result<Bytes> answer_open(LocalNode& node, ByteView rest) {
   if (!call.remove_after_ms.empty())
     request.parameters.values.set(parameter::kRemoveAfter, call.remove_after_ms.front());
   request.may_call_sqlite = Gateway::may_call_sqlite();
-  Status status = node.check_parameters(request.parameters, vfs::Origin::kGuest);
+  Status status = node.opener().check_parameters(request.parameters, vfs::Origin::kGuest);
   if (status && call.only_attaches == 0) status = node.opener().open(request, call.create != 0);
   if (!status) return status;
 
-  HostSettings answer = settings_of(node);
+  HostSettings answer = settings_of(node.settings());
   const vfs::SharedDatabase database = node.databases().find_name(call.name);
   answer.was_never_recreated = database == nullptr || database->file_watcher().notice().empty() ? 1 : 0;
   answer.warning = node.opener().warning_about(call.name);
   return write_fields(answer);
 }
 
-HostSettings settings_of(LocalNode& node) {
-  const ClientLimits& limits = node.settings().client_limits;
-  return {static_cast<uint32_t>(node.settings().timeout_ms), static_cast<uint32_t>(limits.clients),
-          static_cast<uint32_t>(limits.idle_ms),
-          node.settings().security.settings().allows_plaintext ? 1U : 0U, node.settings().addresses.listen};
+HostSettings settings_of(const NodeSettings& settings) {
+  const ClientLimits& limits = settings.client_limits;
+  return {static_cast<uint32_t>(settings.timeout_ms), static_cast<uint32_t>(limits.clients),
+          static_cast<uint32_t>(limits.idle_ms), settings.security.settings().allows_plaintext ? 1U : 0U,
+          settings.addresses.listen};
 }
 
 }  // namespace dqlite::extension

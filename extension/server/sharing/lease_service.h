@@ -47,7 +47,7 @@ struct HostSettings {
   }
 };
 
-HostSettings settings_of(LocalNode& node);
+HostSettings settings_of(const NodeSettings& settings);
 
 // Called in the guest; may be retried. Waits and fails as vfs::GuestNode::call does.
 Result<HostSettings> open_at_host(vfs::GuestNode& guest, const vfs::OpenRequest& request, bool create,

@@ -88,10 +88,10 @@ TEST(LocalNode, parameters_are_remembered_and_can_be_restored) {
   parameters.values.set(parameter::kWeight, 4321);
   const raft::Identity before = started()->previous_identity().value_or(raft::Identity());
   parameters = {};
-  CHECK_HAS("4321", started()->values().at("weight"));
+  CHECK_HAS("4321", started()->settings().values.at("weight"));
   CHECK_FALSE(started()->previous_identity().has_value());
   restore_parameters(directory.path() + "/dqlite-node", before);
-  CHECK_HAS("1234", started()->values().at("weight"));
+  CHECK_HAS("1234", started()->settings().values.at("weight"));
 }
 
 TEST(LocalNode, nothing_is_stored_if_the_http_port_cannot_be_opened) {
@@ -101,18 +101,20 @@ TEST(LocalNode, nothing_is_stored_if_the_http_port_cannot_be_opened) {
   CHECK(make()->start(parameters, {StartCaller::Kind::kOpenOrCreate}).status().code() == Code::kBusy);
   parameters = {};
   const std::unique_ptr<LocalNode> node = started();
-  CHECK(node->values().at("weight") == "0");
+  CHECK(node->settings().values.at("weight") == "0");
   CHECK(node->settings().addresses.http_port.empty());
 }
 
 TEST(LocalNode, a_further_open_must_fit_the_running_node) {
   const std::unique_ptr<LocalNode> node = started();
-  CHECK_FALSE(node->inherits_guests());
-  CHECK_SUCCEEDS(node->check_parameters({}, vfs::Origin::kOwnProcess));
+  CHECK_FALSE(node->settings().inherits_guests);
+  CHECK_SUCCEEDS(node->opener().check_parameters({}, vfs::Origin::kOwnProcess));
   parameters.listen = "127.0.0.1:9001";
-  CHECK_HAS("stop the process", node->check_parameters(parameters, vfs::Origin::kOwnProcess).message());
+  CHECK_HAS("stop the process",
+            node->opener().check_parameters(parameters, vfs::Origin::kOwnProcess).message());
   has_guests = true;
-  CHECK_HAS("stop all programs", node->check_parameters(parameters, vfs::Origin::kOwnProcess).message());
+  CHECK_HAS("stop all programs",
+            node->opener().check_parameters(parameters, vfs::Origin::kOwnProcess).message());
 }
 
 TEST(LocalNode, the_first_notice_and_all_parameter_errors_are_warnings) {
@@ -120,17 +122,16 @@ TEST(LocalNode, the_first_notice_and_all_parameter_errors_are_warnings) {
   for (const std::string number : {"1", "2"}) {
     node->health().add_notice("notice " + number);
     parameters.parameter_error = "error " + number;
-    CHECK_SUCCEEDS(node->check_parameters(parameters, vfs::Origin::kGuest));
+    CHECK_SUCCEEDS(node->opener().check_parameters(parameters, vfs::Origin::kGuest));
   }
   CHECK_HAS("error 1\nconfiguration error: error 2\nnotice 1\n", warnings_of(*node));
 }
 
 TEST(LocalNode, the_health_check_notices_that_the_directory_was_moved) {
   const std::unique_ptr<LocalNode> node = started();
-  node->usage().add_user();  // the directory of an unused node may be removed
-  CHECK(node->has_original_directory());
-  std::filesystem::rename(node->node_directory(), directory.path() + "/moved");
-  CHECK_FALSE(node->has_original_directory());
-  node->maintain();
+  CHECK(node->location().is_original());
+  std::filesystem::rename(node->location().node_directory(), directory.path() + "/moved");
+  CHECK_FALSE(node->location().is_original());
+  node->maintain(/*is_unused=*/[] { return false; });
   CHECK_HAS("was deleted or moved", warnings_of(*node));
 }

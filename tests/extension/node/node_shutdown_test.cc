@@ -146,7 +146,7 @@ TEST(NodeShutdown, a_host_is_the_last_process_if_its_successor_leaves_before_the
 
 TEST(NodeShutdown, G33_a_node_without_its_directory_does_not_act_as_the_last_process) {
   start();
-  std::filesystem::rename(node->node_directory(), directory.path() + "/moved");
+  std::filesystem::rename(node->location().node_directory(), directory.path() + "/moved");
   servers.on_step = [this](const std::string& step) { steps += step + " "; };
   node->shutdown().run(test_deadline());
   CHECK_IS("end_client_service close_guest_listener stop_http directory_released stop_gateway ", steps);

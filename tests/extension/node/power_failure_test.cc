@@ -44,11 +44,11 @@ class PoweredNode : public vfs::NodeProvider {
     storage_->attach(replicator_);
     storage_->databases().limits() = {8 << 10, 4 << 10,
                                       2};  // so that some transactions are sent in fragments
-    restore_.emplace(*storage_, descent_, "");
+    auto restore = std::make_unique<FoundingRestore>(*storage_, descent_, "");
     parameter_writer_.emplace(storage_->databases().paths().node_directory);
     formation::Start start{.voters = 1};
     if (identity->identity().node_id == 0) start.plan.action = StartPlan::Action::kCreate;
-    formation_.emplace(FormationDriver::Parts{*storage_, *restore_, *parameter_writer_}, start);
+    formation_.emplace(FormationDriver::Parts{*storage_, std::move(restore), *parameter_writer_}, start);
     state_machine_.emplace(*storage_, *formation_);
     raft::NodeOptions options;
     options.directory = paths_.node_directory;
@@ -100,7 +100,6 @@ class PoweredNode : public vfs::NodeProvider {
   NodeReplicator replicator_;
   std::unique_ptr<vfs::NodeStorage> storage_;
   DescentFile descent_{""};  // is not used without an archive
-  std::optional<FoundingRestore> restore_;
   std::optional<ParameterWriter> parameter_writer_;
   std::optional<FormationDriver> formation_;
   std::optional<ReplicatedDatabases> state_machine_;

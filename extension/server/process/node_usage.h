@@ -1,20 +1,21 @@
 // Counts the users of a node in this process, such as connections, and tells when the node is not needed.
 //
-// Only a private node (NodeSettings::is_private) can be unused. Any thread, after the node has started.
+// Only a private node (NodeSettings::is_private) can be unused. Any thread.
 #pragma once
 
 #include <atomic>
-#include <functional>
+
+#include "extension/node/node_shutdown.h"
+#include "extension/node/start/node_settings.h"
+#include "vfs/sharing/lease_server.h"
 
 namespace dqlite::extension {
 
-class LocalNode;
-
 class NodeUsage {
  public:
-  // `node` owns this object and `has_guests`, which also finds the guests that are not connected.
-  NodeUsage(LocalNode& node, const std::function<bool()>& has_guests)
-      : node_(node), has_guests_(has_guests) {}
+  NodeUsage(const NodeSettings& settings, raft::Node& consensus, vfs::LeaseServer& lease_server,
+            const NodeShutdown& shutdown)
+      : settings_(settings), consensus_(consensus), lease_server_(lease_server), shutdown_(shutdown) {}
 
   // The last user of a private node without guests waits until the node creates no more files, because the application may
   // remove the directory next.
@@ -27,8 +28,11 @@ class NodeUsage {
   [[nodiscard]] bool is_idle() const;
 
  private:
-  LocalNode& node_;
-  const std::function<bool()>& has_guests_;
+  const NodeSettings& settings_;
+  raft::Node& consensus_;
+  vfs::LeaseServer& lease_server_;
+  vfs::NodeStorage& storage_ = lease_server_.node().storage();
+  const NodeShutdown& shutdown_;
   std::atomic<int> users_{0};
 };
 
