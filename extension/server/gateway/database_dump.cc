@@ -72,14 +72,15 @@ Status await_newest_data(vfs::NodeAccess& node, Clock::duration timeout, const C
           "dqlite_backup(path, 'main', 'stale') or dqlite_backup_all(path, 'stale')"};
 }
 
-Failure send_dump(LocalNode& node, ClientSocket& socket, const codec::ClientRequest& request) {
+Failure send_dump(vfs::HostAccess& node, int timeout_ms, ClientSocket& socket,
+                  const codec::ClientRequest& request) {
   static std::atomic<uint64_t> count{0};
   const std::string_view name = request.text;
-  const std::chrono::milliseconds timeout(node.settings().timeout_ms);
+  const std::chrono::milliseconds timeout(timeout_ms);
   // As any read after a start, this waits until the node shows what it had acknowledged before.
   (void)node.storage().replication().leadership().wait_timed_out(timeout);
   if (!request.allows_stale) {
-    const Status newest = await_newest_data(node.access(), std::min(timeout, kLongestDumpWait), {});
+    const Status newest = await_newest_data(node, std::min(timeout, kLongestDumpWait), {});
     if (!newest.is_ok()) return failure_of(newest);
   }
 

@@ -11,16 +11,17 @@
 
 #include "codec/base/status.h"
 #include "codec/client_request.h"
-#include "extension/node/local_node.h"
 #include "extension/server/gateway/client_socket.h"
 #include "extension/server/gateway/failure.h"
+#include "vfs/access/host_access.h"
 
 namespace dqlite::extension {
 
 // Deletes files that a killed process left behind.
 void remove_old_dumps(const std::string& node_directory);
 
-Failure send_dump(LocalNode& node, ClientSocket& socket, const codec::ClientRequest& request);
+Failure send_dump(vfs::HostAccess& node, int timeout_ms, ClientSocket& socket,
+                  const codec::ClientRequest& request);
 
 // Waits until `node` has applied all that the cluster has committed. The failure says how to accept a stale backup. Any thread.
 Status await_newest_data(vfs::NodeAccess& node, Clock::duration timeout, const Cancel& is_cancelled);

@@ -170,7 +170,7 @@ Failure ClientSession::handle(const ClientRequest& request) {
     case RequestType::kQuerySql:
       return database_.handle(request);
     case RequestType::kDump:
-      return send_dump(node_, socket_, request);
+      return send_dump(node_.access(), node_.settings().timeout_ms, socket_, request);
     case RequestType::kCluster:
       return cluster_.members(request);
     case RequestType::kDescribe:
