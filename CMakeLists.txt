@@ -123,7 +123,7 @@ dqlite_module(vfs STATIC
 target_include_directories(vfs PUBLIC ${SQLITE_INCLUDE_DIRS})
 
 # The part of the extension that the programs link too. It depends on neither vfs nor raft.
-dqlite_find_sources(support_sources extension/archive/settings extension/node/advice)
+dqlite_find_sources(support_sources extension/archive/settings extension/node/advice extension/node/report)
 add_library(extension_support STATIC ${support_sources})
 target_link_libraries(extension_support PUBLIC codec)
 dqlite_cold(extension_support)

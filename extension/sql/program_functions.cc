@@ -10,7 +10,6 @@
 #include <string>
 
 #include "codec/base/io/node_names.h"
-#include "extension/server/admin/health_rows.h"
 #include "extension/server/gateway/client_rights.h"
 #include "extension/server/process/node_registry.h"
 #include "extension/server/sharing/generation_file.h"
@@ -64,24 +63,11 @@ Result<Packed<SqlRows>> call_in_directory(sqlite3* handle, const std::string& di
   return Packed{std::move(rows)};
 }
 
-// `node` is a directory or an address.
-Result<SqlRows> lock_rows_of(sqlite3* handle, std::string node, const CommandCall& call) {
-  if (node.starts_with('/')) {
-    DQLITE_TRY_VALUE(const vfs::OpenedNode opened, vfs::open_node(node));
-    return call_node(*opened.node, admin::kLocks(), call);
-  }
-
-  DQLITE_TRY_VALUE(const raft::tls::Security security, take_security(handle, node));
-  DQLITE_TRY_VALUE(RemoteNode remote,
-                   RemoteNode::connect(node, security, std::chrono::milliseconds(call.timeout_ms),
-                                       call.is_cancelled, PacketSize::kSmall));
-  return request_health(remote, HealthScope::kLocks);
-}
-
-Result<Packed<SqlRows>> locks_of_node(sqlite3* handle, const std::string& node, int timeout_ms) {
+library::ReportRows report_of_node(sqlite3* handle, const std::string& node, int timeout_ms,
+                                   HealthScope scope) {
   InterruptProbe probe(handle);
-  DQLITE_TRY_VALUE(SqlRows rows, lock_rows_of(handle, node, {timeout_ms, probe.cancel()}));
-  return Packed{std::move(rows)};
+  const Result<SqlRows> rows = report_rows_of(handle, node, scope, {timeout_ms, probe.cancel()});
+  return {rows.status(), rows ? *rows : SqlRows()};
 }
 
 Result<Packed<admin::Imported>> import_in_directory(sqlite3* handle, const std::string& directory,
@@ -130,7 +116,7 @@ Status check_newest_for_ctl(sqlite3* handle) {
 const auto kCallFunction = ProgramFunction::of<library::kCall, call_in_directory>();
 const auto kIsRunningFunction = ProgramFunction::of<library::kIsRunning, is_node_running>();
 const auto kProbeFunction = ProgramFunction::of<library::kProbe, owner_of_port>();
-const auto kLocksFunction = ProgramFunction::of<library::kLocks, locks_of_node>();
+const auto kReportFunction = ProgramFunction::of<library::kReport, report_of_node>();
 const auto kImportFunction = ProgramFunction::of<library::kImport, import_in_directory>();
 const auto kClientKeyFunction = ProgramFunction::of<library::kClientKey, client_key_in_directory>();
 const auto kBackUpFunction = ProgramFunction::of<library::kBackUp, back_up_for_ctl>();
@@ -230,7 +216,6 @@ int register_program_functions(sqlite3* handle) {
   if (!kIsCtlProcess) return SQLITE_OK;
 
   int rc = register_script_table(handle);
-  if (rc == SQLITE_OK) rc = register_ctl_health_table(handle);
   if (rc == SQLITE_OK) rc = register_foreign_key_switch(handle);
   return rc;
 }

@@ -1,12 +1,12 @@
 // The SQL functions that exist only in the processes of dqlite-ctl and dqlite-run, and are no public interface. The programs call them
 // with extension/programs/common/library_call.h. An answer must be one value or none.
 //
-// dqlite-ctl also has the table dqlite_ctl_health(node, ms). That is dqlite_health with further columns, but it waits `ms` for the node and
-// then fails with SQLITE_BUSY. script_table.h describes the tables dqlite_ctl_script and dqlite_ctl_shell, and
-// extension/server/gateway/client_rights.h describes dqlite_ctl_foreign_keys().
+// script_table.h describes the tables dqlite_ctl_script and dqlite_ctl_shell, and extension/server/gateway/client_rights.h describes
+// dqlite_ctl_foreign_keys().
 #pragma once
 
 #include "extension/client/port_probe.h"
+#include "extension/node/report/report_rows.h"
 #include "extension/server/admin/commands.h"
 
 struct sqlite3;
@@ -28,6 +28,13 @@ struct Packed {
   }
 };
 
+// The encoding of a ClusterReport. A failure is a part of the answer, because an SQL error would lose its code.
+struct ReportRows {
+  Status status;
+  admin::SqlRows rows{};
+  static void fields(auto& m, auto& each) { each(m.status, m.rows); }
+};
+
 // --- dqlite-ctl; the node need not have a database ---
 
 // Runs any admin command. Without `timeout_ms`, the node's own timeout applies.
@@ -37,8 +44,9 @@ inline constexpr Command<Packed<admin::SqlRows>(std::string directory, std::opti
 // Returns true if a process runs the node, or is about to take it over.
 inline constexpr Command<bool(std::string directory)> kIsRunning{"dqlite_ctl_is_running"};
 inline constexpr Command<extension::PortOwner(std::string address, int ms)> kProbe{"dqlite_ctl_probe"};
-// Returns the rows of dqlite_single from the node of a directory or an address. Needs no leader.
-inline constexpr Command<Packed<admin::SqlRows>(std::string node, int ms)> kLocks{"dqlite_ctl_locks"};
+// Asks the node of an address, or of a directory that this process has opened. Needs no leader.
+inline constexpr Command<ReportRows(std::string node, int ms, extension::HealthScope)> kReport{
+    "dqlite_ctl_report"};
 // As admin::kImport, but prints the progress.
 inline constexpr Command<Packed<admin::Imported>(std::string directory, admin::ImportScope, std::string file)>
     kImport{"dqlite_ctl_import"};
@@ -96,8 +104,6 @@ constexpr const char* kClaimVariable = "_DQLITE_CLAIMS";
 constexpr const char* kScriptLacksCommit =
     "the last transaction was rolled back: the statements end without COMMIT; add it";
 
-// Defined in tables.cc, beside dqlite_health.
-int register_ctl_health_table(sqlite3* handle);
 // Does nothing in other programs.
 int register_program_functions(sqlite3* handle);
 

@@ -5,7 +5,7 @@
 #include <optional>
 #include <utility>
 
-#include "extension/node/json_text.h"
+#include "codec/base/text/json.h"
 #include "extension/server/gateway/client_rights.h"
 #include "extension/sql/leader_database.h"
 #include "extension/sql/read_only_table.h"
@@ -74,11 +74,12 @@ void append_value(std::string& json, const Value& value) {
       json += std::to_string(value.integer);
       return;
     case ValueType::kFloat:
-      json += real_text(value.real);
+      json += base::json_real(value.real);
       return;
     case ValueType::kText:
     case ValueType::kIso8601:
-      return append_json_text(json, value.text());
+      json += base::json_string(value.text());
+      return;
     case ValueType::kBlob:
       json += '"';
       for (const uint8_t byte : value.bytes) {
@@ -96,7 +97,7 @@ std::string json_of(const std::vector<std::string_view>& names, const std::vecto
   std::string json = "{";
   for (size_t i = 0; i < row.size(); i++) {
     if (i > 0) json += ',';
-    append_json_text(json, names[i]);
+    json += base::json_string(names[i]);
     json += ':';
     append_value(json, row[i]);
   }

@@ -11,7 +11,6 @@
 #include "extension/sql/connection_node.h"
 #include "extension/sql/interrupt_probe.h"
 #include "extension/sql/key_functions.h"
-#include "extension/sql/program_functions.h"
 #include "extension/sql/read_only_table.h"
 #include "vfs/access/name_check.h"
 #include "vfs/sqlite/error_codes.h"
@@ -201,103 +200,79 @@ struct Cursor : RowCursor {
   }
 };
 
-// The table dqlite_health shows what each member says about itself (extension/server/admin/health_rows.h). Its optional
-// argument names the node that collects the rows.
-constexpr const char* kHealthHead =
+// The table dqlite_health shows the first columns of a MemberReport. Its optional argument names the node that makes the report.
+constexpr const char* kHealthDeclaration =
     "CREATE TABLE dqlite_health(id INTEGER, address TEXT, role TEXT, state TEXT, lag INTEGER, version TEXT, "
-    "is_self INTEGER, is_ready INTEGER, silent_ms INTEGER, problem TEXT, databases TEXT, node HIDDEN, ";
-constexpr const char* kHealthTail = "is_replica INTEGER, advice TEXT";
+    "is_self INTEGER, is_ready INTEGER, silent_ms INTEGER, problem TEXT, databases TEXT, node HIDDEN, "
+    "is_replica INTEGER, advice TEXT)";
 constexpr int kNodeColumn = 11;
 
-constexpr std::chrono::milliseconds kNodeTimeout{2000};
+constexpr int kNodeTimeoutMs = 2000;
 // The node that collects the rows may wait for several members that hang.
 constexpr std::chrono::milliseconds kCollectionTimeout{20000};
 
-Result<SqlRows> health_at_address(sqlite3* handle, std::string address, const CommandCall& call) {
-  const std::chrono::milliseconds timeout(call.timeout_ms);
-  DQLITE_TRY_VALUE(const raft::tls::Security security, take_security(handle, address));
-  address = address.substr(0, address.find('/'));  // dqlite_query() takes a database's name there
-  DQLITE_TRY_VALUE(RemoteNode node,
-                   RemoteNode::connect(address, security, timeout, call.is_cancelled, PacketSize::kSmall));
-  // The first request takes no time, so that a node that hangs is noticed early.
-  DQLITE_TRY(request_health(node, HealthScope::kOwnView));
-  node.set_timeout(std::max(timeout, kCollectionTimeout));
-  return request_health(node, HealthScope::kAllMembers);
-}
-
-Result<SqlRows> health_in_directory(const std::string& directory, const CommandCall& call) {
-  const std::shared_ptr<vfs::NodeAccess> node = node_registry().find(directory);
-  if (node != nullptr) return call_node(*node, admin::kHealth(), call);
-  return Status(Code::kRefused, "this process has not opened the node in " + directory +
-                                    "; open one of its databases, or call dqlite_start() first");
-}
-
 // `node` is the table's argument: null, a directory or an address.
-Result<SqlRows> find_health(sqlite3* handle, const char* node, int timeout_ms, InterruptProbe& probe) {
-  const CommandCall call{.timeout_ms = timeout_ms,
-                         .is_cancelled = [&probe] { return probe.is_interrupted(); }};
+Result<SqlRows> find_health(sqlite3* handle, const char* node, const Cancel& is_cancelled) {
   if (node == nullptr) {
-    const Result<ConnectionNode> own = node_of_connection(handle);
-    return own ? own->call(admin::kHealth(), call.is_cancelled) : own.status();
+    DQLITE_TRY_VALUE(const ConnectionNode own, node_of_connection(handle));
+    return own.call(admin::kHealth(), is_cancelled);
   }
   if (is_client_connection(handle)) return Status(Code::kRefused, "not authorized");
-  if (*node == '/') return health_in_directory(node, call);
-  return health_at_address(handle, node, call);
+  return report_rows_of(handle, node, HealthScope::kAllMembers, {kNodeTimeoutMs, is_cancelled});
 }
 
-// With `kIsForCtl`, this is dqlite_ctl_health (program_functions.h), whose second argument follows the column `node`.
-template <bool kIsForCtl>
 struct HealthTable : ReadOnlyTable {
   HealthTable(sqlite3* connection, void*) : ReadOnlyTable(connection) {}
 
   int declare() const {
-    const std::string declaration =
-        std::string(kHealthHead) + (kIsForCtl ? "timeout_ms HIDDEN, " : "") + kHealthTail +
-        (kIsForCtl
-             ? ", is_current INTEGER, copy_progress TEXT, copy_obstacle TEXT, files TEXT, failover TEXT, "
-               "feature_level INTEGER, feature_level_reason TEXT, reads TEXT)"
-             : ")");
-    if (int rc = sqlite3_declare_vtab(handle, declaration.c_str()); rc != SQLITE_OK) return rc;
+    if (int rc = sqlite3_declare_vtab(handle, kHealthDeclaration); rc != SQLITE_OK) return rc;
     return sqlite3_vtab_config(handle, SQLITE_VTAB_DIRECTONLY);
   }
 
-  static int best_index(sqlite3_index_info* info) {
-    for (int i = 0; kIsForCtl && i < info->nConstraint; i++) {
-      if (info->aConstraint[i].iColumn == kNodeColumn + 1)
-        info->aConstraintUsage[i] = {.argvIndex = 2, .omit = 1};
-    }
-    return plan_with_argument(info, kNodeColumn);
-  }
+  static int best_index(sqlite3_index_info* info) { return plan_with_argument(info, kNodeColumn); }
 };
 
-template <bool kIsForCtl>
 struct HealthCursor : RowCursor {
   int filter(int count, sqlite3_value** values) {
     auto& table = *static_cast<ReadOnlyTable*>(pVtab);
     vfs::pass_on_log_lines();
     InterruptProbe probe(table.handle);
     const auto* node = count == 0 ? nullptr : reinterpret_cast<const char*>(sqlite3_value_text(values[0]));
-    const int timeout_ms = count > 1 ? sqlite3_value_int(values[1]) : static_cast<int>(kNodeTimeout.count());
-    Result<SqlRows> found = find_health(table.handle, node, timeout_ms, probe);
-    if (!found) {
-      const int code = kIsForCtl && found.status().code() == Code::kTimeout ? SQLITE_BUSY : SQLITE_ERROR;
-      return table.fail(probe.is_interrupted() ? SQLITE_INTERRUPT : code, found.status().message());
-    }
+    Result<SqlRows> found = find_health(table.handle, node, probe.cancel());
+    if (!found)
+      return table.fail(probe.is_interrupted() ? SQLITE_INTERRUPT : SQLITE_ERROR, found.status().message());
+
     for (SqlRow& row : *found) {
-      if (std::ssize(row) > kNodeColumn) row.insert(row.begin() + kNodeColumn, kIsForCtl ? 2 : 1, SqlValue());
+      if (std::ssize(row) > kNodeColumn) row.insert(row.begin() + kNodeColumn, SqlValue());
     }
     return start_with(std::move(*found));
   }
 };
 
-template <bool kIsForCtl>
-int register_health_table(sqlite3* handle, const char* name) {
-  static const sqlite3_module module =
-      ReadOnlyModule<HealthTable<kIsForCtl>, HealthCursor<kIsForCtl>>::make();
-  return sqlite3_create_module_v2(handle, name, &module, nullptr, nullptr);
-}
-
 }  // namespace
+
+Result<SqlRows> report_rows_of(sqlite3* handle, std::string node, HealthScope scope,
+                               const CommandCall& call) {
+  if (node.starts_with('/')) {
+    const std::shared_ptr<vfs::NodeAccess> opened = node_registry().find(node);
+    if (opened == nullptr)
+      return Status(Code::kRefused, "this process has not opened the node in " + node +
+                                        "; open one of its databases, or call dqlite_start() first");
+    return call_node(*opened, scope == HealthScope::kLocks ? admin::kLocks() : admin::kHealth(), call);
+  }
+
+  const std::chrono::milliseconds timeout(call.timeout_ms);
+  DQLITE_TRY_VALUE(const raft::tls::Security security, take_security(handle, node));
+  const std::string address = node.substr(0, node.find('/'));  // dqlite_query() takes a database's name there
+  DQLITE_TRY_VALUE(RemoteNode remote,
+                   RemoteNode::connect(address, security, timeout, call.is_cancelled, PacketSize::kSmall));
+  if (scope == HealthScope::kAllMembers) {
+    // This request takes no time, so that a node that hangs is noticed early.
+    DQLITE_TRY(request_health(remote, HealthScope::kOwnView));
+    remote.set_timeout(std::max(timeout, kCollectionTimeout));
+  }
+  return request_health(remote, scope);
+}
 
 SqlRow row_of_arguments(std::span<sqlite3_value*> arguments) {
   SqlRow row;
@@ -328,11 +303,9 @@ int register_tables(sqlite3* handle) {
         sqlite3_create_module_v2(handle, table.name, &module, const_cast<RowTable*>(&table), nullptr);
     if (rc != SQLITE_OK) return rc;
   }
-  return register_health_table<false>(handle, "dqlite_health");
-}
 
-int register_ctl_health_table(sqlite3* handle) {
-  return register_health_table<true>(handle, "dqlite_ctl_health");
+  static const sqlite3_module health = ReadOnlyModule<HealthTable, HealthCursor>::make();
+  return sqlite3_create_module_v2(handle, "dqlite_health", &health, nullptr, nullptr);
 }
 
 }  // namespace dqlite::extension

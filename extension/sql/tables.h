@@ -6,6 +6,7 @@
 #include <span>
 #include <utility>
 
+#include "extension/node/report/report_rows.h"
 #include "extension/server/admin/admin_command.h"
 #include "vfs/os/sqlite_api.h"
 
@@ -15,6 +16,9 @@ namespace dqlite::extension {
 SqlRow row_of_arguments(std::span<sqlite3_value*> arguments);
 // Sets the result of `context`. It is NULL for a column that a host of the previous release has not sent.
 void return_column(sqlite3_context* context, const SqlRow& row, size_t column);
+
+// Returns the encoded report of the node at an address, or in a directory that this process has opened. `scope` is not kOwnView.
+Result<SqlRows> report_rows_of(sqlite3* handle, std::string node, HealthScope scope, const CommandCall& call);
 
 // Returns an SQLite result code.
 int register_tables(sqlite3* handle);

@@ -17,7 +17,7 @@ ALLOWED = {
     # Wire decoders
     "codec/base/status.h": (1, "the protocols have no field for the reason"),
     # Suppression of repeated text
-    "extension/server/admin/health_rows.cc": (2, "lists a problem once"),
+    "extension/node/report/cluster_report.h": (2, "lists a problem once"),
     "extension/programs/ctl/contact/target.cc": (1, "appends a cause unless the message has it"),
     "extension/programs/ctl/commands/status_command.cc": (1, "names a member once in a warning"),
     "extension/node/health/health.cc": (1, "lists a problem once"),

@@ -4,7 +4,7 @@
 #include <chrono>
 #include <map>
 
-#include "codec/base/text/conversions.h"
+#include "codec/base/text/json.h"
 #include "codec/options/settings.h"
 #include "extension/archive/settings/utc_time.h"
 #include "extension/archive/store/aws_environment.h"
@@ -25,38 +25,6 @@ constexpr time_t kRenewalIntervalS = 60;  // of a key without an expiry
 time_t renewal_time(const Credentials& credentials, time_t now) {
   const time_t left = credentials.expires - now;
   return now + (credentials.expires == 0 ? kRenewalIntervalS : std::max(left - kRenewalLeadS, left / 2));
-}
-
-// Removes the rest of a JSON string from `json`, and returns its text. Escapes are right only for visible ASCII.
-std::string take_json_string(std::string_view& json) {
-  std::string text;
-  size_t i = 0;
-  for (; i < json.size() && json[i] != '"'; i++) {
-    const bool is_escape = json[i] == '\\' && i + 1 < json.size();
-    if (is_escape) i++;
-    const bool is_code = is_escape && json[i] == 'u';
-    const uint64_t code = is_code ? base::whole_number(json.substr(i + 1, 4), 16).value_or(0) : 0;
-    text += is_code ? static_cast<char>(std::min<uint64_t>(code, 127)) : json[i];
-    if (is_code) i += 4;
-  }
-  json.remove_prefix(std::min(i + 1, json.size()));
-  return text;
-}
-
-// Returns the members of a JSON object that are strings, or nothing if the object is cut off.
-std::map<std::string, std::string> json_strings(std::string_view json) {
-  std::map<std::string, std::string> members;
-  std::string name;
-  int depth = 0;
-  for (bool is_value = false; !json.empty();) {
-    const char c = json.front();
-    json.remove_prefix(1);
-    if (c == '{' || c == '[') depth++;
-    if ((c == '}' || c == ']') && --depth <= 0) return members;
-    if (c == '"') (is_value && depth == 1 ? members[name] : name) = take_json_string(json);
-    if (c > ' ') is_value = c == ':';
-  }
-  return {};
 }
 
 // Returns 0 for a text that is no time. The key is then renewed like one without an expiry.
@@ -131,7 +99,10 @@ Result<Credentials> fetch_instance_role(const Settings& settings, const Cancel& 
 }  // namespace
 
 Result<Credentials> parse_credentials_json(std::string_view json) {
-  std::map<std::string, std::string> members = json_strings(json);
+  std::map<std::string, std::string> members;
+  if (const auto object = base::read_json_object(json)) {
+    for (const auto& [name, value] : *object) members[name] = base::read_json_string(value).value_or("");
+  }
   return if_complete({members["AccessKeyId"], members["SecretAccessKey"], members["Token"],
                       expiry_time(members["Expiration"])});
 }

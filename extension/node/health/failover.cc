@@ -3,44 +3,23 @@
 #include <algorithm>
 
 #include "codec/base/text/lists.h"
-#include "extension/node/advice/health_kinds.h"
+#include "extension/archive/settings/utc_time.h"
 #include "extension/node/health/node_condition.h"
+#include "extension/node/report/verdict.h"
 
 namespace dqlite::extension {
 namespace {
 
-// Returns why a commit could not rely on the member, or an empty text.
-std::string voter_obstacle(const raft::NodeStatus& status, const raft::MemberStatus& voter) {
-  const std::string& address = voter.member.address;
-  if (is_silent(voter) || voter.is_refused) return address + " is not responding";
-  if (voter.misses_large_packets) return "large packets do not reach " + address;
-  if (voter.has_trouble || (voter.is_leader && status.is_leader_unfit))
-    return address + " is not ready, or its disk is full";
-  return "";
-}
-
-// Returns why the database would stop without this member, or an empty text.
-std::string quorum_obstacle(const raft::NodeStatus& status, raft::NodeId lost) {
-  size_t voters = 0;
-  size_t survivors = 0;
-  std::string causes;
-  for (const raft::MemberStatus& each : status.members) {
-    if (each.member.role != raft::MemberRole::kVoter) continue;
-
-    voters++;
-    if (each.member.id == lost && is_silent(each))
-      return "the active machine, " + each.member.address + ", is not responding";
-    if (each.member.id == lost) continue;
-
-    const std::string cause = voter_obstacle(status, each);
-    if (cause.empty()) survivors++;
-    if (!cause.empty()) base::append_item(causes, cause, ", and ");
+QuorumMember quorum_member(const raft::NodeStatus& status, const raft::MemberStatus& voter) {
+  QuorumMember member{.address = voter.member.address, .responds = !is_silent(voter)};
+  if (voter.is_refused) {
+    member.obstacle = member.address + " is not responding";
+  } else if (voter.misses_large_packets) {
+    member.obstacle = "large packets do not reach " + member.address;
+  } else if (voter.has_trouble || (voter.is_leader && status.is_leader_unfit)) {
+    member.obstacle = member.address + " is not ready, or its disk is full";
   }
-
-  if (2 * survivors > voters) return "";
-  if (is_only_member(status)) return "this is the only machine";
-  if (voters < 3) return "the database needs three voters, and has " + std::to_string(voters);
-  return "the database would have no majority, because " + causes;
+  return member;
 }
 
 bool reports_unreached(const codec::LockView& lock, raft::NodeId from, raft::NodeId to) {
@@ -59,7 +38,8 @@ std::string network_obstacle(const raft::NodeStatus& status, const codec::LockVi
     if (each.member.role != raft::MemberRole::kVoter) continue;
 
     voters++;
-    if (each.member.id != lock.member && voter_obstacle(status, each).empty())
+    const QuorumMember voter = quorum_member(status, each);
+    if (each.member.id != lock.member && voter.responds && voter.obstacle.empty())
       remaining.push_back(&each.member);
   }
 
@@ -127,7 +107,21 @@ std::string database_obstacle(const raft::NodeStatus& status, raft::NodeId lost)
     return "this node is not a member of a cluster yet";
   if (!takes_part(status)) return "this node takes no part in the cluster; ask another member";
   if (status.leader == 0) return "no leader is known";
-  return quorum_obstacle(status, lost);
+
+  std::vector<QuorumMember> voters;
+  for (const raft::MemberStatus& each : status.members) {
+    if (each.member.role == raft::MemberRole::kVoter)
+      voters.emplace_back(quorum_member(status, each)).is_active = each.member.id == lost;
+  }
+  std::string obstacle = quorum_obstacle(voters);
+  if (!obstacle.empty() && is_only_member(status)) return "this is the only machine";
+  return obstacle;
+}
+
+ProgramState program_state(const codec::LockView& lock) {
+  if (lock.is_tool) return ProgramState::kTool;
+  if (lock.is_program_stopping()) return ProgramState::kStopping;
+  return lock.is_running ? ProgramState::kRunning : ProgramState::kUnknown;
 }
 
 }  // namespace
@@ -147,18 +141,34 @@ ServiceState service_state(const raft::LockStatus& lock) {
   }
 }
 
-const char* service_word(ServiceState state) {
-  constexpr const char* kWords[] = {"", "starting", "serving", "failing", kServiceStopped};
-  return kWords[static_cast<size_t>(state)];
+LockReport lock_report(const raft::LockStatus& lock) {
+  const codec::LockView& view = lock.view;
+  LockReport report{.name = view.name,
+                    .address = view.address,
+                    .is_self = lock.is_active_here,
+                    .state = program_state(view),
+                    .forward_problem = view.forward_problem,
+                    .service = service_state(lock),
+                    .service_problem = view.report.problem};
+  if (view.fence.is_set()) {
+    report.holder = view.member;
+    report.since = archive::time_text(archive::UtcTime(std::chrono::milliseconds(view.since_unix_ms)));
+    report.epoch = view.fence.epoch;
+    report.takeover_ms = view.takeover_ms;
+  }
+
+  if (lock.is_from_leader) report.waiting = view.ready_waiters();
+  for (const codec::LockView::Waiter& waiter : view.waiters) {
+    if (waiter.is_ready) base::append_item(report.waiting_on, waiter.address, ",");
+  }
+  if (view.report.has_health_check) report.failed_runs = view.report.failed_runs;
+  return report;
 }
 
-std::vector<ServiceVerdict> judge_services(const HealthFacts& facts) {
-  const raft::NodeStatus& status = facts.status;
+std::vector<ServiceVerdict> judge_services(const raft::NodeStatus& status) {
   std::vector<ServiceVerdict> verdicts;
   for (const raft::LockStatus& lock : status.locks) {
-    ServiceVerdict verdict{lock.view.name, service_state(lock)};
-    if (verdict.state == ServiceState::kFailing) verdict.problem = lock.view.report.problem;
-
+    ServiceVerdict verdict{lock_report(lock)};
     verdict.failover_obstacle =
         database_obstacle(status, lock.view.fence.is_set() ? lock.view.member : status.leader);
     if (verdict.failover_obstacle.empty()) verdict.failover_obstacle = program_obstacle(status, lock);
@@ -167,17 +177,19 @@ std::vector<ServiceVerdict> judge_services(const HealthFacts& facts) {
   return verdicts;
 }
 
-std::string failover_obstacle(const HealthFacts& facts) {
-  if (facts.status.locks.empty()) return database_obstacle(facts.status, facts.status.leader);
+Failover failover_of(const raft::NodeStatus& status, const std::vector<ServiceVerdict>& verdicts) {
+  if (verdicts.empty()) return {database_obstacle(status, status.leader)};
 
-  for (const ServiceVerdict& verdict : judge_services(facts)) {
-    if (!verdict.failover_obstacle.empty()) return verdict.failover_obstacle;
+  for (const ServiceVerdict& verdict : verdicts) {
+    if (!verdict.failover_obstacle.empty()) return {verdict.failover_obstacle};
   }
-  return "";
+  return {};
 }
 
 bool is_stop_only_obstacle(const raft::NodeStatus& status, const std::vector<ServiceVerdict>& verdicts) {
-  const auto is_stopped = [](const ServiceVerdict& each) { return each.state == ServiceState::kStopped; };
+  const auto is_stopped = [](const ServiceVerdict& each) {
+    return each.lock.service == ServiceState::kStopped;
+  };
   if (std::ranges::none_of(verdicts, is_stopped)) return false;
   if (std::ranges::all_of(verdicts, is_stopped)) return database_obstacle(status, status.leader).empty();
 
@@ -192,10 +204,6 @@ std::vector<uint64_t> unreached_members(const raft::NodeStatus& status) {
     if (is_silent(each) || each.is_refused || each.misses_large_packets) ids.push_back(each.member.id);
   }
   return ids;
-}
-
-std::string failover_text(const std::string& obstacle) {
-  return obstacle.empty() ? kFailoverWorks : "no: " + obstacle;
 }
 
 std::string files_problem_of(const HealthFacts& facts, const std::string& lock) {

@@ -2,7 +2,7 @@
 // the database, and each program with its files. That machine is the holder of a lock or, without locks, the leader. Pure functions.
 //
 // The evidence about programs comes from the leader's view (raft/locks/service_memory.h). So members differ only if they see different voters
-// as silent, and `dqlite-ctl status` then prefers the leader's answer.
+// as silent, and the verdict on a merged report (extension/node/report/verdict.h) then prefers the leader's answer.
 #pragma once
 
 #include <string>
@@ -13,16 +13,13 @@
 namespace dqlite::extension {
 
 ServiceState service_state(const raft::LockStatus& lock);
-// Returns an empty text for kUnchecked.
-const char* service_word(ServiceState state);
+LockReport lock_report(const raft::LockStatus& lock);
 // Returns the verdict on each lock.
-std::vector<ServiceVerdict> judge_services(const HealthFacts& facts);
-// Returns the first obstacle of those verdicts or, without locks, that of the database. It is empty if the cluster would survive.
-std::string failover_obstacle(const HealthFacts& facts);
+std::vector<ServiceVerdict> judge_services(const raft::NodeStatus& status);
+// Returns the first obstacle of those verdicts or, without locks, that of the database.
+Failover failover_of(const raft::NodeStatus& status, const std::vector<ServiceVerdict>& verdicts);
 // True if a service is stopped, and the cluster would survive if that service were retired.
 bool is_stop_only_obstacle(const raft::NodeStatus& status, const std::vector<ServiceVerdict>& verdicts);
-// Returns "yes", or "no: " and the obstacle.
-std::string failover_text(const std::string& obstacle);
 // Returns why another machine would lack some of this machine's files of the lock or, on a waiting machine, why its files would stop the
 // program there. Otherwise returns an empty text.
 std::string files_problem_of(const HealthFacts& facts, const std::string& lock);

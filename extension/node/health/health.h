@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "extension/node/advice/advice.h"
+#include "extension/node/report/cluster_report.h"
 #include "raft/node.h"
 
 namespace dqlite::extension {
@@ -54,19 +54,9 @@ struct HealthFacts {
   raft::NodeId archiving_member = 0;  // see StoredFacts::archiving_member
 };
 
-enum class ServiceState : uint8_t {
-  kUnchecked,  // a job, or a lock without the leader's view
-  kStarting,
-  kServing,
-  kFailing,
-  kStopped,
-};
-
 // Whether the program of one lock works, and whether it would survive the loss of its machine (failover.h).
 struct ServiceVerdict {
-  std::string name;
-  ServiceState state = ServiceState::kUnchecked;
-  std::string problem{};  // with kFailing: the cause and the remedy
+  LockReport lock;
   std::string failover_obstacle{};
 };
 
@@ -88,7 +78,7 @@ struct Health {
   // The texts of the advice that needs attention. They name the cause whenever the node is not ready, unless that is
   // normal: while it starts, as a spare, and after dqlite_stop().
   std::vector<std::string> warnings;
-  std::string failover_obstacle;  // see failover.h
+  Failover failover;  // see failover.h
   bool is_stop_only_obstacle = false;
   std::vector<ServiceVerdict> services;  // in the order of NodeStatus::locks
 };

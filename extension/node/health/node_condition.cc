@@ -4,7 +4,6 @@
 
 #include "codec/base/text/lists.h"
 #include "codec/base/text/megabytes.h"
-#include "extension/node/advice/health_kinds.h"
 #include "raft/net/mtu_probes.h"
 
 namespace dqlite::extension {
@@ -227,12 +226,10 @@ std::string joined(const std::vector<std::string>& messages) {
   return base::join(messages, "; ");
 }
 
-std::string reads_text(const raft::NodeStatus& status) {
-  if (!status.reads_locally_by_default) return kReadsAreFresh;
-
-  const std::string local(kReadsAreLocal);
-  if (status.replica.is_standby) return local + "role=standby makes read=local the default";
-  return local + "the standby of a sole voter has read=local by default";
+FreshReads fresh_reads(const raft::NodeStatus& status) {
+  if (!status.reads_locally_by_default) return {};
+  if (status.replica.is_standby) return {"role=standby makes read=local the default"};
+  return {"the standby of a sole voter has read=local by default"};
 }
 
 }  // namespace dqlite::extension

@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "extension/node/report/report_words.h"
 #include "raft/node.h"
 
 namespace dqlite::extension {
@@ -52,7 +53,7 @@ std::vector<std::string> abridged(std::vector<std::string> messages);
 // Returns the messages as one text.
 std::string joined(const std::vector<std::string>& messages);
 
-// Returns the row `reads` of dqlite_status, which says whether a connection without `read` gets fresh reads on this node.
-std::string reads_text(const raft::NodeStatus& status);
+// Says whether a connection without `read` gets fresh reads on this node.
+FreshReads fresh_reads(const raft::NodeStatus& status);
 
 }  // namespace dqlite::extension

@@ -72,7 +72,9 @@ inline constexpr Command<SqlRows()> kCluster{"dqlite_cluster"};
 inline constexpr Command<SqlRows()> kDatabases{"dqlite_databases"};
 inline constexpr Command<SqlRows()> kStatus{"dqlite_status"};
 inline constexpr Command<SqlRows()> kVerify{"dqlite_verify"};
+// These two return the parts of a ClusterReport in its encoding (extension/node/report/report_rows.h).
 inline constexpr Command<SqlRows()> kHealth{"dqlite_health"};
+inline constexpr Command<SqlRows()> kLocks{"dqlite_single"};
 
 // --- leader_commands.cc: for dqlite_exec() and dqlite_query() ---
 
@@ -161,7 +163,6 @@ inline constexpr Command<codec::LockAnswer(Claim)> kClaim{
     "claim", Effect::kIdempotent, "malformed lock request: dqlite-run and the node have different versions"};
 // Fails with kNotCommitted if this node knows that the fence of the call is out of date.
 inline constexpr Command<void()> kCheckFence{"check_fence"};
-inline constexpr Command<SqlRows()> kLocks{"dqlite_single"};
 // Returns the address at which the program then runs.
 inline constexpr Command<std::string(std::optional<Member> successor, OptionalText lock, OptionalText force)>
     kSwitchover{"dqlite_switchover", Effect::kOnce};

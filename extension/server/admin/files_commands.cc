@@ -94,12 +94,15 @@ Result<codec::FilesDetails> detail_for_files(LocalNode& node, const CommandCall&
 }
 
 Result<admin::PlainMembers> list_plain_members(LocalNode& node, const CommandCall& call, const std::string&) {
-  DQLITE_TRY_VALUE(const std::set<uint64_t> plain, find_plain_members(node, call.is_cancelled));
+  DQLITE_TRY_VALUE(const ClusterReport report,
+                   collect_report(node, HealthScope::kAllMembers, call.is_cancelled));
   DQLITE_TRY_VALUE(const raft::NodeStatus status, status_for_files(node));
 
   admin::PlainMembers members;
   for (const raft::MemberStatus& each : status.members) {
-    if (counts_for_files(each) && plain.contains(each.member.id)) members.ids.push_back(each.member.id);
+    const auto found = std::ranges::find(report.members, each.member.id, &MemberReport::id);
+    const bool is_plain = found != report.members.end() && found->own.is_plain == true;
+    if (counts_for_files(each) && is_plain) members.ids.push_back(each.member.id);
   }
   return members;
 }

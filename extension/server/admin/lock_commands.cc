@@ -1,14 +1,11 @@
-#include "extension/server/admin/lock_commands.h"
-
+// The admin commands about the locks of `dqlite-run --single` (raft/locks/README.md).
 #include <algorithm>
 
 #include "codec/base/text/lists.h"
 #include "codec/cluster_lock.h"
 #include "codec/file_store.h"
-#include "extension/archive/settings/utc_time.h"
 #include "extension/node/advice/files_status.h"
 #include "extension/node/health/failover.h"
-#include "extension/node/json_text.h"
 #include "extension/node/start/backoff.h"
 #include "extension/server/admin/files_commands.h"
 #include "extension/server/admin/node_commands.h"
@@ -19,9 +16,6 @@ namespace {
 
 using codec::LockRequest;
 using codec::LockView;
-
-// Without a leader, the table shows the holders that this node knows.
-constexpr std::chrono::milliseconds kLockListTimeout{500};
 
 // --- a launcher's request ---
 
@@ -140,31 +134,6 @@ Status check_caller_fence(LocalNode& node, const CommandCall& call) {
   const Status checked = node.consensus().check_fence(call.fence);
   if (checked.is_ok()) return Status::ok();
   return Status(Code::kNotCommitted, "transaction not committed: " + checked.message());
-}
-
-// --- the table ---
-
-SqlValue program_state(const LockView& lock) {
-  if (lock.is_tool) return "tool";
-  if (lock.is_program_stopping()) return "stopping";
-  if (lock.is_running) return "running";
-  return nullptr;
-}
-
-void append_lock_json(std::string& json, const SqlRow& row) {
-  for (size_t i = 0; i < std::size(kLockColumns); i++) {
-    json += i == 0 ? "{" : ", ";
-    append_json_text(json, kLockColumns[i]);
-    json += ": ";
-
-    if (const auto* text = value_at<std::string>(row, i)) {
-      append_json_text(json, *text);
-    } else {
-      const auto* number = value_at<int64_t>(row, i);
-      json += number == nullptr ? "null" : std::to_string(*number);
-    }
-  }
-  json += '}';
 }
 
 // --- switchover ---
@@ -311,54 +280,9 @@ Result<std::string> forget_service(LocalNode& node, const CommandCall& call,
 
 const auto kClaimHandler = AdminHandler::of<admin::kClaim, answer_launcher>();
 const auto kCheckFenceHandler = AdminHandler::of<admin::kCheckFence, check_caller_fence>();
-const auto kLocksHandler = AdminHandler::of<admin::kLocks, list_locks>();
 const auto kSwitchoverHandler = AdminHandler::of<admin::kSwitchover, switch_over>();
 const auto kForgetHandler = AdminHandler::of<admin::kForget, forget_service>();
 
 }  // namespace
-
-SqlRows list_locks(LocalNode& node, const CommandCall&) {
-  raft::Node& consensus = node.consensus();
-  if (consensus.status().feature_level >= raft::kFeatureLevelLocks)
-    (void)consensus.ask_locks({}, Clock::now() + kLockListTimeout);  // the status keeps the reply
-
-  SqlRows rows;
-  for (const raft::LockStatus& lock : consensus.status().locks) rows.push_back(lock_row(lock));
-  return rows;
-}
-
-SqlRow lock_row(const raft::LockStatus& lock) {
-  const LockView& view = lock.view;
-  const bool is_held = view.fence.is_set();
-  const archive::UtcTime since{std::chrono::milliseconds(view.since_unix_ms)};
-
-  std::string waiting_on;
-  for (const LockView::Waiter& waiter : view.waiters) {
-    if (waiter.is_ready) base::append_item(waiting_on, waiter.address, ",");
-  }
-  return {view.name,
-          number_if(is_held, view.member),
-          text_or_null(view.address),
-          int64_t{lock.is_active_here ? 1 : 0},
-          text_or_null(is_held ? archive::time_text(since) : ""),
-          number_if(is_held, view.fence.epoch),
-          number_if(is_held, view.takeover_ms),
-          number_if(lock.is_from_leader, view.ready_waiters()),
-          text_or_null(waiting_on),
-          program_state(view),
-          text_or_null(view.forward_problem),
-          text_or_null(service_word(service_state(lock))),
-          text_or_null(view.report.problem),
-          number_if(view.report.has_health_check, view.report.failed_runs)};
-}
-
-std::string lock_rows_json(const SqlRows& rows) {
-  std::string json = "[";
-  for (const SqlRow& row : rows) {
-    if (json.size() > 1) json += ", ";
-    append_lock_json(json, row);
-  }
-  return json + "]";
-}
 
 }  // namespace dqlite::extension

@@ -7,13 +7,13 @@
 
 #include "codec/base/io/node_names.h"
 #include "codec/base/net/address.h"
+#include "codec/base/text/json.h"
 #include "codec/base/text/lists.h"
 #include "codec/command.h"
 #include "extension/archive/archiver.h"
 #include "extension/archive/restore_plan.h"
 #include "extension/node/drop_database.h"
 #include "extension/node/file_stores.h"
-#include "extension/node/json_text.h"
 #include "extension/node/local_node.h"
 #include "raft/core/configuration.h"
 #include "vfs/file/move_aside.h"
@@ -73,7 +73,7 @@ Result<std::string> checkpoint_cluster(LocalNode& node, const CommandCall& call)
   // Not printf, whose decimal point depends on the application's locale.
   return "{\"index\":" + std::to_string(report.index) + ",\"pages\":" + std::to_string(report.pages) +
          ",\"log_bytes_dropped\":" + std::to_string(after - std::min(before, after)) +
-         ",\"milliseconds\":" + real_text(static_cast<double>(tenths_ms) / 10) + "}";
+         ",\"milliseconds\":" + base::json_real(static_cast<double>(tenths_ms) / 10) + "}";
 }
 
 // Takes the name of a database, or its absolute path. A relative path could be that of another process.

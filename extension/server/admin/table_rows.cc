@@ -7,7 +7,6 @@
 
 #include "extension/archive/archiver.h"
 #include "extension/node/advice/files_status.h"
-#include "extension/node/health/failover.h"
 #include "extension/node/health/node_condition.h"
 #include "raft/core/configuration.h"
 #include "vfs/replica/checkpointer.h"
@@ -279,8 +278,8 @@ SqlRows status_rows(LocalNode& node, const raft::NodeStatus& status, const Healt
   add_archive(rows, node);
   rows.number("last_term", status.last_term);
   rows.text("files", files_summary(node.directory()));
-  rows.text("failover", failover_text(health.failover_obstacle));
-  rows.text("reads", reads_text(status));
+  rows.text("failover", health.failover.text());
+  rows.text("reads", fresh_reads(status).text());
   rows.number("read_lease", status.has_read_lease ? 1 : 0);
   return std::move(rows.all);
 }

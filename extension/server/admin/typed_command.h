@@ -1,4 +1,4 @@
-// A command with typed arguments and a typed answer, both of which travel as rows of SQL values (sql_rows.h). The programs use
+// A command with typed arguments and a typed answer, both of which travel as rows of SQL values (extension/client/sql_rows.h). The programs use
 // this header too.
 //
 //   constexpr Command<int64_t(Member member)> kRemove{"dqlite_remove", Effect::kOnce};      the declaration
@@ -9,7 +9,7 @@
 #include <string_view>
 #include <tuple>
 
-#include "extension/server/admin/sql_rows.h"
+#include "extension/client/sql_rows.h"
 
 namespace dqlite::admin {
 

@@ -5,12 +5,12 @@
 #include <string_view>
 #include <utility>
 
+#include "codec/base/text/json.h"
 #include "codec/base/text/lists.h"
 #include "codec/base/text/utf8.h"
 #include "codec/options/settings.h"
 #include "extension/node/health/node_condition.h"
-#include "extension/node/json_text.h"
-#include "extension/server/admin/lock_commands.h"
+#include "extension/node/report/report_rows.h"
 #include "extension/server/admin/table_rows.h"
 #include "extension/server/http/reports.h"
 
@@ -57,17 +57,13 @@ std::string json_value(const SqlValue& value) {
   if (const auto* number = std::get_if<int64_t>(&value)) return std::to_string(*number);
   if (const auto* real = std::get_if<double>(&value)) return exact_text(*real);
   const auto* text = std::get_if<std::string>(&value);
-  if (text == nullptr) return "null";
-  std::string json;
-  append_json_text(json, base::printable_utf8(*text));
-  return json;
+  return text == nullptr ? "null" : base::json_string(base::printable_utf8(*text));
 }
 
-std::string json_member(const raft::MemberStatus& member) {
-  const SqlRow row = cluster_row(member);
+std::string json_row(const auto& columns, const SqlRow& row) {
   std::string fields;
   for (size_t i = 0; i < row.size(); i++)
-    base::append_item(fields, json_value(std::string(kClusterColumns[i])) + ": " + json_value(row[i]));
+    base::append_item(fields, base::json_string(columns[i]) + ": " + json_value(row[i]));
   return "{" + fields + "}";
 }
 
@@ -172,12 +168,13 @@ Response status_json(LocalNode& node, const raft::NodeStatus& status, const Heal
   }
   std::string members;
   for (const raft::MemberStatus& member : status.members)
-    base::append_item(members, "\n    " + json_member(member), ",");
-  SqlRows locks;
-  for (const raft::LockStatus& lock : status.locks) locks.push_back(lock_row(lock));
+    base::append_item(members, "\n    " + json_row(kClusterColumns, cluster_row(member)), ",");
+  std::string locks;
+  for (const ServiceVerdict& service : health.services)
+    base::append_item(locks, json_row(column_names<LockReport>(), encode_row(service.lock)));
   return {200,
           "{\n  \"status\": {\n" + values + "    \"database\": [" + databases + "]\n  },\n  \"cluster\": [" +
-              members + "\n  ],\n  \"single\": " + lock_rows_json(locks) + "\n}\n",
+              members + "\n  ],\n  \"single\": [" + locks + "]\n}\n",
           "application/json"};
 }
 

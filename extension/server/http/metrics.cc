@@ -6,7 +6,6 @@
 #include "codec/base/text/utf8.h"
 #include "extension/archive/archiver.h"
 #include "extension/node/advice/files_status.h"
-#include "extension/node/health/failover.h"
 #include "extension/node/health/node_condition.h"
 #include "extension/server/admin/table_rows.h"
 #include "extension/server/http/message.h"
@@ -102,7 +101,7 @@ void write_failover(Exposition& out, const Health& health) {
       "1 if the cluster would survive the loss of its active machine, and NaN if the only obstacle is a service that was stopped. "
       "The cause is in the failover field of /status.");
   if (health.is_stop_only_obstacle) return out.sample("NaN");
-  out.sample(health.failover_obstacle.empty() ? 1 : 0);
+  out.sample(health.failover.obstacle.empty() ? 1 : 0);
 }
 
 void write_node(Exposition& out, LocalNode& node, const raft::NodeStatus& status, const Health& health) {
@@ -175,22 +174,21 @@ void write_members(Exposition& out, const raft::NodeStatus& status) {
 }
 
 // A stopped service has no samples here, because users alert on a lock whose program runs nowhere.
-void write_locks(Exposition& out, const raft::NodeStatus& status) {
-  std::vector<raft::LockStatus> locks = status.locks;
-  std::erase_if(locks,
-                [](const raft::LockStatus& lock) { return service_state(lock) == ServiceState::kStopped; });
+void write_locks(Exposition& out, std::vector<ServiceVerdict> services) {
+  std::erase_if(services,
+                [](const ServiceVerdict& each) { return each.lock.service == ServiceState::kStopped; });
 
   out.family(
       "single_active", Type::kGauge,
       "1 if this machine runs the program of a lock of dqlite-run --single. Not reported for a stopped service.");
-  for (const raft::LockStatus& lock : locks)
-    out.sample(lock.is_active_here ? 1 : 0, {{"name", lock.view.name}});
+  for (const ServiceVerdict& each : services)
+    out.sample(each.lock.is_self ? 1 : 0, {{"name", each.lock.name}});
 
   out.family(
       "single_waiting", Type::kGauge,
       "Number of launchers on ready nodes that wait for a lock. Not reported for a stopped service, or without a leader.");
-  for (const raft::LockStatus& lock : locks) {
-    if (lock.is_from_leader) out.sample(lock.view.ready_waiters(), {{"name", lock.view.name}});
+  for (const ServiceVerdict& each : services) {
+    if (each.lock.waiting) out.sample(*each.lock.waiting, {{"name", each.lock.name}});
   }
 }
 
@@ -198,22 +196,23 @@ void write_services(Exposition& out, const std::vector<ServiceVerdict>& services
   out.family("service_state", Type::kGauge,
              "1 for the current state of a service of dqlite-run --single, 0 for every other state.");
   for (const ServiceVerdict& service : services) {
-    if (service.state == ServiceState::kUnchecked) continue;
+    if (service.lock.service == ServiceState::kUnchecked) continue;
 
     for (const ServiceState each :
          {ServiceState::kStarting, ServiceState::kServing, ServiceState::kFailing, ServiceState::kStopped})
-      out.sample(each == service.state ? 1 : 0, {{"name", service.name}, {"state", service_word(each)}});
+      out.sample(each == service.lock.service ? 1 : 0,
+                 {{"name", service.lock.name}, {"state", word_of(each)}});
   }
 
   out.family("service_failover_ready", Type::kGauge,
              "1 if the program of a lock would survive the loss of its machine.");
   for (const ServiceVerdict& service : services)
-    out.sample(service.failover_obstacle.empty() ? 1 : 0, {{"name", service.name}});
+    out.sample(service.failover_obstacle.empty() ? 1 : 0, {{"name", service.lock.name}});
 
   out.family("program_failing", Type::kGauge,
              "1 if the service of a lock is failing. The cause is in the service_problem field of /status.");
   for (const ServiceVerdict& service : services)
-    out.sample(service.state == ServiceState::kFailing ? 1 : 0, {{"name", service.name}});
+    out.sample(service.lock.service == ServiceState::kFailing ? 1 : 0, {{"name", service.lock.name}});
 }
 
 void write_files(Exposition& out, const std::string& directory) {
@@ -311,7 +310,7 @@ Response metrics(LocalNode& node, const raft::NodeStatus& status, const Health& 
   Exposition out(is_open_metrics);
   write_node(out, node, status, health);
   write_members(out, status);
-  write_locks(out, status);
+  write_locks(out, health.services);
   write_services(out, health.services);
   write_files(out, node.directory());
   write_commits(out, node);

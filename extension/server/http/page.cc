@@ -5,7 +5,6 @@
 #include "codec/base/text/utf8.h"
 #include "extension/archive/archiver.h"
 #include "extension/node/advice/files_status.h"
-#include "extension/node/health/failover.h"
 #include "extension/node/health/node_condition.h"
 #include "extension/server/admin/table_rows.h"
 #include "extension/server/http/reports.h"
@@ -68,9 +67,15 @@ std::string advice_html(const Advice& advice, const CommandContext& context) {
          "</p>\n";
 }
 
+// Returns an empty text unless the service is failing.
+std::string failure_of_service(const LockReport& lock) {
+  return lock.service == ServiceState::kFailing ? lock.service_problem : "";
+}
+
 bool repeats_service_problem(const Advice& advice, const Health& health) {
   return std::ranges::any_of(health.services, [&advice](const ServiceVerdict& service) {
-    return !service.problem.empty() && advice.command.empty() && advice.text.ends_with(service.problem);
+    const std::string cause = failure_of_service(service.lock);
+    return !cause.empty() && advice.command.empty() && advice.text.ends_with(cause);
   });
 }
 
@@ -91,34 +96,26 @@ std::string summary_html(const raft::NodeStatus& status, const Health& health) {
 }
 
 // Returns an empty text for a job.
-std::string service_html(const ServiceVerdict& service, const codec::LockView& lock,
-                         const CommandContext& context) {
-  if (service.state == ServiceState::kUnchecked) return "";
+std::string service_html(const LockReport& lock, const CommandContext& context) {
+  if (lock.service == ServiceState::kUnchecked) return "";
 
   const char* style = "neutral";
-  if (service.state == ServiceState::kServing) style = "good";
-  if (service.state == ServiceState::kFailing) style = "bad";
+  if (lock.service == ServiceState::kServing) style = "good";
+  if (lock.service == ServiceState::kFailing) style = "bad";
 
-  std::string html = std::string("<p class=\"") + style + "\">The service <b>" + escaped(service.name) +
-                     "</b> is <b>" + service_word(service.state) + "</b>";
+  std::string html = std::string("<p class=\"") + style + "\">The service <b>" + escaped(lock.name) +
+                     "</b> is <b>" + lock.service.text() + "</b>";
   if (!lock.address.empty()) html += " on " + escaped(lock.address);
-  if (!service.problem.empty()) html += ": " + escaped(service.problem);
-  if (service.state != ServiceState::kStopped) return html + ".</p>\n";
+  if (const std::string cause = failure_of_service(lock); !cause.empty()) html += ": " + escaped(cause);
+  if (lock.service != ServiceState::kStopped) return html + ".</p>\n";
 
   return html + " on all machines. Start it, or retire it with: <code>" +
-         escaped(command_line("forget --single=" + service.name, context)) + "</code></p>\n";
+         escaped(command_line("forget --single=" + lock.name, context)) + "</code></p>\n";
 }
 
-std::string services_html(const raft::NodeStatus& status, const Health& health) {
-  std::string html;
-  for (size_t i = 0; i < status.locks.size(); i++)
-    html += service_html(health.services.at(i), status.locks[i].view, health.context);
-  return html;
-}
-
-std::string failover_html(const Health& health) {
-  const std::string text = escaped(failover_text(health.failover_obstacle));
-  return "<p>Failover: " + (health.failover_obstacle.empty() ? text : "<b>" + text + "</b>") + "</p>\n";
+std::string failover_html(const Failover& failover) {
+  const std::string text = escaped(failover.text());
+  return "<p>Failover: " + (failover.obstacle.empty() ? text : "<b>" + text + "</b>") + "</p>\n";
 }
 
 std::string progress_html(const raft::NodeStatus& status, const raft::MemberStatus& member) {
@@ -230,10 +227,10 @@ std::string plot(const char* title, const char* unit, const std::vector<std::opt
          "</span><span>now</span></small></figure>\n";
 }
 
-std::string commits_html(LocalNode& node) {
+std::string commits_html(NodeMonitor& monitor) {
   std::vector<std::optional<double>> rates;
   std::vector<std::optional<double>> durations;
-  for (const NodeMonitor::Sample& sample : node.health().monitor().history()) {
+  for (const NodeMonitor::Sample& sample : monitor.history()) {
     rates.emplace_back(sample.commits_per_second);
     durations.push_back(sample.commit_ms);
   }
@@ -284,15 +281,15 @@ std::string databases_html(LocalNode& node, const CommandContext& context) {
   return html + "</table>\n";
 }
 
-std::string archive_html(LocalNode& node) {
-  if (node.archiver() == nullptr) return "";
-  const archive::ArchiveState state = node.archiver()->state();
+std::string archive_html(archive::Archiver* archiver) {
+  if (archiver == nullptr) return "";
+  const archive::ArchiveState state = archiver->state();
   std::string problem;
   if (!state.problem.empty())
     problem = "<tr><td colspan=\"4\"><strong>" + escaped(state.problem) + "</strong>\n";
 
   return "<h2>Archive</h2><table><tr><th>Location<th>Archived index<th>Lag<th>Newest base\n<tr><td>" +
-         escaped(node.archiver()->location()) + "<td>" + std::to_string(state.index) + "<td>" +
+         escaped(archiver->location()) + "<td>" + std::to_string(state.index) + "<td>" +
          short_text(std::chrono::duration<double>(state.lag).count()) + "&nbsp;s<td>" +
          (state.base_time ? archive::time_text(*state.base_time) + "&nbsp;UTC" : "none") + "\n" + problem +
          "</table>\n";
@@ -309,9 +306,10 @@ Response page(LocalNode& node, const raft::NodeStatus& status, const Health& hea
                ? " &middot; address detected automatically; set advertise= to override it"
                : "") +
           "</small>\n";
-  html += services_html(status, health) + summary_html(status, health) + failover_html(health) +
-          members_html(status) + locks_html(status, health) + files_html(node.directory()) +
-          commits_html(node) + archive_html(node) + databases_html(node, health.context);
+  for (const ServiceVerdict& service : health.services) html += service_html(service.lock, health.context);
+  html += summary_html(status, health) + failover_html(health.failover) + members_html(status) +
+          locks_html(status, health) + files_html(node.directory()) + commits_html(node.health().monitor()) +
+          archive_html(node.archiver()) + databases_html(node, health.context);
   html +=
       "<footer><small>dqlite " DQLITE_VERSION " &middot; term " + std::to_string(status.term) +
       " &middot; commit index " + std::to_string(status.commit_index) + " &middot; Raft log " +

@@ -3,7 +3,7 @@
 //   request: u8 kCommandRequest | text name | u32 time-out in ms | row | codec::Fence
 //   answer:  u32 1 if the next host is to be asked | u32 Code | text message | list of rows
 //
-// A row is a list of values (extension/server/admin/sql_rows.h). Texts and lists are those of codec/fields.h.
+// A row is a list of values (extension/client/sql_rows.h). Texts and lists are those of codec/fields.h.
 #pragma once
 
 #include "codec/base/threads/worker.h"

@@ -216,7 +216,7 @@ struct ModelMachine {
   bool has_cluster_data = false;
   bool lacks_files = false;
   bool forms_cluster = true;  // true if the node becomes a member when it starts
-  std::vector<MemberHealth> members;
+  std::vector<MemberReport> members;
 
   // Of the last plan.
   SetupFacts facts;
@@ -333,7 +333,7 @@ struct ModelMachine {
     has_cluster_data = forms_cluster;
     has_database = has_database || forms_cluster;
     members.resize(setup.options.has("join") && forms_cluster ? 2 : 1);
-    members.front().id = "7";
+    members.front().id = 7;
     members.front().is_self = true;
     if (!forms_cluster) members.front().state = ReportedState::kNew;
   }

@@ -160,17 +160,17 @@ TEST(SetupLimits, the_limits_of_inotify_are_raised_and_never_lowered) {
                   raise_inotify_limits(directory + "/missing").c_str());
 }
 
-TEST_GROUP(SetupService){
-    static ReportedService run(const char* state, int epoch = 1){return {.name = "default",
-                                                                         .state = state,
-                                                                         .address = "a:1",
-                                                                         .epoch = std::to_string(epoch),
-                                                                         .is_running = true,
-                                                                         .is_from_leader = true};
+TEST_GROUP(SetupService){static LockReport run(const char* state, int epoch = 1){
+    return {.name = "default",
+            .address = "a:1",
+            .epoch = epoch,
+            .waiting = 0,
+            .state = ProgramState::kRunning,
+            .service = extension::Word<ServiceState>(state)};
 }  // namespace
 
 // Asks once a second, and returns the second and the text of the outcome.
-static std::string outcome(const std::function<ReportedService(int)>& answer_at,
+static std::string outcome(const std::function<LockReport(int)>& answer_at,
                            ServiceObserver::Expectation expectation = {}) {
   const Deadline start = Clock::now();
   ServiceObserver observer(Setup{"app.service"}, expectation, start);
@@ -200,8 +200,8 @@ TEST(SetupService, a_program_that_crashes_after_each_start_fails) {
                   outcome([](int at) { return run("serving", at / 9); }).c_str());
 
   const std::string text = outcome([](int at) {
-    ReportedService service = run(at < 5 ? "serving" : "failing", at / 5);
-    service.problem = "it has crashed";
+    LockReport service = run(at < 5 ? "serving" : "failing", at / 5);
+    service.service_problem = "it has crashed";
     return service;
   });
   STRCMP_CONTAINS("60 failed: the service 'default' is failing on a:1: it has crashed", text.c_str());
@@ -210,14 +210,13 @@ TEST(SetupService, a_program_that_crashes_after_each_start_fails) {
 
 TEST(SetupService, only_an_unfinished_change_excuses_a_program_that_has_not_started) {
   const auto waiting = [](int) {
-    return ReportedService{.name = "default", .state = "starting", .is_from_leader = true};
+    return LockReport{.name = "default", .waiting = 0, .service = ServiceState::kStarting};
   };
   STRCMP_CONTAINS("60 failed", outcome(waiting).c_str());
   STRCMP_CONTAINS("10 not checked", outcome(waiting, {.may_need_more_steps = true}).c_str());
   STRCMP_CONTAINS("60 failed",
                   outcome([](int) { return run("starting"); }, {.may_need_more_steps = true}).c_str());
-  STRCMP_CONTAINS("60 failed: no launcher",
-                  outcome([](int) { return ReportedService{.name = "other"}; }).c_str());
+  STRCMP_CONTAINS("60 failed: no launcher", outcome([](int) { return LockReport{.name = "other"}; }).c_str());
 }
 
 TEST(SetupService, a_launcher_that_reports_no_service_is_not_checked) {

@@ -103,7 +103,7 @@ class PathChooser {
     // A running launcher restores deleted files at any moment, so only some of them would be found.
     const bool has_launcher = extension::has_files_launcher(directory_, lock_);
     settings_.takes_deletions = !has_launcher;
-    is_active_ = has_launcher && lock_column("is_self") == "1";
+    is_active_ = has_launcher && reported_lock().value_or(LockReport()).is_self;
 
     DQLITE_TRY_VALUE(const files::Choice choice, find_stable_choice(has_launcher));
     print_omissions(choice);
@@ -457,29 +457,25 @@ class PathChooser {
     return stop_signal() == 0 && Clock::now() < deadline;
   }
 
-  // Returns nothing if the node does not answer, and an empty text for NULL or an unknown lock.
-  [[nodiscard]] std::optional<std::string> lock_column(const char* column) const {
-    const Result<Table> locks = invocation_.target.locks();
+  // Returns nothing if the node does not answer, and an empty report for an unknown lock.
+  [[nodiscard]] std::optional<LockReport> reported_lock() const {
+    const Result<std::vector<LockReport>> locks = invocation_.target.locks();
     if (!locks.is_ok()) return std::nullopt;
 
-    for (size_t row = 0; row < locks->rows.size(); row++) {
-      if (locks->at(row, "name").text == lock_) return locks->at(row, column).text;
-    }
-    return "";
+    const auto found = std::ranges::find(*locks, lock_, &LockReport::name);
+    return found == locks->end() ? LockReport() : *found;
   }
 
   // Returns an empty text if the run with this epoch serves, or any run if that is 0.
   [[nodiscard]] std::string await_program(uint64_t epoch, Deadline deadline) const {
     const Deadline unchecked_until = Clock::now() + kUncheckedStartTime;
     do {
-      // The epoch is read last, so that the state is that of this run.
-      const std::optional<std::string> service = lock_column("service");
-      const std::optional<std::string> state = lock_column("state");
-      const std::optional<std::string> held = lock_column("epoch");
-      if (epoch != 0 && held && *held != std::to_string(epoch)) return "has exited or was stopped";
-      if (!held || state != "running") continue;
+      const std::optional<LockReport> lock = reported_lock();
+      if (epoch != 0 && lock && lock->epoch != epoch) return "has exited or was stopped";
+      if (!lock || lock->state != ProgramState::kRunning) continue;
 
-      if (service == "serving" || (service == "" && Clock::now() >= unchecked_until)) return "";
+      if (lock->service == ServiceState::kServing) return "";
+      if (lock->service == ServiceState::kUnchecked && Clock::now() >= unchecked_until) return "";
     } while (pause(deadline));
     return "does not serve yet";
   }

@@ -31,9 +31,9 @@ constexpr const char* kOneDisk =
     "commits are on one disk when they are acknowledged, and can be lost with that machine";
 
 // Returns no members after a failure. The callers only add warnings and hints, and must work without them.
-HealthReport known_health(Target& target) {
-  Result<HealthReport> health = target.health();
-  return health.is_ok() ? std::move(*health) : HealthReport{};
+ClusterReport known_health(Target& target) {
+  Result<ClusterReport> health = target.health();
+  return health.is_ok() ? std::move(*health) : ClusterReport{};
 }
 
 Result<admin::Member> id_or_address(const std::string& member) {
@@ -53,28 +53,27 @@ std::string typed_member(const Invocation& invocation) {
 }
 
 // `typed` is an id, an address or a host.
-bool is_named(const MemberHealth& member, const std::string& typed) {
-  return member.id == typed || member.address == typed || member.address.starts_with(typed + ":");
+bool is_named(const MemberReport& member, const std::string& typed) {
+  return member.id_text() == typed || member.address == typed || member.address.starts_with(typed + ":");
 }
 
 // Returns "member 3 (10.0.0.2:9001, voter, leader)" if the node knows `member`, an id or an address.
-std::string describe_member(const HealthReport& health, const std::string& member) {
-  for (size_t row = 0; row < health.members.size(); row++) {
-    const auto value = [&](const char* column) { return health.table.at(row, column).text; };
-    if (!is_named(health.members[row], member)) continue;
-    return "member " + value("id") + " (" + value("address") + ", " + value("role") + ", " + value("state") +
-           ")";
+std::string describe_member(const ClusterReport& health, const std::string& member) {
+  for (const MemberReport& each : health.members) {
+    if (is_named(each, member))
+      return "member " + each.id_text() + " (" + each.address + ", " + each.role.text() + ", " +
+             each.state.text() + ")";
   }
   return "member " + member;
 }
 
 // Returns what it costs to remove `member`, so that `count` members are left, or an empty text. `health` precedes the removal.
-std::string risk_of_removal(const HealthReport& health, const std::string& member, size_t count) {
+std::string risk_of_removal(const ClusterReport& health, const std::string& member, size_t count) {
   size_t voters = 0;
-  for (const MemberHealth& each : health.members) {
+  for (const MemberReport& each : health.members) {
     const bool is_removed = is_named(each, member);
     if (!is_removed && each.role == ReportedRole::kVoter) voters++;
-    if (!each.is_replica) continue;
+    if (each.is_replica != true) continue;
     if (is_removed) return "";
     if (count > 1) count--;
   }
@@ -85,23 +84,23 @@ std::string risk_of_removal(const HealthReport& health, const std::string& membe
   return std::string(kOneDisk) + ": one voter is left";
 }
 
-bool has_one_voter(const HealthReport& health) {
-  return std::ranges::count(health.members, ReportedRole::kVoter, &MemberHealth::role) == 1;
+bool has_one_voter(const ClusterReport& health) {
+  return std::ranges::count(health.members, ReportedRole::kVoter, &MemberReport::role) == 1;
 }
 
 // Warns if the program on `address` still depends on another machine, which has the only vote.
 void warn_of_only_vote(const Invocation& invocation, const std::string& address) {
-  const HealthReport health = known_health(invocation.target);
+  const ClusterReport health = known_health(invocation.target);
   if (!has_one_voter(health)) return;
 
   extension::Advice advice;
-  for (const MemberHealth& member : health.members) {
+  for (const MemberReport& member : health.members) {
     const bool votes = member.role == ReportedRole::kVoter;
     if (votes && member.address == address) return;
     if (votes)
       advice.text =
           "the only vote stays on " + member.address + ", so the program stops if that machine does";
-    if (member.address == address && !member.is_replica)
+    if (member.address == address && member.is_replica != true)
       advice.command = "transfer " + base::shell_word(address);
   }
   if (!advice.command.empty()) advice.text += "; to move the vote too, run";
@@ -121,23 +120,23 @@ struct LeftPaths {
 LeftPaths find_left_paths(const Invocation& invocation) {
   Target& target = invocation.target;
   const Progress quietly("", target.interrupter());
-  const HealthReport health = known_health(target);
+  const ClusterReport health = known_health(target);
   // The request for the locks may wait for a leader, so it is made only if it can matter.
-  const auto leaves_paths = [](const MemberHealth& member) {
-    return std::ranges::any_of(member.advice,
+  const auto leaves_paths = [](const MemberReport& member) {
+    return std::ranges::any_of(member.advice(),
                                [](const MemberAdvice& each) { return !each.left_by_lock.empty(); });
   };
   if (std::ranges::none_of(health.members, leaves_paths)) return {};
 
-  const Table held = held_lock(invocation);
-  if (held.rows.empty()) return {};
+  const LockReport held = held_lock(invocation);
+  if (!held.holder) return {};
 
-  LeftPaths left{.holder = held.at(0, "address").text};
-  const auto holder = std::ranges::find(health.members, left.holder, &MemberHealth::address);
+  LeftPaths left{.holder = held.address};
+  const auto holder = std::ranges::find(health.members, left.holder, &MemberReport::address);
   if (holder == health.members.end()) return {};
 
-  for (const MemberAdvice& advice : holder->advice) {
-    if (advice.left_by_lock != held.at(0, "name").text) continue;
+  for (const MemberAdvice& advice : holder->advice()) {
+    if (advice.left_by_lock != held.name) continue;
     if (advice.is_stored_at_exit && !invocation.line.flags.contains("force")) continue;
 
     const extension::CommandContext context = extension::context_on_machine(left.holder, advice.directory);
@@ -164,9 +163,9 @@ Result<Answer> change_member(Target& target, const admin::Command<Answer(Paramet
   Result<Answer> result = change_cluster(target, command({named}, arguments...));
   if (result || std::holds_alternative<int64_t>(named) || stop_signal() != 0) return result;
 
-  const HealthReport health = known_health(target);
+  const ClusterReport health = known_health(target);
   std::vector<std::string> addresses;
-  for (const MemberHealth& each : health.members) {
+  for (const MemberReport& each : health.members) {
     const std::string& address = addresses.emplace_back(each.address);
     if (address == member || address == member + ":" + std::to_string(base::kDefaultPort)) return result;
   }
@@ -271,8 +270,8 @@ Status with_advice_on_lock_name(Status failure, const Invocation& invocation) {
   const std::string& typed = invocation.arguments[0];
   if (!codec::is_lock_name(typed) || std::isalpha(static_cast<unsigned char>(typed[0])) == 0) return failure;
 
-  const HealthReport health = known_health(invocation.target);
-  for (const MemberHealth& member : health.members) {
+  const ClusterReport health = known_health(invocation.target);
+  for (const MemberReport& member : health.members) {
     if (is_named(member, typed)) return failure;
   }
   return {failure.code(), failure.message() + "; to name a lock, write --single " + typed};
@@ -338,7 +337,7 @@ Status switch_over(const Invocation& invocation) {
 Status remove_member(const Invocation& invocation) {
   const std::string member = typed_member(invocation);
   DQLITE_TRY(invocation.target.reach_node());
-  const HealthReport health = known_health(invocation.target);
+  const ClusterReport health = known_health(invocation.target);
   if (!invocation.line.flags.contains("yes")) {
     const size_t count = health.members.size();
     const std::string risk = count == 0 ? "" : risk_of_removal(health, member, count - 1);

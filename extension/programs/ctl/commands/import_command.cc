@@ -3,9 +3,10 @@
 #include <iostream>
 
 #include "codec/base/io/database_path.h"
+#include "codec/base/text/json.h"
+#include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
 #include "extension/node/advice/advice.h"
-#include "extension/node/json_text.h"
 #include "extension/programs/ctl/subcommand.h"
 #include "extension/programs/ctl/terminal/terminal.h"
 
@@ -36,11 +37,11 @@ void print_import_advice(const std::string& text, extension::CommandContext cont
 
 // Repeats the advice of other members to import their files. `status` reports the members that do not answer.
 void warn_of_other_machines(Target& target) {
-  const Result<HealthReport> health =
+  const Result<ClusterReport> health =
       with_progress("asking the members", exit_interrupted, [&target] { return target.health(); });
   if (!health.is_ok()) return;
 
-  for (const MemberHealth& member : health->members) {
+  for (const MemberReport& member : health->members) {
     const MemberAdvice* advice = member.find_advice(AdviceKind::kImport);
     if (member.is_self || advice == nullptr) continue;
 
@@ -71,8 +72,7 @@ Status import_files(const Invocation& invocation) {
   std::string problems_json;
   for (const std::string& problem : problems) {
     std::cerr << "warning: " << one_line(problem) << "\n";
-    if (!problems_json.empty()) problems_json += ", ";
-    extension::append_json_text(problems_json, problem);
+    base::append_item(problems_json, base::json_string(problem));
   }
   if (invocation.arguments.empty()) warn_of_other_machines(target);
 

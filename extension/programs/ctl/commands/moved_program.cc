@@ -11,40 +11,25 @@ namespace {
 constexpr std::chrono::seconds kPortWait{2};
 constexpr std::chrono::milliseconds kServiceInterval{50};
 
-// Some columns of dqlite_single. They are empty if they are unknown, as under a new leader before the next renewal.
-struct RunState {
-  std::string epoch;
-  std::string state;
-  std::string service;
-  bool has_check = false;
-};
-
-RunState run_state(const Invocation& invocation) {
-  const Table lock = held_lock(invocation);
-  if (lock.rows.empty()) return {};
-  return {lock.at(0, "epoch").text, lock.at(0, "state").text, lock.at(0, "service").text,
-          !lock.at(0, "failed_runs").text.empty()};
-}
-
 // Returns false if the wait must end.
-bool poll_run(const Invocation& invocation, Deadline deadline, RunState& run) {
+bool poll_run(const Invocation& invocation, Deadline deadline, LockReport& run) {
   if (stop_signal() != 0 || Clock::now() >= deadline) return false;
 
   std::this_thread::sleep_for(kServiceInterval);
-  run = run_state(invocation);
+  run = held_lock(invocation);
   return true;
 }
 
-Status await_health_check(const Invocation& invocation, const std::string& program, RunState run,
+Status await_health_check(const Invocation& invocation, const std::string& program, LockReport run,
                           Deadline deadline) {
-  for (const std::string epoch = run.epoch; run.service != "serving";) {
+  for (const std::optional<uint64_t> epoch = run.epoch; run.service != ServiceState::kServing;) {
     if (!poll_run(invocation, deadline, run)) {
       return {
           Code::kTimeout,
           (stop_signal() != 0 ? "interrupted: " : "timed out: ") + program +
               " has started, but does not pass its health check yet; 'dqlite-ctl status' has the cause; if it is not just starting, move it back with another switchover"};
     }
-    if (!run.epoch.empty() && run.epoch != epoch)
+    if (run.epoch && run.epoch != epoch)
       return {
           Code::kRefused,
           "switchover failed: " + program +
@@ -55,14 +40,12 @@ Status await_health_check(const Invocation& invocation, const std::string& progr
 
 }  // namespace
 
-Table held_lock(const Invocation& invocation) {
-  const Result<Table> locks = invocation.target.locks();
+LockReport held_lock(const Invocation& invocation) {
+  const Result<std::vector<LockReport>> locks = invocation.target.locks();
   if (!locks.is_ok()) return {};
 
-  for (size_t row = 0; row < locks->rows.size(); row++) {
-    const std::string name = locks->at(row, "name").text;
-    if (locks->at(row, "holder").type != Cell::Type::kNull && invocation.option("single", name) == name)
-      return {locks->columns, {locks->rows[row]}};
+  for (const LockReport& lock : *locks) {
+    if (lock.holder && invocation.option("single", lock.name) == lock.name) return lock;
   }
   return {};
 }
@@ -71,12 +54,15 @@ Status await_service(const Invocation& invocation, const std::string& address, D
   const std::string program = "the program" + (address.empty() ? "" : " on " + address);
   const Deadline ports_due_at = Clock::now() + kPortWait;
 
-  RunState run = run_state(invocation);
-  const auto is_starting = [&run] { return run.service == "starting" || run.service == "failing"; };
-  const auto is_unknown = [&run] { return !run.epoch.empty() && run.state.empty(); };
-  while (!run.has_check && (is_starting() || is_unknown()) && poll_run(invocation, ports_due_at, run)) {
+  LockReport run = held_lock(invocation);
+  const auto is_starting = [&run] {
+    return run.service == ServiceState::kStarting || run.service == ServiceState::kFailing;
+  };
+  const auto is_unknown = [&run] { return run.epoch && run.state == ProgramState::kUnknown; };
+  const auto has_check = [&run] { return run.failed_runs.has_value(); };
+  while (!has_check() && (is_starting() || is_unknown()) && poll_run(invocation, ports_due_at, run)) {
   }
-  if (run.has_check) return await_health_check(invocation, program, run, deadline);
+  if (has_check()) return await_health_check(invocation, program, run, deadline);
 
   if (is_starting())
     std::cerr

@@ -4,7 +4,6 @@
 #include <thread>
 
 #include "codec/base/text/lists.h"
-#include "extension/programs/ctl/contact/reported_service.h"
 #include "extension/programs/ctl/terminal/terminal.h"
 
 namespace dqlite::ctl {
@@ -14,24 +13,24 @@ constexpr std::chrono::milliseconds kServiceWaitInterval{200};
 
 // Succeeds if the services serve now.
 Result<std::string> check_serving(Target& target, const std::string& name) {
-  DQLITE_TRY_VALUE(const std::vector<ReportedService> all, reported_services(target));
+  DQLITE_TRY_VALUE(const std::vector<LockReport> all, target.locks());
   if (all.empty())
     return Status(Code::kNotFound,
                   "the cluster knows no service; start its unit, or its dqlite-run --single");
 
-  std::vector<ReportedService> awaited = all;
-  std::erase_if(awaited, [&name](const ReportedService& each) {
+  std::vector<LockReport> awaited = all;
+  std::erase_if(awaited, [&name](const LockReport& each) {
     return name.empty() ? each.is_unchecked() : each.name != name;
   });
   if (awaited.empty() && name.empty()) return Status(Code::kNotFound, all.front().description());
   if (awaited.empty())
-    return Status(Code::kNotFound, "the cluster knows no service '" + name +
-                                       "'; start it, or name one of these locks: " +
-                                       base::join(all, ", ", &ReportedService::name));
+    return Status(Code::kNotFound,
+                  "the cluster knows no service '" + name +
+                      "'; start it, or name one of these locks: " + base::join(all, ", ", &LockReport::name));
 
-  const auto obstacle = std::ranges::find_if_not(awaited, &ReportedService::serves);
+  const auto obstacle = std::ranges::find_if_not(awaited, &LockReport::serves);
   if (obstacle != awaited.end()) return Status(Code::kRefused, obstacle->description());
-  return base::join(awaited, ", and ", &ReportedService::description);
+  return base::join(awaited, ", and ", &LockReport::description);
 }
 
 }  // namespace

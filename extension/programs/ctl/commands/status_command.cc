@@ -5,10 +5,10 @@
 
 #include "codec/base/io/node_names.h"
 #include "codec/base/io/small_file.h"
+#include "codec/base/text/json.h"
 #include "codec/base/text/lists.h"
-#include "extension/node/advice/advice.h"
-#include "extension/node/json_text.h"
-#include "extension/programs/ctl/contact/failover_answer.h"
+#include "extension/node/report/report_rows.h"
+#include "extension/node/report/verdict.h"
 #include "extension/programs/ctl/setup/record/setup_files.h"
 #include "extension/programs/ctl/setup/service_check.h"
 #include "extension/programs/ctl/subcommand.h"
@@ -19,37 +19,43 @@ namespace {
 
 using base::shell_word;
 
-// True if the members' answers together show that an advice is not needed. The member that gives it may be cut off.
-bool is_needless(const HealthReport& health, AdviceKind kind) {
-  if (kind == AdviceKind::kRecover) return health.has_member_in(ReportedState::kLeader);
+// `--json` shows all other columns of a member.
+constexpr std::string_view kInternalColumns[] = {"databases", "is_current", "is_plain"};
 
-  bool has_progress = false;
-  int working_members = 0;
-  for (const MemberHealth& member : health.members) {
-    if (member.is_replica || member.is_copy_blocked) continue;
+Cell report_cell(const extension::SqlValue& value) {
+  if (const auto* number = std::get_if<int64_t>(&value))
+    return {Cell::Type::kNumber, std::to_string(*number)};
+  const auto* text = std::get_if<std::string>(&value);
+  return text == nullptr ? Cell() : Cell{Cell::Type::kText, *text};
+}
 
-    if (member.is_copying) has_progress = true;
-    if (member.state == ReportedState::kLeader || member.state == ReportedState::kFollower ||
-        member.state == ReportedState::kRunning)
-      working_members++;
+// Returns the encoding of the members or locks, for display.
+template <typename Report>
+Table report_table(const std::vector<Report>& reports) {
+  const std::vector<std::string> names = extension::column_names<Report>();
+  const auto is_shown = [](const std::string& name) {
+    return !std::ranges::contains(kInternalColumns, name);
+  };
+
+  Table table;
+  std::ranges::copy_if(names, std::back_inserter(table.columns), is_shown);
+  for (const Report& report : reports) {
+    const extension::SqlRow row = encode_row(report);
+    std::vector<Cell>& cells = table.rows.emplace_back();
+    for (size_t i = 0; i < row.size(); i++) {
+      if (is_shown(names[i])) cells.push_back(report_cell(row[i]));
+    }
   }
-  if (kind == AdviceKind::kFound) return has_progress && working_members >= 3;
-  return has_progress && kind == AdviceKind::kChangeRole;
+  return table;
 }
 
-bool is_healthy_member(const MemberHealth& member) {
-  // A spare is never ready.
-  if (member.is_unready && member.role != ReportedRole::kSpare) return false;
-  return member.state != ReportedState::kNew &&
-         std::ranges::none_of(member.advice, &MemberAdvice::is_failure);
-}
-
-Table status_table(const HealthReport& health) {
+Table status_table(const std::vector<MemberReport>& members) {
+  const Table all = report_table(members);
   Table table{{"ID", "ADDRESS", "ROLE", "STATE", "LAG", "VERSION"}};
-  for (size_t row = 0; row < health.members.size(); row++) {
-    const MemberHealth& member = health.members[row];
-    const auto cell = [&](const char* column) { return health.table.at(row, column); };
-    Cell state = cell(member.is_copying ? "copy_progress" : "state");
+  for (size_t row = 0; row < members.size(); row++) {
+    const MemberReport& member = members[row];
+    const auto cell = [&](const char* column) { return all.at(row, column); };
+    Cell state = cell(member.is_copying() ? "copy_progress" : "state");
     if (member.state == ReportedState::kSilent && member.silent_ms)
       state.text += " for " + std::to_string(*member.silent_ms / 1000) + " s";
     table.rows.push_back({cell("id"), cell("address"), cell("role"), state, cell("lag"), cell("version")});
@@ -57,76 +63,73 @@ Table status_table(const HealthReport& health) {
   return table;
 }
 
-std::string waiters_text(const Table& locks, size_t row) {
-  if (locks.at(row, "waiting").type == Cell::Type::kNull) return "unknown without a leader";
-  if (locks.at(row, "waiting").text != "0") return locks.at(row, "waiting_on").text;
-  if (locks.at(row, "service").text == extension::kServiceStopped) return "nobody";
-  return locks.at(row, "holder").type == Cell::Type::kNull ? "no machine is ready" : "nobody: no failover";
+std::string waiters_text(const LockReport& lock) {
+  if (!lock.is_from_leader()) return "unknown without a leader";
+  if (lock.waiting != 0U) return lock.waiting_on;
+  if (lock.service == ServiceState::kStopped) return "nobody";
+  return lock.holder ? "nobody: no failover" : "no machine is ready";
 }
 
-Table lock_table(const Table& locks) {
+std::string holder_text(const LockReport& lock) {
+  if (lock.address.empty()) return "-";
+  // Without a majority, that machine stops its program.
+  if (!lock.is_from_leader()) return lock.address + " (last known)";
+
+  const bool is_special = lock.state == ProgramState::kStopping || lock.state == ProgramState::kTool;
+  return is_special ? lock.address + " (" + lock.state.text() + ")" : lock.address;
+}
+
+void print_locks(const Invocation& invocation, const std::vector<LockReport>& locks) {
   Table table{{"LOCK", "HOLDER", "SINCE (UTC)", "WAITING"}};
-  for (size_t row = 0; row < locks.rows.size(); row++) {
-    Cell holder = locks.at(row, "address");
-    if (const std::string state = locks.at(row, "state").text; state == "stopping" || state == "tool")
-      holder.text.append(" (").append(state).append(")");
-    // Without a majority, that machine stops its program.
-    if (locks.at(row, "waiting").type == Cell::Type::kNull && holder.type != Cell::Type::kNull)
-      holder.text = locks.at(row, "address").text + " (last known)";
-    table.rows.push_back({locks.at(row, "name"),
-                          holder,
-                          locks.at(row, "since"),
-                          {Cell::Type::kText, waiters_text(locks, row)}});
-  }
-  return table;
-}
+  for (const LockReport& lock : locks)
+    table.rows.push_back({report_cell(lock.name), report_cell(holder_text(lock)),
+                          report_cell(lock.holder ? lock.since : "-"), report_cell(waiters_text(lock))});
+  std::cout << "\n" << aligned_text(table);
 
-void print_locks(const Invocation& invocation, const Table& locks) {
   const extension::CommandContext context{.options = own_options(invocation),
                                           .program = shell_word(program_invocation_name)};
-
-  std::cout << "\n" << aligned_text(lock_table(locks));
-  for (size_t row = 0; row < locks.rows.size(); row++) {
-    const std::string problem = locks.at(row, "forward_problem").text;
-    const std::string lock = "lock " + locks.at(row, "name").text + ": ";
-    if (!problem.empty()) std::cout << base::one_line(lock + problem) << "\n";
-    if (locks.at(row, "service").text == extension::kServiceStopped) {
-      const std::string forget = "forget --single=" + shell_word(locks.at(row, "name").text);
-      std::cout << lock << "the service is stopped on all machines; start it or, to retire it, run: "
+  for (const LockReport& lock : locks) {
+    const std::string prefix = "lock " + lock.name + ": ";
+    if (!lock.forward_problem.empty()) std::cout << one_line(prefix + lock.forward_problem) << "\n";
+    if (lock.service == ServiceState::kStopped) {
+      const std::string forget = "forget --single=" + shell_word(lock.name);
+      std::cout << prefix << "the service is stopped on all machines; start it or, to retire it, run: "
                 << one_line(extension::command_line(forget, context)) << "\n";
     }
 
-    const std::string failed_runs = locks.at(row, "failed_runs").text;
-    if (locks.at(row, "service").text == "serving" && !failed_runs.empty() && failed_runs != "0")
-      std::cout << lock
-                << "the program serves again; recent runs that failed their health check: " << failed_runs
-                << "\n";
+    if (lock.service == ServiceState::kServing && lock.failed_runs > 0U)
+      std::cout << prefix << "the program serves again; recent runs that failed their health check: "
+                << *lock.failed_runs << "\n";
   }
 }
 
-void print_files(const HealthReport& health) {
-  for (const MemberHealth& member : health.members) {
-    if (member.files.empty()) continue;
+void print_files(const ClusterReport& health) {
+  for (const MemberReport& member : health.members) {
+    if (member.own.files.empty()) continue;
 
     std::cout << "files" << (member.address.empty() ? "" : " on ") << base::one_line(member.address) << ", "
-              << base::one_line(member.files) << "\n";
+              << base::one_line(member.own.files) << "\n";
   }
 }
 
 // Prints the highest level, because a member that is behind or has just started reports a lower one. The first level has no reason.
-void print_feature_level(const HealthReport& health) {
-  const auto highest = std::ranges::max_element(health.members, {}, &MemberHealth::feature_level);
-  if (highest == health.members.end() || highest->feature_level_reason.empty()) return;
+void print_feature_level(const ClusterReport& health) {
+  const auto level_of = [](const MemberReport& member) { return member.own.feature_level.value_or(0); };
+  const auto highest = std::ranges::max_element(health.members, {}, level_of);
+  if (highest == health.members.end() || highest->own.feature_level_reason.empty()) return;
 
-  std::cout << "feature level " << highest->feature_level << ": "
-            << base::one_line(highest->feature_level_reason) << "\n";
+  std::cout << "feature level " << level_of(*highest) << ": "
+            << base::one_line(highest->own.feature_level_reason) << "\n";
 }
 
-// Returns no rows if the node does not answer. The members are shown in any case.
-Table known_locks(Target& target) {
-  const Result<Table> locks =
+// Has no locks if the node does not answer that request. The members are shown in any case.
+Result<ClusterReport> ask_for_report(Target& target) {
+  DQLITE_TRY_VALUE(ClusterReport report, with_progress("asking the members", target.interrupter(),
+                                                       [&target] { return target.health(); }));
+  const Result<std::vector<LockReport>> locks =
       with_progress("asking the leader", target.interrupter(), [&target] { return target.locks(); });
-  return locks ? *locks : Table{};
+  if (locks) report.locks = *locks;
+  return report;
 }
 
 // One line of output, and the members that have reported it.
@@ -137,7 +140,7 @@ struct Warning {
   std::vector<std::string> members{};
 };
 
-Warning warning_of(const Invocation& invocation, const MemberHealth& member, const MemberAdvice& advice) {
+Warning warning_of(const Invocation& invocation, const MemberReport& member, const MemberAdvice& advice) {
   extension::CommandContext context{own_options(invocation)};
   if (advice.is_local) context = extension::context_on_machine(member.address, advice.directory);
   context.program = shell_word(program_invocation_name);
@@ -145,27 +148,27 @@ Warning warning_of(const Invocation& invocation, const MemberHealth& member, con
 }
 
 // Returns each advice once. A member that gives none, because it has not answered, is listed with its problem.
-std::vector<Warning> collect_warnings(const Invocation& invocation, const HealthReport& health) {
+std::vector<Warning> collect_warnings(const Invocation& invocation, const ClusterReport& health) {
   std::vector<Warning> warnings;
-  const auto add = [&warnings](const Warning& warning, const MemberHealth& member) {
+  const auto add = [&warnings](const Warning& warning, const MemberReport& member) {
     const auto known = std::ranges::find(warnings, warning.text, &Warning::text);
     (known != warnings.end() ? *known : warnings.emplace_back(warning)).members.push_back(member.address);
   };
 
   std::vector<std::string> advisers;  // without spares, which know little of the cluster
-  for (const MemberHealth& member : health.members) {
-    if (member.has_reported && member.role != ReportedRole::kSpare) advisers.push_back(member.address);
-    for (const MemberAdvice& advice : member.advice) {
-      if (!is_needless(health, advice.kind)) add(warning_of(invocation, member, advice), member);
+  for (const MemberReport& member : health.members) {
+    if (member.own.advice && member.role != ReportedRole::kSpare) advisers.push_back(member.address);
+    for (const MemberAdvice& advice : member.advice()) {
+      if (!is_needless(advice, health)) add(warning_of(invocation, member, advice), member);
     }
   }
   for (Warning& warning : warnings) {
     if (warning.members == advisers) warning.members.clear();
   }
 
-  for (const MemberHealth& member : health.members) {
+  for (const MemberReport& member : health.members) {
     // The advisers have named a silent member already.
-    if (member.has_reported || (member.silent_ms && !advisers.empty())) continue;
+    if (member.own.advice || (member.silent_ms && !advisers.empty())) continue;
 
     if (!member.problem.empty()) {
       add({member.problem}, member);
@@ -185,8 +188,9 @@ void print_warnings(const std::vector<Warning>& warnings) {
   }
 }
 
-void print_failover_note(const HealthReport& health) {
-  const auto regular_members = std::ranges::count(health.members, false, &MemberHealth::is_replica);
+void print_failover_note(const ClusterReport& health) {
+  const auto regular_members =
+      std::ranges::count_if(health.members, [](const MemberReport& each) { return each.is_replica != true; });
   if (regular_members != 2 && health.members.size() != 2) return;
 
   std::cout
@@ -194,12 +198,12 @@ void print_failover_note(const HealthReport& health) {
 }
 
 // Prints one note for each cause.
-void print_stale_reads(const HealthReport& health) {
+void print_stale_reads(const ClusterReport& health) {
   std::map<std::string, std::string> members_by_cause;
-  for (const MemberHealth& member : health.members) {
-    if (member.reads.starts_with(extension::kReadsAreLocal))
-      base::append_item(members_by_cause[member.reads.substr(extension::kReadsAreLocal.size())],
-                        member.address);
+  for (const MemberReport& member : health.members) {
+    const std::optional<extension::FreshReads>& reads = member.own.reads;
+    if (reads && !reads->obstacle.empty())
+      base::append_item(members_by_cause[reads->obstacle], member.address);
   }
   for (const auto& [cause, members] : members_by_cause)
     std::cout << "note: reads may be stale on " << one_line(members) << ": " << one_line(cause) << "\n";
@@ -239,38 +243,33 @@ std::string own_options(const Invocation& invocation) {
 }
 
 Status show_status(const Invocation& invocation) {
-  Target& target = invocation.target;
-  const Result<HealthReport> health =
-      with_progress("asking the members", target.interrupter(), [&target] { return target.health(); });
-  DQLITE_TRY(health);
-  const Table locks = known_locks(target);
+  DQLITE_TRY_VALUE(const ClusterReport health, ask_for_report(invocation.target));
   DQLITE_TRY(check_not_stopped());
-  const ServiceReport units = check_local_units(target.location());
-  const bool is_healthy = std::ranges::all_of(health->members, is_healthy_member) && !units.has_failure();
+  const ServiceReport units = check_local_units(invocation.target.location());
+  const bool is_healthy = extension::is_healthy(health) && !units.has_failure();
   // Without locks, no machine is active, and scripts expect only the members.
-  const std::string failover = locks.rows.empty() ? "" : failover_answer(*health, locks);
+  const bool has_locks = !health.locks.empty();
+  const std::optional<extension::Failover> failover = has_locks ? judge_failover(health) : std::nullopt;
 
   if (invocation.wants_json()) {
-    std::string failover_json;
-    if (!failover.empty()) extension::append_json_text(failover_json, failover);
     std::cout << "{\"healthy\": " << (is_healthy ? "true" : "false") << ", \"members\":\n"
-              << json_array(health->table)
-              << (locks.rows.empty() ? "" : ",\n\"single\":\n" + json_array(locks))
-              << (failover.empty() ? "" : ",\n\"failover\": " + failover_json)
+              << json_array(report_table(health.members))
+              << (has_locks ? ",\n\"single\":\n" + json_array(report_table(health.locks)) : "")
+              << (failover ? ",\n\"failover\": " + base::json_string(failover->text()) : "")
               << (units.problems.empty() ? "" : ",\n\"service\":\n" + problems_json(units)) << "}\n";
   } else {
-    std::cout << aligned_text(status_table(*health));
-    if (!locks.rows.empty()) print_locks(invocation, locks);
-    print_files(*health);
-    if (!failover.empty()) std::cout << "failover: " << base::one_line(failover) << "\n";
-    print_feature_level(*health);
-    print_warnings(collect_warnings(invocation, *health));
+    std::cout << aligned_text(status_table(health.members));
+    if (has_locks) print_locks(invocation, health.locks);
+    print_files(health);
+    if (failover) std::cout << "failover: " << base::one_line(failover->text()) << "\n";
+    print_feature_level(health);
+    print_warnings(collect_warnings(invocation, health));
     for (const ServiceProblem& problem : units.problems)
       std::cout << "warning: " << one_line(problem.text) << "\n";
-    if (health->has_member_in(ReportedState::kLeaderless) && !health->has_member_in(ReportedState::kLeader))
+    if (health.has_member_in(ReportedState::kLeaderless) && !health.has_member_in(ReportedState::kLeader))
       std::cout << "note: without a leader, these are the last known roles; votes may have moved since\n";
-    print_stale_reads(*health);
-    print_failover_note(*health);
+    print_stale_reads(health);
+    print_failover_note(health);
   }
   return is_healthy ? Status::ok() : Status::unexplained(Code::kRefused);  // the warnings have said why
 }

@@ -15,6 +15,7 @@
 namespace dqlite::ctl {
 namespace {
 
+using extension::ClusterReport;
 using extension::PortOwner;
 
 // A port that takes longer to answer a probe counts as silent.
@@ -80,7 +81,7 @@ Status join_local_node(SqlConnection& connection, const Location& location) {
   return connection.query("SELECT dqlite_start(?)", {location.directory}).status();
 }
 
-Result<Table> ask_local_node(SqlConnection& connection, Deadline deadline, const HealthQuery& ask) {
+Result<ClusterReport> ask_local_node(SqlConnection& connection, Deadline deadline, const HealthQuery& ask) {
   const Progress quietly("", [&connection] { connection.interrupt(); });
   DQLITE_TRY(check_not_stopped());
   return ask(wait_ms(deadline - Clock::now()));
@@ -88,8 +89,8 @@ Result<Table> ask_local_node(SqlConnection& connection, Deadline deadline, const
 
 // The first round is short, so that a member that hangs, or an HTTP port, costs little time. Members that have timed out
 // get twice the time in each further round, and the last one gets all that is left.
-Result<Table> ask_first_member(SqlConnection& connection, Location& location, Deadline deadline,
-                               const HealthQuery& ask) {
+Result<ClusterReport> ask_first_member(SqlConnection& connection, Location& location, Deadline deadline,
+                                       const HealthQuery& ask) {
   const Progress quietly("", [&connection] { connection.interrupt(); });
   const std::vector<std::string> members = location.addresses;
   const auto put_first = [&location](const std::string& address) {
@@ -103,9 +104,9 @@ Result<Table> ask_first_member(SqlConnection& connection, Location& location, De
     for (const std::string& address : waiting) {
       DQLITE_TRY(check_not_stopped());
       put_first(address);
-      Result<Table> rows = ask(wait_ms(std::min(turn, deadline - Clock::now())));
-      if (rows) return rows;
-      failures[address] = rows.status();
+      Result<ClusterReport> report = ask(wait_ms(std::min(turn, deadline - Clock::now())));
+      if (report) return report;
+      failures[address] = report.status();
     }
     for (const std::string& address : std::exchange(waiting, {})) {
       DQLITE_TRY(check_not_stopped());

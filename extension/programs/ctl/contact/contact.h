@@ -6,6 +6,7 @@
 #include <string>
 
 #include "codec/base/clock.h"
+#include "extension/node/report/cluster_report.h"
 #include "extension/programs/ctl/contact/location.h"
 #include "extension/programs/ctl/contact/sql_connection.h"
 
@@ -19,14 +20,15 @@ Status check_running(SqlConnection& connection, const Location& location);
 // because the wait cannot be cancelled.
 Status join_local_node(SqlConnection& connection, const Location& location);
 
-// A query of dqlite_ctl_health that waits so many milliseconds for the node, and then fails with kTimeout.
-using HealthQuery = std::function<Result<Table>(int64_t timeout_ms)>;
+// A request for the report that waits so many milliseconds for the node, and then fails with kTimeout.
+using HealthQuery = std::function<Result<extension::ClusterReport>(int64_t timeout_ms)>;
 
 // Calls `ask` once, with the time that is left.
-Result<Table> ask_local_node(SqlConnection& connection, Deadline deadline, const HealthQuery& ask);
+Result<extension::ClusterReport> ask_local_node(SqlConnection& connection, Deadline deadline,
+                                                const HealthQuery& ask);
 // Calls `ask` until a member answers, with that member as the first of `location.addresses`.
 // kRefused: the first member runs, but `ask` has failed. kTimeout: no member has answered.
-Result<Table> ask_first_member(SqlConnection& connection, Location& location, Deadline deadline,
-                               const HealthQuery& ask);
+Result<extension::ClusterReport> ask_first_member(SqlConnection& connection, Location& location,
+                                                  Deadline deadline, const HealthQuery& ask);
 
 }  // namespace dqlite::ctl

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <cmath>
 
-#include "extension/node/json_text.h"
+#include "codec/base/text/json.h"
 #include "extension/programs/ctl/terminal/terminal.h"
 #include "extension/sql/script_foreign_keys.h"
 
@@ -16,7 +16,7 @@ Cell cell_of(const launcher::SqlRow& row, int column) {
   const int type = row.type(column);
   if (type == SQLITE_NULL) return {};
   if (type == SQLITE_FLOAT && std::isfinite(row.real(column)))
-    return {Cell::Type::kNumber, extension::real_text(row.real(column))};
+    return {Cell::Type::kNumber, base::json_real(row.real(column))};
 
   // The leader sends a text that contains NUL as a blob.
   const std::string value = row.text(column);

@@ -5,11 +5,13 @@
 #include <algorithm>
 #include <array>
 #include <cstdlib>
+#include <set>
 #include <vector>
 
 #include "codec/base/io/database_path.h"
 #include "codec/base/io/node_names.h"
 #include "codec/base/io/scratch_directory.h"
+#include "codec/base/text/json.h"
 #include "codec/base/text/quoting.h"
 #include "codec/file_store.h"
 #include "codec/key_choice.h"
@@ -20,11 +22,9 @@
 #include "codec/options/settings.h"
 #include "codec/options/similar_names.h"
 #include "extension/archive/settings/variable_names.h"
-#include "extension/node/json_text.h"
 #include "extension/programs/ctl/contact/contact.h"
 #include "extension/programs/ctl/terminal/terminal.h"
 #include "extension/programs/ctl/terminal/wording.h"
-#include "extension/server/admin/lock_columns.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -78,10 +78,7 @@ std::string scratch_fallback(const Location& location) {
 
 // The node lists its databases as JSON, which cannot carry a name that is not UTF-8.
 bool is_listed_as(const std::string& name, const std::string& listed_name) {
-  std::array<std::string, 2> json;
-  extension::append_json_text(json[0], name);
-  extension::append_json_text(json[1], listed_name);
-  return json[0] == json[1];
+  return base::json_string(name) == base::json_string(listed_name);
 }
 
 bool is_exact_name(const std::string& listed_name) {
@@ -186,67 +183,65 @@ Status Target::start_stopped_node() {
               "; start the application on a majority of the voters, or wait longer with --timeout"};
 }
 
-Result<Table> Target::query_health(const std::string& sql, int limit_ms) {
+Result<ClusterReport> Target::request_report(extension::HealthScope scope, int64_t timeout_ms) {
+  const std::string node = location_.is_local() ? location_.directory.string() : remote_name("");
+  DQLITE_TRY_VALUE(const library::ReportRows answer,
+                   call_library(memory_, library::kReport(node, timeout_ms, scope)));
+  if (answer.status.is_ok()) return extension::decode_report(answer.rows, scope);
+
+  const bool has_timed_out = answer.status.code() == Code::kTimeout;
+  return Status(has_timed_out ? Code::kTimeout : Code::kRefused, answer.status.message());
+}
+
+Result<ClusterReport> Target::health(int limit_ms) {
   const Deadline deadline = Clock::now() + std::chrono::milliseconds(limit_ms);
-  const auto ask = [&](int64_t timeout_ms) {
-    Result<Table> answer = memory_.query(
-        sql,
-        {location_.is_local() ? location_.directory.string() : remote_name(""), std::to_string(timeout_ms)});
-    is_responding_ = answer.is_ok();
-    return answer;
+  const auto ask = [this](int64_t timeout_ms) {
+    Result<ClusterReport> report = request_report(extension::HealthScope::kAllMembers, timeout_ms);
+    is_responding_ = report.is_ok();
+    if (report) std::ranges::stable_sort(report->members, {}, &MemberReport::id);
+    return report;
   };
   if (!location_.is_local()) return ask_first_member(memory_, location_, deadline, ask);
   DQLITE_TRY(attach_to_node());
-  Result<Table> rows = ask_local_node(memory_, deadline, ask);
-  if (!rows) DQLITE_TRY(check_running(memory_, location_));
-  return rows;
+  Result<ClusterReport> report = ask_local_node(memory_, deadline, ask);
+  if (!report) DQLITE_TRY(check_running(memory_, location_));
+  return report;
 }
 
-Result<HealthReport> Target::health(int limit_ms) {
-  DQLITE_TRY_VALUE(Table table, query_health(kHealthQuery, limit_ms));
-  return read_health_report(memory_, std::move(table));
-}
-
-Result<Table> Target::locks() {
-  const std::string node = location_.is_local() ? location_.directory.string() : remote_name("");
-  const int timeout_ms = std::max(wait_ms(), kShortestContactMs);
-  DQLITE_TRY_VALUE(const auto locks, call_library(memory_, library::kLocks(node, timeout_ms)));
-
-  Table table{{std::begin(extension::kLockColumns), std::end(extension::kLockColumns)}};
-  for (const admin::SqlRow& lock : locks.answer) {
-    std::vector<Cell>& cells = table.rows.emplace_back(table.columns.size());
-    for (size_t i = 0; i < cells.size(); i++) {
-      if (const auto* text = extension::value_at<std::string>(lock, i)) cells[i] = {Cell::Type::kText, *text};
-      if (const auto* number = extension::value_at<int64_t>(lock, i))
-        cells[i] = {Cell::Type::kNumber, std::to_string(*number)};
-    }
-  }
-  return table;
+Result<std::vector<LockReport>> Target::locks() {
+  if (location_.is_local()) DQLITE_TRY(attach_to_node());
+  DQLITE_TRY_VALUE(ClusterReport report,
+                   request_report(extension::HealthScope::kLocks, std::max(wait_ms(), kShortestContactMs)));
+  return std::move(report.locks);
 }
 
 Result<std::string> Target::why_not_ready() {
-  return problem_unless("is_ready");
+  return problem_unless(&MemberReport::is_ready);
 }
 
 Result<std::string> Target::why_stale() {
-  return problem_unless("is_current");
+  return problem_unless(&MemberReport::is_current);
 }
 
-Result<std::string> Target::problem_unless(const std::string& condition) {
-  DQLITE_TRY_VALUE(
-      const Table reason,
-      query_health("SELECT ifnull(problem, 'it is a ' || role) AS reason FROM dqlite_ctl_health(?, ?) "
-                   "WHERE is_self AND NOT " +
-                   condition));
-  return reason.at(0, "reason").text;
+Result<std::string> Target::problem_unless(std::optional<bool> MemberReport::*condition) {
+  DQLITE_TRY_VALUE(const ClusterReport report, health());
+  const MemberReport* self = report.self();
+  if (self == nullptr || self->*condition != false) return std::string();
+  return self->problem.empty() ? "it is a " + self->role.text() : self->problem;
 }
 
 std::string Target::copy_progress() {
-  const Result<Table> found = query_health(
-      "SELECT iif(is_self, '', address || ' is ') || copy_progress AS text FROM dqlite_ctl_health(?, ?) "
-      "WHERE copy_progress IS NOT NULL ORDER BY is_self DESC, id",
-      kShortestContactMs);
-  return found.is_ok() ? found->at(0, "text").text : "";
+  const Result<ClusterReport> report = health(kShortestContactMs);
+  if (!report.is_ok()) return "";
+
+  std::string text;
+  for (const MemberReport& member : report->members) {
+    if (member.copy_progress.empty()) continue;
+
+    if (member.is_self) return member.copy_progress;
+    if (text.empty()) text = member.address + " is " + member.copy_progress;
+  }
+  return text;
 }
 
 Status Target::with_cause(Status failure) {
@@ -254,13 +249,13 @@ Status Target::with_cause(Status failure) {
       !failure.is_ok() && failure.code() != Code::kInvalid && failure.reason() != Reason::kUnexplained;
   if (!needs_cause || !is_responding_ || stop_signal() != 0) return failure;
 
-  const Result<HealthReport> report = health(kShortestContactMs);
+  const Result<ClusterReport> report = health(kShortestContactMs);
   if (!report.is_ok()) return failure;
 
   std::string lines = failure.message();
-  for (const MemberHealth& member : report->members) {
+  for (const MemberReport& member : report->members) {
     const std::string cause = in_command_words(member.problem, location_.options());
-    if (member.is_self && member.is_unready && !has_end_of(lines, cause))
+    if (member.is_self && member.is_ready == false && !has_end_of(lines, cause))
       lines.append(1, kNextLine).append("the node is not ready: ").append(cause);
 
     const MemberAdvice* plain_files = member.find_advice(AdviceKind::kImport);
@@ -272,21 +267,25 @@ Status Target::with_cause(Status failure) {
 }
 
 Result<std::vector<std::string>> Target::database_names() {
-  DQLITE_TRY_VALUE(const Table rows,
-                   query_health("SELECT value FROM dqlite_ctl_health(?, ?), json_each(databases) AS j "
-                                "GROUP BY value ORDER BY max(is_self) DESC, min(j.key)"));
+  DQLITE_TRY_VALUE(ClusterReport report, health());
+  std::ranges::stable_partition(report.members, &MemberReport::is_self);
+
   std::vector<std::string> names;
-  names.reserve(rows.rows.size());
-  for (const std::vector<Cell>& row : rows.rows) names.push_back(row[0].text);
+  std::set<std::string> seen;
+  for (const MemberReport& member : report.members) {
+    for (const std::string& name : member.own.databases.value_or(std::vector<std::string>())) {
+      if (seen.insert(name).second) names.push_back(name);
+    }
+  }
   return names;
 }
 
 bool Target::has_leader() {
-  const auto knows_leader = [](const MemberHealth& member) {
+  const auto knows_leader = [](const MemberReport& member) {
     return member.state == ReportedState::kLeader ||
            (member.is_self && member.state == ReportedState::kFollower);
   };
-  const Result<HealthReport> report = health();
+  const Result<ClusterReport> report = health();
   return report.is_ok() && std::ranges::any_of(report->members, knows_leader);
 }
 
@@ -309,9 +308,9 @@ Status Target::check_not_paged() {
 }
 
 bool Target::has_no_database() {
-  const Result<Table> found =
-      query_health("SELECT 1 FROM dqlite_ctl_health(?, ?) WHERE is_self AND is_ready AND databases = '[]'");
-  return found && !found->rows.empty();
+  const Result<ClusterReport> report = health();
+  const MemberReport* self = report.is_ok() ? report->self() : nullptr;
+  return self != nullptr && self->is_ready == true && self->own.databases == std::vector<std::string>();
 }
 
 // --- functions of the cluster ---

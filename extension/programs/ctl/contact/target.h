@@ -8,11 +8,21 @@
 #include <string>
 #include <vector>
 
-#include "extension/programs/ctl/contact/health_report.h"
+#include "extension/node/report/report_rows.h"
 #include "extension/programs/ctl/contact/location.h"
 #include "extension/programs/ctl/contact/sql_connection.h"
 
 namespace dqlite::ctl {
+
+using extension::AdviceKind;
+using extension::ClusterReport;
+using extension::LockReport;
+using extension::MemberAdvice;
+using extension::MemberReport;
+using extension::ProgramState;
+using extension::ReportedRole;
+using extension::ReportedState;
+using extension::ServiceState;
 
 // How long the leader may take to answer a client, unless `--timeout` is given.
 enum class Duration : uint8_t { kUsual, kLong };
@@ -31,10 +41,10 @@ class Target {
   // Contacts no node yet.
   static Result<Target> open(Location location, std::optional<int> timeout_ms, bool may_host);
 
-  // Returns the rows of dqlite_health. Needs no database, leader or majority.
-  Result<HealthReport> health() { return health(wait_ms()); }
-  // Returns the rows of dqlite_single from the node that has answered `health`. Needs no database, leader or majority.
-  Result<Table> locks();
+  // Returns the members in the order of their ids, without the locks. Needs no database, leader or majority.
+  Result<ClusterReport> health() { return health(wait_ms()); }
+  // Returns the locks, including those of jobs, from the node that has answered `health`. Needs no database, leader or majority.
+  Result<std::vector<LockReport>> locks();
   // Returns an empty text if the node is ready to serve a read of current data and a write.
   Result<std::string> why_not_ready();
   // Returns an empty text if the node would serve a read of current data, even if writes are blocked.
@@ -133,10 +143,9 @@ class Target {
 
   Status attach_to_node();
   Result<admin::SqlRows> run_command(const admin::EncodedRequest& request, Duration duration);
-  Result<HealthReport> health(int limit_ms);
-  Result<Table> query_health(const std::string& sql) { return query_health(sql, wait_ms()); }
-  Result<Table> query_health(const std::string& sql, int limit_ms);
-  Result<std::string> problem_unless(const std::string& condition);
+  Result<ClusterReport> health(int limit_ms);
+  Result<ClusterReport> request_report(extension::HealthScope scope, int64_t timeout_ms);
+  Result<std::string> problem_unless(std::optional<bool> MemberReport::*condition);
   Status choose_database(Database which);
   Status check_name(Database which, bool& is_new);
   Status open_chosen(bool is_new);

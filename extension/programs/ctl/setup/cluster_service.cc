@@ -7,11 +7,11 @@
 
 namespace dqlite::ctl {
 
-void ServiceObserver::note(const Result<std::vector<ReportedService>>& answer, Deadline now) {
-  const std::string earlier_epoch = service_.epoch;
+void ServiceObserver::note(const Result<std::vector<LockReport>>& answer, Deadline now) {
+  const std::optional<uint64_t> earlier_epoch = service_.epoch;
   service_ = {};
   description_ = answer ? "no launcher has asked for the lock '" + lock_ + "'" : answer.status().message();
-  for (const ReportedService& each : answer ? *answer : std::vector<ReportedService>()) {
+  for (const LockReport& each : answer ? *answer : std::vector<LockReport>()) {
     if (each.name != lock_) continue;
 
     service_ = each;
@@ -19,11 +19,11 @@ void ServiceObserver::note(const Result<std::vector<ReportedService>>& answer, D
   }
 
   // A launcher that was started by hand on another machine may report no more than that the program runs.
-  const bool works = service_.serves() || (service_.is_unchecked() && service_.is_running);
+  const bool works = service_.serves() || (service_.is_unchecked() && service_.has_program());
   if (!works || service_.epoch != earlier_epoch) works_since_.reset();
   if (works && !works_since_) works_since_ = now;
 
-  has_run_ = has_run_ || service_.is_running;
+  has_run_ = has_run_ || service_.has_program();
   outcome_ = outcome_at(now);
 }
 
@@ -59,8 +59,8 @@ void ServiceObserver::add_outcome(ServiceReport& report) const {
 }
 
 void retire_service(Target& node, const std::string& lock) {
-  const Result<std::vector<ReportedService>> services = reported_services(node);
-  const auto is_remembered = [&lock](const ReportedService& each) {
+  const Result<std::vector<LockReport>> services = node.locks();
+  const auto is_remembered = [&lock](const LockReport& each) {
     return each.name == lock && !each.is_unchecked();
   };
   if (!services || std::ranges::none_of(*services, is_remembered)) return;

@@ -6,7 +6,7 @@
 #include <string>
 
 #include "codec/base/clock.h"
-#include "extension/programs/ctl/contact/reported_service.h"
+#include "extension/programs/ctl/contact/target.h"
 #include "extension/programs/ctl/setup/service_check.h"
 
 namespace dqlite::ctl {
@@ -28,7 +28,7 @@ class ServiceObserver {
   ServiceObserver(const Setup& setup, Expectation expectation, Deadline now)
       : unit_(setup.service), lock_(setup.options.lock_name()), expectation_(expectation), began_at_(now) {}
 
-  void note(const Result<std::vector<ReportedService>>& answer, Deadline now);
+  void note(const Result<std::vector<LockReport>>& answer, Deadline now);
   [[nodiscard]] bool has_outcome() const { return outcome_ != Outcome::kOpen; }
   // Adds nothing without an outcome.
   void add_outcome(ServiceReport& report) const;
@@ -43,7 +43,7 @@ class ServiceObserver {
   const Expectation expectation_;
   const Deadline began_at_;
 
-  ReportedService service_;
+  LockReport service_;
   std::string description_;
   std::optional<Deadline> works_since_;  // of the run in `service_`
   bool has_run_ = false;

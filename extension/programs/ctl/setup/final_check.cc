@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "codec/base/clock.h"
-#include "extension/programs/ctl/contact/failover_answer.h"
+#include "extension/node/report/verdict.h"
 #include "extension/programs/ctl/setup/listed_machines.h"
 #include "extension/programs/ctl/setup/service_data.h"
 #include "extension/programs/ctl/setup/systemd.h"
@@ -59,7 +59,7 @@ ServiceReport await_units(const Setup& setup, Target& node, std::optional<Servic
     if (report.has_failure() || stop_signal() != 0) return report;
     if (report.is_starting) settled_at = Clock::now() + kSettleTime;
     if (service) {
-      const Result<std::vector<ReportedService>> answer = reported_services(node);
+      const Result<std::vector<LockReport>> answer = node.locks();
       service->note(answer, Clock::now());
       service->add_outcome(report);
     }
@@ -71,15 +71,18 @@ ServiceReport await_units(const Setup& setup, Target& node, std::optional<Servic
 
 // Returns an empty text if the node does not answer.
 std::string ask_for_failover(Target& node) {
-  const Result<HealthReport> health = node.health();
-  const Result<Table> locks = node.locks();
-  return health && locks ? failover_answer(*health, *locks) : "";
+  const Result<ClusterReport> health = node.health();
+  const Result<std::vector<LockReport>> locks = node.locks();
+  if (!health || !locks) return "";
+
+  const std::optional<extension::Failover> failover = extension::judge_failover({health->members, *locks});
+  return failover ? failover->text() : "";
 }
 
 Status report_unready_node(const Setup& setup, Target& node, const std::string& cause,
                            bool has_all_machines) {
   // A spare is never ready.
-  const bool is_spare = extension::reported_role(setup.options.value("role")) == ReportedRole::kSpare;
+  const bool is_spare = setup.options.value("role") == word_of(ReportedRole::kSpare);
   if (setup.options.has("single") && has_all_machines && !is_spare) {
     const Result<std::string> reason = node.why_not_ready();
     return {Code::kRefused,

@@ -71,7 +71,7 @@ Status undo_setup(const SetupRequest& request) {
   StepRunner runner(facts.setup);
   if (plan.needs_members) {
     DQLITE_TRY(runner.run({{Action::kStartNode}}));
-    DQLITE_TRY_VALUE(const HealthReport health, runner.node().health());
+    DQLITE_TRY_VALUE(const ClusterReport health, runner.node().health());
     facts.members = health.members;
     DQLITE_TRY_VALUE(plan, plan_undo(facts));
   }

@@ -53,14 +53,14 @@ void plan_services(const UndoFacts& facts, UndoPlan& plan) {
   }
 }
 
-void plan_leaving(const UndoFacts& facts, const std::vector<MemberHealth>& members, UndoPlan& plan) {
+void plan_leaving(const UndoFacts& facts, const std::vector<MemberReport>& members, UndoPlan& plan) {
   std::string own_id;
-  for (const MemberHealth& member : members) {
+  for (const MemberReport& member : members) {
     const bool is_newcomer = member.state == ReportedState::kNew || member.state == ReportedState::kJoining;
     if (!member.is_self) {
       plan.has_other_members = true;
     } else if (member.state != ReportedState::kRemoved && (facts.has_cluster_data || !is_newcomer)) {
-      own_id = member.id;
+      own_id = member.id_text();
     }
   }
   plan.is_member = !own_id.empty();

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "extension/programs/ctl/contact/health_report.h"
+#include "extension/programs/ctl/contact/target.h"
 #include "extension/programs/ctl/setup/step_runner.h"
 
 namespace dqlite::ctl {
@@ -25,7 +25,7 @@ struct UndoFacts {
   Status other_users{};  // see ServiceData::check_other_users
   bool has_cluster_data = false;
   bool is_node_started = false;
-  std::optional<std::vector<MemberHealth>> members{};  // the answer to `needs_members`
+  std::optional<std::vector<MemberReport>> members{};  // the answer to `needs_members`
   bool lacks_files = false;                            // known after `removal`; see StepRunner
 };
 

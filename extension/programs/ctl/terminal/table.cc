@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "extension/node/json_text.h"
+#include "codec/base/text/json.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -21,9 +21,7 @@ std::string json_value(const Cell& cell) {
     if (!cell.text.ends_with("Inf")) return cell.text;
     return cell.text.starts_with('-') ? "-9e999" : "9e999";  // as SQLite's JSON functions write infinity
   }
-  std::string json;
-  extension::append_json_text(json, cell.text);
-  return json;
+  return base::json_string(cell.text);
 }
 
 }  // namespace

@@ -27,7 +27,7 @@ TEST_GROUP(FailoverAnswer) {
     return status.locks[0].view;
   }
   void expect(const char* text) {
-    STRCMP_EQUAL(text, failover_text(failover_obstacle(facts)).c_str());
+    STRCMP_EQUAL(text, failover_of(status, judge_services(status)).text().c_str());
   }
 };
 
@@ -107,11 +107,11 @@ TEST(FailoverAnswer, the_remaining_voters_must_reach_each_other_in_both_directio
 TEST(FailoverAnswer, a_service_without_launchers_has_none) {
   lock() = {.name = "app", .report = {.service = codec::RunReport::Service::kStopped}};
   expect("no: the service of the lock 'app' is stopped");
-  CHECK(judge_services(facts).at(0).state == ServiceState::kStopped);
+  CHECK(judge_services(status).at(0).lock.service == ServiceState::kStopped);
 
   lock().report = {.service = codec::RunReport::Service::kFailing, .problem = "no launcher runs"};
   expect("no: nobody holds the lock 'app'");
-  STRCMP_EQUAL("no launcher runs", judge_services(facts).at(0).problem.c_str());
+  STRCMP_EQUAL("no launcher runs", judge_services(status).at(0).lock.service_problem.c_str());
 }
 
 TEST(FailoverAnswer, unprotected_files_of_the_holder_and_a_broken_forwarder_count) {
