@@ -11,6 +11,8 @@
 #include <string>
 #include <utility>
 
+#include "codec/base/text/formatted.h"
+
 namespace dqlite {
 
 enum class Code : uint8_t {
