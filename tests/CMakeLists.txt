@@ -3,6 +3,8 @@
 #
 # A module whose tests listen on TCP ports must have one part, because one part could take the port of a node that another restarts.
 pkg_check_modules(CPPUTEST REQUIRED IMPORTED_TARGET cpputest)
+# Its TestHarness.h makes CHECK print values.
+target_include_directories(PkgConfig::CPPUTEST SYSTEM BEFORE INTERFACE ${CMAKE_CURRENT_SOURCE_DIR}/lib/cpputest)
 
 # Tests are not optimized, which halves the time of their build. Their helpers (simulated disks and networks) are, because long runs
 # spend their time there.
