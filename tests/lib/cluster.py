@@ -12,6 +12,7 @@ import random
 import re
 import resource
 import socket
+import subprocess
 import time
 
 from retries import LAG, check_retry
@@ -23,6 +24,7 @@ EXTENSION = REPOSITORY / "build" / "dqlite.so"
 PORTS = range(10000, 30000)
 
 _given_ports = set()
+scratch_directories: list[pathlib.Path] = []  # of the running test; a timeout reports the nodes below them
 
 # The last error has a line of its own: it needs no schema, which a node in trouble may be unable to read.
 _EXPLANATION = """SELECT 'last error: ' || ifnull(dqlite_last_error(), 'none');
@@ -60,6 +62,17 @@ def _processor_time() -> float:
     return time.thread_time() + children.ru_utime + children.ru_stime
 
 
+def status_of_nodes(most_nodes=6):
+    """Returns what `dqlite-ctl status` says in the directory of each node of the running test, with its warnings."""
+    sockets = sorted(path for directory in scratch_directories for path in directory.glob("**/dqlite-node/door"))
+    text = ""
+    for directory in (path.parents[1] for path in sockets[:most_nodes]):
+        command = ["timeout", "-s", "KILL", "5", EXTENSION.with_name("dqlite-ctl"), "status", "--database", directory]
+        done = subprocess.run(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace")
+        text += f"\n--- status of {directory}\n{done.stdout or 'no answer'}"
+    return text
+
+
 def wait_until(condition, what, timeout=60.0, longest_pause_s=0.2):
     """Waits until `condition()` is true, and returns its value. A TimeoutError says what was waited for.
     The pause is 20 ms. It grows in a long wait, and for an expensive condition, such as one that starts a process."""
@@ -72,7 +85,7 @@ def wait_until(condition, what, timeout=60.0, longest_pause_s=0.2):
 
         waited_s = time.monotonic() - begin
         if waited_s > timeout:
-            raise TimeoutError(f"waited {timeout:.0f} s for {what}")
+            raise TimeoutError(f"waited {timeout:.0f} s for {what}{status_of_nodes()}")
         cost_s = _processor_time() - used_before
         time.sleep(min(max(0.02, waited_s / 20, 10 * cost_s), longest_pause_s))
 

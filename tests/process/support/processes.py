@@ -18,7 +18,7 @@ C_SOURCES = SUPPORT / "c"  # programs, and libraries to preload, that tests comp
 sys.path.insert(0, str(SUPPORT.parents[1] / "lib"))
 import child  # noqa: E402
 from calls import PYTHON, python_command  # noqa: E402, F401
-from cluster import EXTENSION, REPOSITORY, free_port, wait_until  # noqa: E402, F401
+from cluster import EXTENSION, REPOSITORY, free_port, scratch_directories, status_of_nodes, wait_until  # noqa: E402, F401
 from nodes import Node, NodeCluster  # noqa: E402
 from scratch import memory_directory  # noqa: E402
 from worker import Worker  # noqa: E402
@@ -74,7 +74,7 @@ class ScratchTest(unittest.TestCase):
 
     def setUp(self):
         def give_up(*_):
-            raise TimeoutError(f"the test has not ended after {self.LONGEST_S} seconds")
+            raise TimeoutError(f"the test has not ended after {self.LONGEST_S} seconds{status_of_nodes()}")
         signal.signal(signal.SIGALRM, give_up)
         signal.alarm(self.LONGEST_S)
         self.addCleanup(signal.alarm, 0)
@@ -83,6 +83,8 @@ class ScratchTest(unittest.TestCase):
         parent = memory_directory() if self.IN_MEMORY and not needs_disk else None
         self.directory = pathlib.Path(tempfile.mkdtemp(prefix="process-test-", dir=parent))
         self.addCleanup(shutil.rmtree, self.directory, ignore_errors=True)
+        scratch_directories.append(self.directory)
+        self.addCleanup(scratch_directories.remove, self.directory)
 
     def give_to_nobody(self):
         """Lets another user than root work in the directory and load the extension. The home of root is
