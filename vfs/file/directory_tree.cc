@@ -39,7 +39,7 @@ Status mark_subdirectories(Files& files, const std::string& directory, bool are_
 
 DirectoryTree::Paths DirectoryTree::subdirectories_of(const std::string& path) const {
   Paths found;
-  static const std::string own = std::string(base::kNodeDirectoryName) + "/";
+  const std::string own = std::string(base::kNodeDirectoryName) + "/";
   if (!path.starts_with(prefix_) || path.compare(prefix_.size(), own.size(), own) == 0) return found;
   for (size_t slash = path.find('/', prefix_.size()); slash != path.npos; slash = path.find('/', slash + 1))
     found.push_back(path.substr(0, slash));
