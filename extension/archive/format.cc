@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <array>
 #include <charconv>
-#include <cinttypes>
-#include <cstdio>
 
 #include "codec/base/text/utf8.h"
 #include "extension/client/log_position.h"
@@ -21,9 +19,7 @@ constexpr uint64_t kIndexLimit = uint64_t{1} << 62;
 constexpr uint64_t kTimeLimitMs = uint64_t{1} << 47;
 
 std::string hexadecimal(uint64_t number) {
-  std::array<char, kDigits + 1> text{};
-  std::snprintf(text.data(), text.size(), "%016" PRIx64, number);
-  return text.data();
+  return formatted("{:016x}", number);
 }
 
 // Returns 0 where the name has no number.

@@ -1,8 +1,6 @@
 #include "extension/client/log_position.h"
 
 #include <array>
-#include <cinttypes>
-#include <cstdio>
 #include <cstdlib>
 
 #include "codec/command.h"
@@ -10,13 +8,8 @@
 namespace dqlite::extension {
 
 std::string LogPosition::text() const {
-  std::array<char, 48> out{};
-  if (name == 0) {
-    std::snprintf(out.data(), out.size(), "p-%08" PRIx32 "-%" PRIx64, cluster, index);
-  } else {
-    std::snprintf(out.data(), out.size(), "t-%08" PRIx32 "-%" PRIx64 "-%" PRIx64, cluster, index, name);
-  }
-  return out.data();
+  if (name == 0) return formatted("p-{:08x}-{:x}", cluster, index);
+  return formatted("t-{:08x}-{:x}-{:x}", cluster, index, name);
 }
 
 std::optional<LogPosition> LogPosition::parse(const std::string& text) {

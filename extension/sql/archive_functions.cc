@@ -2,8 +2,6 @@
 
 #include <algorithm>
 #include <array>
-#include <cinttypes>
-#include <cstdio>
 #include <filesystem>
 #include <functional>
 #include <memory>
@@ -227,12 +225,11 @@ Result<RestoredFile> replay_into_file(archive::ObjectStore& objects, const archi
   if (image.page_count() == 0)
     return Status(Code::kNotFound, "nothing to restore: " + name + " is still empty at " + position +
                                        "; choose a later moment");
-  std::array<char, 17> checksum{};
-  std::snprintf(checksum.data(), checksum.size(), "%016" PRIx64, image.checksum());
+  const std::string checksum = formatted("{:016x}", image.checksum());
   const std::optional<archive::UtcTime> time = replay.time();
   return RestoredFile{image.size_bytes(), R"({"position":")" + position + R"(","time":)" +
                                               (time ? '"' + archive::time_text(*time) + '"' : "null") +
-                                              R"(,"checksum":")" + checksum.data() + R"("})"};
+                                              R"(,"checksum":")" + checksum + R"("})"};
 }
 
 Result<SqlRows> rows_of_spans(sqlite3* handle, const std::optional<std::string>& location,

@@ -1,7 +1,6 @@
 #include "extension/sql/query_table.h"
 
 #include <array>
-#include <cstdio>
 #include <optional>
 #include <utility>
 
@@ -66,7 +65,6 @@ int QueryTable::best_index(sqlite3_index_info* info) {
 
 // A blob becomes hexadecimal digits, since JSON has no bytes.
 void append_value(std::string& json, const Value& value) {
-  std::array<char, 3> number{};
   switch (value.type) {
     case ValueType::kInteger:
     case ValueType::kUnixTime:
@@ -82,10 +80,7 @@ void append_value(std::string& json, const Value& value) {
       return;
     case ValueType::kBlob:
       json += '"';
-      for (const uint8_t byte : value.bytes) {
-        std::snprintf(number.data(), number.size(), "%02X", byte);
-        json += number.data();
-      }
+      for (const uint8_t byte : value.bytes) json += formatted("{:02X}", byte);
       json += '"';
       return;
     case ValueType::kNull:

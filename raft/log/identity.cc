@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <cstdio>
 
 #include "codec/base/io/file_error.h"
 #include "codec/base/io/small_file.h"
@@ -42,10 +41,7 @@ std::string read_machine_id() {
 }  // namespace
 
 std::string ClusterId::text() const {
-  char digits[33];
-  std::snprintf(digits, sizeof(digits), "%016llx%016llx", static_cast<unsigned long long>(high),
-                static_cast<unsigned long long>(low));
-  return digits;
+  return formatted("{:016x}{:016x}", high, low);
 }
 
 int remembered_timeout_ms(Disk& disk, const std::string& directory) {

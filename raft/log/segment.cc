@@ -110,16 +110,10 @@ Result<std::unique_ptr<Segment>> open_segment(Disk& disk, const std::string& pat
   const bool is_ours = !found.is_set() || found == ClusterId{cluster_id_high, cluster_id_low} ||
                        std::find(former.begin(), former.end(), found) != former.end();
   if (!is_ours) {
-    char ids[80];
-    std::snprintf(ids, sizeof(ids), "%016llx%016llx, not to %016llx%016llx",
-                  static_cast<unsigned long long>(header.cluster_id_high),
-                  static_cast<unsigned long long>(header.cluster_id_low),
-                  static_cast<unsigned long long>(cluster_id_high),
-                  static_cast<unsigned long long>(cluster_id_low));
     return Status(Code::kRefused,
-                  path + " belongs to cluster " + ids +
-                      ": the identity file and the Raft log come from different directories; restore a "
-                      "matching pair");
+                  formatted("{} belongs to cluster {}, not to {}: the identity file and the Raft log come "
+                            "from different directories; restore a matching pair",
+                            path, found.text(), ClusterId{cluster_id_high, cluster_id_low}.text()));
   }
   return segment;
 }
@@ -132,10 +126,7 @@ Result<SegmentHeader> read_segment_header(File& file, const std::string& path) {
 }
 
 std::string segment_name(const SegmentName& name) {
-  char text[64];
-  std::snprintf(text, sizeof(text), "%s%010llu-%020llu", base::kSegmentPrefix,
-                static_cast<unsigned long long>(name.sequence), static_cast<unsigned long long>(name.first));
-  return text;
+  return formatted("{}{:010}-{:020}", base::kSegmentPrefix, name.sequence, name.first);
 }
 
 std::optional<SegmentName> parse_segment_name(const std::string& name) {

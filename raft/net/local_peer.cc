@@ -12,7 +12,6 @@
 
 #include <array>
 #include <cstdint>
-#include <cstdio>
 #include <cstring>
 #include <sstream>
 
@@ -96,11 +95,10 @@ TableAddress table_address(const sockaddr_storage& address) {
   }
 
   constexpr size_t kPrefixDigits = 24;
-  std::array<char, 48> text{};
-  std::snprintf(text.data(), text.size(), "%08X%08X%08X%08X:%04X", words[0], words[1], words[2], words[3],
-                port);
+  const std::string text =
+      formatted("{:08X}{:08X}{:08X}{:08X}:{:04X}", words[0], words[1], words[2], words[3], port);
   const bool is_ipv4 = std::memcmp(words.data(), mapped.data(), 3 * sizeof(uint32_t)) == 0;
-  return {is_ipv4 ? text.data() + kPrefixDigits : "", text.data()};
+  return {is_ipv4 ? text.substr(kPrefixDigits) : "", text};
 }
 
 // Returns what follows `key` in the first row that contains it, or an empty text.

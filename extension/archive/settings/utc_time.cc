@@ -1,9 +1,8 @@
 #include "extension/archive/settings/utc_time.h"
 
-#include <array>
-#include <cstdio>
 #include <limits>
 
+#include "codec/base/text/formatted.h"
 #include "codec/options/amounts.h"
 
 namespace dqlite::extension::archive {
@@ -63,11 +62,9 @@ std::string time_text(UtcTime time) {
   const auto day = std::chrono::floor<std::chrono::days>(time);
   const std::chrono::year_month_day date(day);
   const auto ms = static_cast<int>((time - day).count());
-  std::array<char, 64> text{};
-  std::snprintf(text.data(), text.size(), "%04d-%02u-%02u %02d:%02d:%02d.%02d", static_cast<int>(date.year()),
-                static_cast<unsigned>(date.month()), static_cast<unsigned>(date.day()), ms / 3600000,
-                ms / 60000 % 60, ms / 1000 % 60, ms / 10 % 100);
-  return text.data();
+  return formatted("{:04}-{:02}-{:02} {:02}:{:02}:{:02}.{:02}", static_cast<int>(date.year()),
+                   static_cast<unsigned>(date.month()), static_cast<unsigned>(date.day()), ms / 3600000,
+                   ms / 60000 % 60, ms / 1000 % 60, ms / 10 % 100);
 }
 
 std::optional<UtcTime> parse_time(std::string_view text) {

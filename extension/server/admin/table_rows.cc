@@ -2,9 +2,6 @@
 
 #include <unistd.h>
 
-#include <cinttypes>
-#include <cstdio>
-
 #include "extension/archive/archiver.h"
 #include "extension/node/advice/files_status.h"
 #include "extension/node/health/node_condition.h"
@@ -90,13 +87,10 @@ void add_log(Rows& rows, LocalNode& node, const raft::NodeStatus& status) {
 }
 
 std::string describe(const vfs::DatabaseStatus& database) {
-  char numbers[200];
-  std::snprintf(numbers, sizeof(numbers),
-                ": id %" PRIu64 ", %" PRIu32 " pages of %" PRIu32 " bytes, checkpoint index %" PRIu64
-                ", %" PRIu64 " WAL frames, checksum %016" PRIx64 ", %" PRIu64 " writers waiting",
-                database.id, database.page_count, database.page_size, database.checkpoint_index,
-                database.wal_frames, database.checksum, database.writers_waiting);
-  return database.name + numbers;
+  return formatted(
+      "{}: id {}, {} pages of {} bytes, checkpoint index {}, {} WAL frames, checksum {:016x}, {} writers waiting",
+      database.name, database.id, database.page_count, database.page_size, database.checkpoint_index,
+      database.wal_frames, database.checksum, database.writers_waiting);
 }
 
 void add_databases(Rows& rows, vfs::NodeStorage& storage) {
@@ -186,9 +180,7 @@ Status wait_for_answers(const CommandCall& call, std::vector<Asked>& all) {
 }
 
 SqlValue checksum_text(uint64_t checksum) {
-  char text[17];
-  std::snprintf(text, sizeof(text), "%016" PRIx64, checksum);
-  return std::string(text);
+  return formatted("{:016x}", checksum);
 }
 
 SqlRow row_of_finding(const raft::Member& member, const vfs::CopyFinding& finding) {
