@@ -294,8 +294,7 @@ class Decoder {
     number = reader_.u32();
     if (reader_.failed()) return truncated("the identifier of a transaction part");
     if (set == 0 || number == 0) {
-      return corrupt("part " + std::to_string(number) + " of set " + std::to_string(set) +
-                     ", expected both to be at least 1");
+      return corrupt(formatted("part {} of set {}, expected both to be at least 1", number, set));
     }
     return Status::ok();
   }
@@ -347,8 +346,8 @@ class Decoder {
     const uint8_t form = reader_.u8();
     if (reader_.failed()) return truncated("a page");
     if (page.page_number <= last_page || page.page_number > page_count) {
-      return corrupt("page number " + std::to_string(page.page_number) + ", expected " +
-                     std::to_string(uint64_t{last_page} + 1) + " to " + std::to_string(page_count));
+      return corrupt(formatted("page number {}, expected {} to {}", page.page_number, uint64_t{last_page} + 1,
+                               page_count));
     }
     if (form < static_cast<uint8_t>(PageForm::kWhole) || form > static_cast<uint8_t>(PageForm::kRanges)) {
       return unsupported("page form", form, "forms 1 to 4");
@@ -358,9 +357,8 @@ class Decoder {
     page.bytes = reader_.blob();
     if (reader_.failed()) return truncated("page " + std::to_string(page.page_number));
     if (!is_length_of(page.form, page.bytes.size())) {
-      return corrupt("page " + std::to_string(page.page_number) + " of form " + std::to_string(form) +
-                     " has " + std::to_string(page.bytes.size()) +
-                     " bytes, which is invalid for every page size");
+      return corrupt(formatted("page {} of form {} has {} bytes, which is invalid for every page size",
+                               page.page_number, form, page.bytes.size()));
     }
     return Status::ok();
   }
@@ -377,9 +375,8 @@ class Decoder {
       if (page.form != PageForm::kWhole) continue;
       if (page_size == 0) page_size = page.bytes.size();
       if (page.bytes.size() != page_size) {
-        return corrupt("page " + std::to_string(page.page_number) + " has " +
-                       std::to_string(page.bytes.size()) + " bytes, expected " + std::to_string(page_size) +
-                       " like the preceding whole pages");
+        return corrupt(formatted("page {} has {} bytes, expected {} like the preceding whole pages",
+                                 page.page_number, page.bytes.size(), page_size));
       }
     }
     return Status::ok();
@@ -388,22 +385,22 @@ class Decoder {
   Status checkpoint(Checkpoint&) { return Status::ok(); }
 
   Status corrupt(const std::string& found) const {
-    return {Code::kCorrupt, "corrupt command of " + std::to_string(payload_.size()) +
-                                " bytes, before offset " + std::to_string(reader_.position()) + ": " + found};
+    return {Code::kCorrupt, formatted("corrupt command of {} bytes, before offset {}: {}", payload_.size(),
+                                      reader_.position(), found)};
   }
 
   Status truncated(const std::string& part) const { return corrupt("truncated in " + part); }
 
   Status too_many(const char* things, uint64_t count) const {
-    return corrupt(std::to_string(count) + " " + things + " declared, more than the remaining " +
-                   std::to_string(reader_.remaining()) + " bytes can hold");
+    return corrupt(formatted("{} {} declared, more than the remaining {} bytes can hold", count, things,
+                             reader_.remaining()));
   }
 
   Status unsupported(const char* thing, unsigned found, const char* known) const {
-    return {Code::kUnsupported, "unsupported command of " + std::to_string(payload_.size()) +
-                                    " bytes, before offset " + std::to_string(reader_.position()) + ": " +
-                                    thing + " " + std::to_string(found) + ", but this build supports " +
-                                    known + "; upgrade this node to the version of the other members"};
+    return {Code::kUnsupported,
+            formatted("unsupported command of {} bytes, before offset {}: {} {}, but this build supports {}; "
+                      "upgrade this node to the version of the other members",
+                      payload_.size(), reader_.position(), thing, found, known)};
   }
 
   ByteView payload_;

@@ -146,9 +146,10 @@ size_t differ(LZ4_stream_t& state, ByteView page, ByteView previous, std::span<u
 }
 
 Status corrupt(const char* form, ByteView bytes, const std::string& found) {
-  return {Code::kCorrupt, std::string("cannot decode a ") + form + " page of " +
-                              std::to_string(bytes.size()) + " bytes: " + found +
-                              "; the Raft log entry that contains the page is corrupt"};
+  return {Code::kCorrupt,
+          formatted(
+              "cannot decode a {} page of {} bytes: {}; the Raft log entry that contains the page is corrupt",
+              form, bytes.size(), found)};
 }
 
 Status without_previous(ByteView bytes, ByteView previous, uint32_t page_size) {

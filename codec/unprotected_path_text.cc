@@ -76,8 +76,8 @@ std::string unprotected_path_text(const UnprotectedPath& path) {
 
   const Explanation explanation = explain(path);
   const bool can_be_excluded = path.cause != Cause::kUnreachedDatabase;
-  return path.path + " is not protected: " + explanation.cause + "; " + explanation.remedy +
-         (can_be_excluded ? ", or leave it out with --files-exclude" : "");
+  return formatted("{} is not protected: {}; {}{}", path.path, explanation.cause, explanation.remedy,
+                   can_be_excluded ? ", or leave it out with --files-exclude" : "");
 }
 
 }  // namespace dqlite::codec

@@ -64,8 +64,10 @@ Result<std::string> absolute_database_path(const std::string& typed) {
   if (typed.starts_with("file:") || has_uri_query(typed)) mistake = "it is a URI";
   if (typed == ":memory:") mistake = "an in-memory database cannot be replicated";
   if (mistake != nullptr) {
-    return Status(Code::kInvalid, "invalid database path '" + base::without_secrets(typed) + "': " + mistake +
-                                      "; use a plain file path, such as /var/lib/app/app.db");
+    return Status(
+        Code::kInvalid,
+        formatted("invalid database path '{}': {}; use a plain file path, such as /var/lib/app/app.db",
+                  base::without_secrets(typed), mistake));
   }
   const std::filesystem::path path = std::filesystem::absolute(meant, failure);
   if (failure) return Status(Code::kIo, "cannot determine the working directory: " + failure.message());
@@ -98,8 +100,8 @@ Status check_directory_of(const std::filesystem::path& database) {
   std::error_code failure;
   if (std::filesystem::is_directory(directory, failure)) return Status::ok();
   if (failure == std::errc::no_such_file_or_directory) {
-    return {Code::kNotFound, "the directory " + directory + " does not exist; create it first (mkdir -p " +
-                                 base::shell_word(directory) + ")"};
+    return {Code::kNotFound, formatted("the directory {} does not exist; create it first (mkdir -p {})",
+                                       directory, base::shell_word(directory))};
   }
   return {Code::kInvalid,
           "cannot use the directory " + directory + ": " + (failure ? failure.message() : "it is a file")};

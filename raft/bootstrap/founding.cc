@@ -175,9 +175,11 @@ std::optional<Founding::Step> Founding::join_if_found() {
   const Sighting& first = sightings_[members.front()];
   for (size_t position : members) {
     if (sightings_[position].cluster == first.cluster) continue;
-    return wait({"the nodes in join= belong to different clusters: " + addresses_[members.front()] + " to " +
-                 first.cluster.text() + " and " + addresses_[position] + " to " +
-                 sightings_[position].cluster.text() + "; list only the nodes of one cluster"});
+    return wait(
+        {formatted("the nodes in join= belong to different clusters: {} to {} and {} to {}; list only the "
+                   "nodes of one cluster",
+                   addresses_[members.front()], first.cluster.text(), addresses_[position],
+                   sightings_[position].cluster.text())});
   }
   is_joining_ = true;
   problem_.lacks_machines = false;
@@ -233,9 +235,10 @@ std::string Founding::copies() const {
     if (each.kind == Kind::kSilent) continue;
     const std::string& first = addresses.try_emplace(each.instance, each.address).first->second;
     if (first == each.address) continue;
-    return "duplicate node identity: the nodes at " + first + " and " + each.address +
-           " have the same identity because one directory is a copy of the other; stop the node "
-           "that uses the copy, move its dqlite-node away, and restart it";
+    return formatted(
+        "duplicate node identity: the nodes at {} and {} have the same identity because one directory is a "
+        "copy of the other; stop the node that uses the copy, move its dqlite-node away, and restart it",
+        first, each.address);
   }
   return {};
 }
@@ -267,21 +270,24 @@ Founding::Problem Founding::obstacle() const {
     if (counts_standbys_ || !seen.is_standby) machines.insert(seen.instance);
     if (seen.reply.code != FoundingCode::kOtherList) continue;
     if (seen.reply.list.empty()) {
-      return {"waiting for " + addresses_[position] +
-              ": it is still checking its existing databases, or it has no list; " +
-              "if it was started without join=" + list_ + ", restart it with that list"};
+      return {
+          formatted("waiting for {}: it is still checking its existing databases, or it has no list; if it "
+                    "was started without join={}, restart it with that list",
+                    addresses_[position], list_)};
     }
-    return {"join= lists differ: the node at " + addresses_[position] + " has join=" + seen.reply.list +
-            ", but this node has join=" + list_ + "; give all nodes the same list, and restart them"};
+    return {
+        formatted("join= lists differ: the node at {} has join={}, but this node has join={}; give all nodes "
+                  "the same list, and restart them",
+                  addresses_[position], seen.reply.list, list_)};
   }
   if (!machines.contains(instance_)) {
     return {"this node is missing from join=: no listed address reaches this node, which listens on " +
             address_ + ", and no listed node belongs to a cluster yet; list all nodes, including this one"};
   }
   if (machines.size() < least_) {
-    return {"waiting for more nodes: creating a cluster requires " + std::to_string(least_) +
-                ", but join= currently resolves to only " + std::to_string(machines.size()) +
-                "; start more nodes",
+    return {formatted("waiting for more nodes: creating a cluster requires {}, but join= currently resolves "
+                      "to only {}; start more nodes",
+                      least_, machines.size()),
             true};
   }
   if (!is_bound) return {};

@@ -442,9 +442,10 @@ net::JoinReply Joiner::answer_join(const net::JoinRequest& request) {
     reached_itself_ = true;
     reply.message = request.target + " is this node's own address; specify a member of the cluster to join";
   } else if (phase_ == Phase::kJoining && join_target() == request.address) {
-    reply.message = "the nodes at " + request.address + " and " + parts_.handshake.address() +
-                    " are both new and are trying to join each other; write to one of them first to "
-                    "create a cluster, then join it from the other";
+    reply.message = formatted(
+        "the nodes at {} and {} are both new and are trying to join each other; write to one of them first "
+        "to create a cluster, then join it from the other",
+        request.address, parts_.handshake.address());
   } else if (is_joining()) {
     reply.code = net::JoinCode::kNew;
     reply.message = "no cluster at " + request.target + " yet: that node is itself joining " + join_target();

@@ -31,28 +31,29 @@ void AddressClaims::heard(const net::Hello& hello, uint64_t now_ms) {
 }
 
 std::string AddressClaims::claim(const std::string& own_address) const {
-  return "address conflict: cluster " + cluster_.text() + " has a member at " + own_address +
-         ", and tries to reach it from " + base::join(claimants_, " and ");
+  return formatted("address conflict: cluster {} has a member at {}, and tries to reach it from {}",
+                   cluster_.text(), own_address, base::join(claimants_, " and "));
 }
 
 std::string AddressClaims::refusal(const std::string& own_address, bool has_data) const {
   const std::string remove =
       "SELECT dqlite_remove(" + base::sql_literal(own_address) + ") on " + claimants_.front();
-  return claim(own_address) + ", but this node is new. If the member's disk was lost, " +
-         (has_data ? "or only its dqlite-node directory, move the database file away and " : "") +
-         "open the database with join=" + own_address + "," + base::join(claimants_, ",") +
-         "; the node then rejoins and receives all data as soon as the cluster has a leader. "
-         "To create a separate cluster here, run " +
-         remove + " first";
+  return formatted(
+      "{}, but this node is new. If the member's disk was lost, {}open the database with join={},{}; the "
+      "node then rejoins and receives all data as soon as the cluster has a leader. To create a separate "
+      "cluster here, run {} first",
+      claim(own_address),
+      has_data ? "or only its dqlite-node directory, move the database file away and " : "", own_address,
+      base::join(claimants_, ","), remove);
 }
 
 std::string AddressClaims::warning(const std::string& own_address) const {
-  return claim(own_address) +
-         ", but this node belongs to another cluster. If this node replaced that member by "
-         "mistake, data written here is missing from that cluster; save the data, move this "
-         "node's directory away, and open the database with join=" +
-         own_address + "," + base::join(claimants_, ",") + ". Otherwise, run SELECT dqlite_remove(" +
-         base::sql_literal(own_address) + ") on " + claimants_.front();
+  return formatted(
+      "{}, but this node belongs to another cluster. If this node replaced that member by mistake, data "
+      "written here is missing from that cluster; save the data, move this node's directory away, and open "
+      "the database with join={},{}. Otherwise, run SELECT dqlite_remove({}) on {}",
+      claim(own_address), own_address, base::join(claimants_, ","), base::sql_literal(own_address),
+      claimants_.front());
 }
 
 std::string AddressClaims::warning_of_recovered(const std::string& own_address) const {

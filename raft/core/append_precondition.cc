@@ -7,9 +7,9 @@ namespace {
 Status mismatch(const Base& base, const std::string& why) {
   const std::string depends_on =
       base.after != 0 ? "proposal " + std::to_string(base.after) : "entry " + text(base.newest);
-  return {Code::kNotCommitted, "stream " + std::to_string(base.stream) + ": the proposal is based on " +
-                                   depends_on + ", but " + why +
-                                   "; nothing was appended, so retry on the committed state"};
+  return {Code::kNotCommitted, formatted("stream {}: the proposal is based on {}, but {}; nothing was "
+                                         "appended, so retry on the committed state",
+                                         base.stream, depends_on, why)};
 }
 
 }  // namespace

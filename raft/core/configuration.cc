@@ -111,9 +111,9 @@ Result<Configuration> decode_configuration(ByteView bytes) {
   const uint8_t version = reader.u8();
   if (reader.failed()) return corrupt("no data", 0);
   if (version < kFirstFeatureLevel || version > kSupportedFeatureLevel) {
-    return Status(Code::kUnsupported, "unsupported configuration entry: version " + std::to_string(version) +
-                                          ", but this build supports versions up to " +
-                                          std::to_string(kSupportedFeatureLevel) + "; upgrade this node");
+    return Status(Code::kUnsupported, formatted("unsupported configuration entry: version {}, but this build "
+                                                "supports versions up to {}; upgrade this node",
+                                                version, kSupportedFeatureLevel));
   }
   const uint32_t count = reader.u32();
   if (reader.failed() || count > reader.remaining() / kSmallestMember) {

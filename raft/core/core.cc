@@ -35,17 +35,19 @@ Core::State::State(const CoreOptions& core_options, const Recovered& recovered)
   checks.on_failure([this](const Status& reason) { fault = fault.value_or(reason); });
 
   if (recovered.last_index < commit) {
-    poison({Code::kPoisoned, "committed entries were lost: the Raft log ends at index " +
-                                 std::to_string(recovered.last_index) + ", but index " +
-                                 std::to_string(commit) + " is known to be committed; " + kJoinAnew});
+    poison({Code::kPoisoned, formatted("committed entries were lost: the Raft log ends at index {}, but "
+                                       "index {} is known to be committed; {}",
+                                       recovered.last_index, commit, kJoinAnew)});
     return;
   }
   // The log's start may come from elsewhere (a snapshot, an adopted state) and have a higher term than the
   // stored one; the log's own entries may not.
   if (term < log.last().term && log.last_index() > log.start().index) {
-    poison({Code::kPoisoned, "a vote may have been lost: the last entry of the Raft log is " +
-                                 text(log.last()) + ", but the stored term is " + std::to_string(term) +
-                                 "; " + kJoinAnew});
+    poison(
+        {Code::kPoisoned,
+         formatted(
+             "a vote may have been lost: the last entry of the Raft log is {}, but the stored term is {}; {}",
+             text(log.last()), term, kJoinAnew)});
     return;
   }
   if (term < vote_suspended_below) {
@@ -176,9 +178,8 @@ void Core::State::applied_to(Index index) {
   // state machine knows that this is committed.
   if (index > commit && !started && index <= storage.durable_index()) commit_to(index);
   if (index > std::min(commit, storage.durable_index())) {
-    return poison({Code::kPoisoned, "index " + std::to_string(index) + " was applied, but only " +
-                                        std::to_string(commit) + " is committed and " +
-                                        std::to_string(storage.durable_index()) + " durable"});
+    return poison({Code::kPoisoned, formatted("index {} was applied, but only {} is committed and {} durable",
+                                              index, commit, storage.durable_index())});
   }
   applied = std::max(applied, index);
   apply_told = std::max(apply_told, applied);
@@ -356,10 +357,10 @@ void Core::compacted(const LogStart& start) {
   State& s = *state_;
   if (s.fault || start.last.index <= s.log.start().index) return;
   if (start.last.index > std::min(s.commit, s.storage.durable_index()) || !s.log.holds(start.last)) {
-    return s.poison({Code::kPoisoned, "the Raft log was compacted up to entry " + text(start.last) +
-                                          ", but it is committed up to " + std::to_string(s.commit) +
-                                          ", durable up to " + std::to_string(s.storage.durable_index()) +
-                                          " and ends at " + text(s.log.last())});
+    return s.poison({Code::kPoisoned,
+                     formatted("the Raft log was compacted up to entry {}, but it is committed up to {}, "
+                               "durable up to {} and ends at {}",
+                               text(start.last), s.commit, s.storage.durable_index(), text(s.log.last()))});
   }
   // The log drops only entries whose effect is durable outside it, so they are applied.
   s.applied_to(start.last.index);
@@ -499,9 +500,10 @@ Result<LogStart> Core::log_start_at(Index index) const {
   const State& s = *state_;
   const std::optional<Term> term = s.log.term_at(index);
   if (!term || index > s.commit) {
-    return Status(Code::kNotFound, "cannot start the Raft log at index " + std::to_string(index) +
-                                       ": it begins after index " + std::to_string(s.log.start().index) +
-                                       " and is committed up to " + std::to_string(s.commit));
+    return Status(
+        Code::kNotFound,
+        formatted("cannot start the Raft log at index {}: it begins after index {} and is committed up to {}",
+                  index, s.log.start().index, s.commit));
   }
   const auto& [configuration_index, configuration] = s.configurations.at(index);
   return LogStart{{index, *term}, configuration, configuration_index};

@@ -23,17 +23,17 @@ bool is_well_formed(const AppendRequest& request, Term message_term) {
 }
 
 Status lost_committed(EntryId leaders, NodeId leader) {
-  return {Code::kPoisoned, "conflicting committed entry: the leader, member " + std::to_string(leader) +
-                               ", has entry " + text(leaders) +
-                               " where this node has committed a different entry: " + kTwoHistories};
+  return {Code::kPoisoned, formatted("conflicting committed entry: the leader, member {}, has entry {} where "
+                                     "this node has committed a different entry: {}",
+                                     leader, text(leaders), kTwoHistories)};
 }
 
 }  // namespace
 
 bool Core::State::follow(NodeId from) {
   if (role == Role::kLeader || (leader != 0 && leader != from)) {
-    poison({Code::kPoisoned, "two leaders in one term: members " + std::to_string(leader) + " and " +
-                                 std::to_string(from) + " both lead term " + std::to_string(term)});
+    poison({Code::kPoisoned,
+            formatted("two leaders in one term: members {} and {} both lead term {}", leader, from, term)});
     return false;
   }
   if (role != Role::kFollower || leader == 0) become_follower(term, from);
@@ -171,9 +171,10 @@ void Core::State::snapshot_installed(const LogStart& start) {
   held_chunk.reset();
   if (start.last.index == log.start().index && start.last.term == log.start().term) return;
   if (start.last.index <= commit || log.holds(start.last)) {
-    return poison({Code::kPoisoned, "a snapshot at " + text(start.last) +
-                                        " replaced a Raft log that was committed up to " +
-                                        std::to_string(commit) + " and ended at " + text(log.last())});
+    return poison(
+        {Code::kPoisoned,
+         formatted("a snapshot at {} replaced a Raft log that was committed up to {} and ended at {}",
+                   text(start.last), commit, text(log.last()))});
   }
   if (!DQLITE_CHECK(checks, !storage.changes_log())) return;
 

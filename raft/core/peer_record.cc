@@ -143,13 +143,12 @@ void Core::State::check_promise(const Promise& promise, NodeId heard_by) {
   if (is_restored || !(kept < promise)) return;
   const auto own = made.find(promise.term);
   if (own != made.end() && own->second >= promise.index) return;
-  become_restored(promise.term,
-                  "this node's directory is older than what the node had acknowledged, as if it had "
-                  "been restored from a disk snapshot or a backup: member " +
-                      std::to_string(heard_by) + " knows that the node was in term " +
-                      std::to_string(promise.term) + " with all entries up to " +
-                      std::to_string(promise.index) + ", but the node restarted in term " +
-                      std::to_string(kept.term) + " with entries up to " + std::to_string(kept.index));
+  become_restored(
+      promise.term,
+      formatted("this node's directory is older than what the node had acknowledged, as if it had been "
+                "restored from a disk snapshot or a backup: member {} knows that the node was in term {} "
+                "with all entries up to {}, but the node restarted in term {} with entries up to {}",
+                heard_by, promise.term, promise.index, kept.term, kept.index));
 }
 
 void Core::State::become_restored(Term seen, const std::string& reason) {

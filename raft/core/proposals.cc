@@ -34,9 +34,9 @@ Status Core::State::admit(const Proposal& proposal) const {
                         : "this node is not the leader: member " + std::to_string(leader) + " is the leader"};
   }
   if (proposal.term != 0 && proposal.term != term) {
-    return {Code::kNotCommitted, "the proposal was computed in term " + std::to_string(proposal.term) +
-                                     ", but this node is the leader of term " + std::to_string(term) +
-                                     "; nothing was appended, so retry"};
+    return {Code::kNotCommitted, formatted("the proposal was computed in term {}, but this node is the "
+                                           "leader of term {}; nothing was appended, so retry",
+                                           proposal.term, term)};
   }
   if (proposal.fence.is_set() && !configuration().is_current(proposal.fence))
     return fenced_off(proposal.fence);

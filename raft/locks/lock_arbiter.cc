@@ -251,8 +251,9 @@ Status LockArbiter::switch_over(const codec::LockRequest& request, const Configu
     const std::string where =
         request.successor == 0 ? "any machine" : address_in(configuration, request.successor);
     return {is_gathering(now) ? Code::kBusy : Code::kRefused,
-            "switchover refused: no launcher on a ready node waits for the lock '" + request.name + "' on " +
-                where + "; start the same dqlite-run command there"};
+            formatted("switchover refused: no launcher on a ready node waits for the lock '{}' on {}; start "
+                      "the same dqlite-run command there",
+                      request.name, where)};
   }
 
   lock.tenure.is_switching = true;

@@ -111,8 +111,8 @@ std::string ServiceMemory::down_problem(const Service& service, const codec::Loc
 
   const bool has_launchers = view.fence.is_set() || !view.waiters.empty();
   if (service.has_crashed) {
-    return down + ", and the program has " + (failed.empty() ? "exited" : "failed on " + failed) +
-           "; see its log" + (has_launchers ? "" : retire);
+    return formatted("{}, and the program has {}; see its log{}", down,
+                     failed.empty() ? "exited" : "failed on " + failed, has_launchers ? "" : retire);
   }
 
   if (!has_launchers)

@@ -61,10 +61,9 @@ Result<CheckedContent> decode_checked(uint32_t magic, ByteView file, const std::
     std::optional<CheckedContent> copy = decode_copy(magic, file.subspan(at));
     if (!copy) continue;
     if (copy->version == 0 || copy->version > newest_version) {
-      return Status(Code::kUnsupported, path + " has unsupported format version " +
-                                            std::to_string(copy->version) + ": this build supports version " +
-                                            std::to_string(newest_version) +
-                                            "; use the newer build that wrote the file");
+      return Status(Code::kUnsupported, formatted("{} has unsupported format version {}: this build supports "
+                                                  "version {}; use the newer build that wrote the file",
+                                                  path, copy->version, newest_version));
     }
     valid_copies++;
     if (!newest || copy->sequence > newest->sequence) newest = std::move(copy);

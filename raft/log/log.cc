@@ -26,8 +26,8 @@ struct EntryLocation {
 };
 
 std::string location_text(const EntryLocation& location) {
-  return "entry " + std::to_string(location.id.index) + " of term " + std::to_string(location.id.term) +
-         " at " + location.segment->path + ", offset " + std::to_string(location.offset);
+  return formatted("entry {} of term {} at {}, offset {}", location.id.index, location.id.term,
+                   location.segment->path, location.offset);
 }
 
 // Returns how many of the first records follow each other in one segment, and can be read at once.
@@ -178,10 +178,10 @@ Status Log::State::begin_new_log() {
       DQLITE_TRY_VALUE(bool used, segment_was_used(disk, path));
       if (used) {
         return {Code::kCorrupt,
-                path + " contains a Raft log, but " + directory +
-                    "/state-0 and state-1, which store the term and vote, are missing: this node may "
-                    "have voted and must not vote again under the same identity; " +
-                    kJoinAnew};
+                formatted(
+                    "{} contains a Raft log, but {}/state-0 and state-1, which store the term and vote, are "
+                    "missing: this node may have voted and must not vote again under the same identity; {}",
+                    path, directory, kJoinAnew)};
       }
     }
     DQLITE_TRY(disk.remove(path));
@@ -271,10 +271,9 @@ Result<std::vector<Entry>> Log::read(Index from, Index to, size_t max_bytes) {
   {
     MutexLock lock(state.mutex);
     if (!state.index.contains(from)) {
-      return Status(Code::kNotFound, "entry " + std::to_string(from) +
-                                         " is not in the Raft log, which contains entries " +
-                                         std::to_string(state.index.start().index + 1) + " to " +
-                                         std::to_string(state.index.last_index()));
+      return Status(Code::kNotFound,
+                    formatted("entry {} is not in the Raft log, which contains entries {} to {}", from,
+                              state.index.start().index + 1, state.index.last_index()));
     }
     size_t bytes = 0;
     for (Index at = from; at <= std::min(to, state.index.last_index()); at++) {
@@ -314,10 +313,9 @@ Status Log::State::drop_prefix(const std::optional<LogStart>& new_start) {
       MutexLock lock(mutex);
       if (new_start && last.index <= start.last.index) return Status::ok();
       if (index.term_at(last.index) != last.term) {
-        return {Code::kInvalid, "cannot compact the Raft log up to entry " + std::to_string(last.index) +
-                                    " of term " + std::to_string(last.term) +
-                                    ": the entry is not in the log (which ends at entry " +
-                                    std::to_string(index.last_index()) + ")"};
+        return {Code::kInvalid, formatted("cannot compact the Raft log up to entry {} of term {}: the entry "
+                                          "is not in the log (which ends at entry {})",
+                                          last.index, last.term, index.last_index())};
       }
       // If no entry is left, the log begins with the segment that takes the next batch, never with one that
       // an append under way has made live.

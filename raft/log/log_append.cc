@@ -224,10 +224,10 @@ Result<Log::State::Work> Log::State::collect(const std::vector<Persist>& persist
     if (persist.hard_state && *persist.hard_state != newest) {
       const HardState& wanted = *persist.hard_state;
       if (wanted.term < newest.term || (wanted.term == newest.term && newest.vote != 0)) {
-        return Status(Code::kInvalid, "cannot change from term " + std::to_string(newest.term) + ", vote " +
-                                          std::to_string(newest.vote) + " to term " +
-                                          std::to_string(wanted.term) + ", vote " +
-                                          std::to_string(wanted.vote) + ": a vote cannot be revoked");
+        return Status(
+            Code::kInvalid,
+            formatted("cannot change from term {}, vote {} to term {}, vote {}: a vote cannot be revoked",
+                      newest.term, newest.vote, wanted.term, wanted.vote));
       }
       newest = wanted;
       work.hard_state = wanted;
@@ -245,9 +245,8 @@ Result<Log::State::Work> Log::State::collect(const std::vector<Persist>& persist
 Status Log::State::add_persist(const Persist& persist, Work& work) const {
   if (persist.truncate_from != 0 && persist.truncate_from <= work.last) {
     if (persist.truncate_from <= work.committed) {
-      return {Code::kInvalid, "cannot truncate the Raft log from entry " +
-                                  std::to_string(persist.truncate_from) + ": entry " +
-                                  std::to_string(work.committed) + " is committed"};
+      return {Code::kInvalid, formatted("cannot truncate the Raft log from entry {}: entry {} is committed",
+                                        persist.truncate_from, work.committed)};
     }
     work.records.push_back(
         {RecordType::kTruncate, EntryKind::kNoop, persist.truncate_from, 0, nullptr, work.last + 1});
@@ -260,9 +259,9 @@ Status Log::State::add_persist(const Persist& persist, Work& work) const {
     }
     bool is_configuration = entry.kind == EntryKind::kConfiguration;
     if (entry.size_bytes() > (is_configuration ? kMaxConfigurationPayload : kMaxPayloadBytes)) {
-      return {Code::kInvalid, "cannot append entry " + std::to_string(entry.index) + " of " +
-                                  std::to_string(entry.size_bytes()) +
-                                  " bytes: it is too large for a Raft log record"};
+      return {Code::kInvalid,
+              formatted("cannot append entry {} of {} bytes: it is too large for a Raft log record",
+                        entry.index, entry.size_bytes())};
     }
     work.records.push_back(
         {RecordType::kEntry, entry.kind, entry.index, entry.term, entry.payload, entry.index});

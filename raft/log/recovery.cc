@@ -182,7 +182,7 @@ Status Recovery::find_files() {
     auto [known, is_new] = names_.emplace(parsed->sequence, name);
     if (is_new || !found) continue;
     found =
-        damage(directory_, "both " + known->second + " and " + name + " have the same sequence number", 0);
+        damage(directory_, formatted("both {} and {} have the same sequence number", known->second, name), 0);
     damaged_from = parsed->sequence;
   }
   names_.erase(names_.lower_bound(damaged_from), names_.end());
@@ -227,10 +227,9 @@ Status Recovery::damage(const std::string& where, const std::string& what, Index
 
 std::string Recovery::describe(const Status& damage) const {
   const Index first = replay_.next_index();
-  return "the Raft log is corrupt: " + damage.message() + "; entries " +
-         (damaged_to_ > first ? std::to_string(first) + " to " + std::to_string(damaged_to_)
-                              : "from " + std::to_string(first) + " onward") +
-         " are affected";
+  return formatted("the Raft log is corrupt: {}; entries {} are affected", damage.message(),
+                   damaged_to_ > first ? std::to_string(first) + " to " + std::to_string(damaged_to_)
+                                       : "from " + std::to_string(first) + " onward");
 }
 
 // Decides rows a to d of the table in recovery.h.
@@ -249,9 +248,9 @@ Status Recovery::judge(size_t stopped) {
   std::string expected = "no valid record of batch " + std::to_string(replay_.expected_batch());
   if (evidence.batch > replay_.expected_batch()) {
     former_end_ = former_end.entry();
-    return damage(
-        where, expected + ", although batch " + std::to_string(evidence.batch) + " is at " + evidence.where,
-        evidence.last_index);
+    return damage(where,
+                  formatted("{}, although batch {} is at {}", expected, evidence.batch, evidence.where),
+                  evidence.last_index);
   }
   Index commit = std::max({evidence.commit, replay_.commit(), state_.start.last.index});
   if (commit >= replay_.next_index()) {
@@ -266,8 +265,8 @@ Status Recovery::judge(size_t stopped) {
   }
   uint64_t cut = dirty_ends_[segment.sequence] - replay_.accepted_end();
   if (cut > 0) {
-    note_ = "truncated " + std::to_string(cut) + " bytes of an incomplete batch from " + segment.path +
-            ", offset " + std::to_string(replay_.accepted_end());
+    note_ = formatted("truncated {} bytes of an incomplete batch from {}, offset {}", cut, segment.path,
+                      replay_.accepted_end());
   }
   return Status::ok();
 }

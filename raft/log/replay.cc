@@ -65,9 +65,9 @@ Result<std::optional<Replay::Change>> Replay::read_record(const Segment& segment
               (change.record.type == RecordType::kEntry &&
                change.record.kind == static_cast<uint8_t>(EntryKind::kConfiguration));
   if (keep && change.record.payload_length > kMaxConfigurationBytes) {
-    return Status(Code::kCorrupt, location_text(segment, offset) + ": invalid configuration of " +
-                                      std::to_string(change.record.payload_length) +
-                                      " bytes: the maximum is " + std::to_string(kMaxConfigurationBytes));
+    return Status(Code::kCorrupt, formatted("{}: invalid configuration of {} bytes: the maximum is {}",
+                                            location_text(segment, offset), change.record.payload_length,
+                                            kMaxConfigurationBytes));
   }
   Bytes payload;
   DQLITE_TRY_VALUE(bool right,
@@ -126,17 +126,17 @@ Result<bool> Replay::check_payload(const Segment& segment, SegmentReader& reader
 Status Replay::interpret(const Segment& segment, Change& change, ByteView payload, Cursor& at) {
   const RecordHeader& record = change.record;
   if (!is_known(record.type) || (record.type == RecordType::kEntry && !is_known_kind(record.kind))) {
-    return {Code::kUnsupported, location_text(segment, change.offset) + ": unsupported record type " +
-                                    std::to_string(static_cast<int>(record.type)) + " or entry kind " +
-                                    std::to_string(record.kind) +
-                                    "; use the newer build that wrote the file"};
+    return {
+        Code::kUnsupported,
+        formatted("{}: unsupported record type {} or entry kind {}; use the newer build that wrote the file",
+                  location_text(segment, change.offset), static_cast<int>(record.type), record.kind)};
   }
   if (record.type == RecordType::kBegin) {
     uint64_t sequence = codec::Reader(payload).u64();
     if (sequence != segment.sequence) {
-      return {Code::kCorrupt, location_text(segment, change.offset) +
-                                  ": the file contains Raft log segment " + std::to_string(sequence) +
-                                  ", but its name indicates segment " + std::to_string(segment.sequence)};
+      return {Code::kCorrupt,
+              formatted("{}: the file contains Raft log segment {}, but its name indicates segment {}",
+                        location_text(segment, change.offset), sequence, segment.sequence)};
     }
     at.next = record.index;
   } else if (record.type == RecordType::kTruncate) {

@@ -52,10 +52,10 @@ Result<SegmentHeader> decode_header(ByteView bytes, const std::string& path) {
     return Status(Code::kCorrupt, path + ": invalid segment header at offset 0");
   }
   if (version != kSegmentVersion) {
-    return Status(Code::kUnsupported, path + ": unsupported Raft log format version " +
-                                          std::to_string(version) + ": this build supports version " +
-                                          std::to_string(kSegmentVersion) +
-                                          "; use the newer build that wrote the file");
+    return Status(Code::kUnsupported,
+                  formatted("{}: unsupported Raft log format version {}: this build supports version {}; use "
+                            "the newer build that wrote the file",
+                            path, version, kSegmentVersion));
   }
   return header;
 }
@@ -102,9 +102,8 @@ Result<std::unique_ptr<Segment>> open_segment(Disk& disk, const std::string& pat
   segment->header = header;
   DQLITE_TRY_VALUE(uint64_t size, segment->file->size());
   if (size != header.size_bytes || size < kMinSegmentBytes) {
-    return Status(Code::kCorrupt, path + ": the file is " + std::to_string(size) +
-                                      " bytes long, but its header specifies " +
-                                      std::to_string(header.size_bytes));
+    return Status(Code::kCorrupt, formatted("{}: the file is {} bytes long, but its header specifies {}",
+                                            path, size, header.size_bytes));
   }
   const ClusterId found{header.cluster_id_high, header.cluster_id_low};
   const bool is_ours = !found.is_set() || found == ClusterId{cluster_id_high, cluster_id_low} ||

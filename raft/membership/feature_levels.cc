@@ -60,8 +60,8 @@ Status FeatureLevels::check(const Member& member, uint32_t level) {
   services_.network.wake(member.id);
   const char* advice = supported == 0 ? "its version is unknown; start that member"
                                       : "last ran an older version; start that member with this version";
-  return {Code::kBusy, level_failure(level) + text(member) + " is not responding, and " + advice +
-                           ", or remove it with dqlite_remove(" + std::to_string(member.id) + ")"};
+  return {Code::kBusy, formatted("{}{} is not responding, and {}, or remove it with dqlite_remove({})",
+                                 level_failure(level), text(member), advice, member.id)};
 }
 
 Status FeatureLevels::check_all(uint32_t level) {

@@ -110,8 +110,8 @@ Status HandshakePolicy::judge_hello(const net::Hello& hello) {
   if (hello.expected_id != 0 && hello.expected_id != identity_.node_id &&
       hello.cluster_id == identity_.cluster_id) {
     (void)judge_sighting(hello);  // members that have exchanged their addresses find each other in this way
-    return {Code::kRefused, "member " + std::to_string(hello.expected_id) + " was expected at " + address_ +
-                                ", but this is member " + std::to_string(identity_.node_id)};
+    return {Code::kRefused, formatted("member {} was expected at {}, but this is member {}",
+                                      hello.expected_id, address_, identity_.node_id)};
   }
   return welcome(hello);
 }
@@ -170,16 +170,16 @@ Status HandshakePolicy::judge_cluster(const net::Hello& hello) const {
   if (hello.cluster_id == identity_.cluster_id) return Status::ok();
   if (has_left(hello.cluster_id)) {
     return {Code::kRefused,
-            "the node at " + address_ +
-                " became a new cluster through dqlite_recover('force') when most members of cluster " +
-                hello.cluster_id.text() + " were considered lost, but the node at " + hello.address +
-                " still belongs to the old cluster. Data written since then is in the new cluster; "
-                "stop the old member's process, move its directory away, and let it join " +
-                address_};
+            formatted("the node at {} became a new cluster through dqlite_recover('force') when most members "
+                      "of cluster {} were considered lost, but the node at {} still belongs to the old "
+                      "cluster. Data written since then is in the new cluster; stop the old member's "
+                      "process, move its directory away, and let it join {}",
+                      address_, hello.cluster_id.text(), hello.address, address_)};
   }
-  return {Code::kRefused, "cluster id mismatch: the node at " + hello.address + " belongs to cluster " +
-                              hello.cluster_id.text() + ", but the node at " + address_ +
-                              " belongs to cluster " + identity_.cluster_id.text()};
+  return {Code::kRefused,
+          formatted("cluster id mismatch: the node at {} belongs to cluster {}, but the node at {} belongs "
+                    "to cluster {}",
+                    hello.address, hello.cluster_id.text(), address_, identity_.cluster_id.text())};
 }
 
 Status HandshakePolicy::not_a_member() const {
@@ -230,13 +230,11 @@ Status HandshakePolicy::judge_level(const net::Hello& hello) const {
 
 Status HandshakePolicy::judge_again(const net::Hello& hello) const {
   if (!is_outdated(hello)) return judge_level(hello);
-  return {Code::kRefused, name_of(hello) +
-                              " was started from a copied or restored directory (it has boot counter " +
-                              std::to_string(hello.boot_counter) + ", but boot counter " +
-                              std::to_string(newest(hello.instance).counter) +
-                              " was already seen). If the original is running, stop this process and use the "
-                              "original; otherwise, " +
-                              kJoinAnew};
+  return {Code::kRefused,
+          formatted("{} was started from a copied or restored directory (it has boot counter {}, but boot "
+                    "counter {} was already seen). If the original is running, stop this process and use the "
+                    "original; otherwise, {}",
+                    name_of(hello), hello.boot_counter, newest(hello.instance).counter, kJoinAnew)};
 }
 
 bool HandshakePolicy::is_outdated(const net::Hello& hello) const {
@@ -300,13 +298,12 @@ Status HandshakePolicy::learn(const net::BootReport& report, bool from_leader) {
         peer_records_.succeed({start.counter, start.nonce});
         continue;
       }
-      return {Code::kPoisoned,
-              "this node was started from a copied or restored directory, or a copy of its "
-              "directory was started: this process has boot counter " +
-                  std::to_string(identity_.boot_counter) +
-                  ", but the leader knows another process with boot counter " +
-                  std::to_string(start.counter) + ". If that process is running, use it; otherwise, " +
-                  kJoinAnew};
+      return {
+          Code::kPoisoned,
+          formatted("this node was started from a copied or restored directory, or a copy of its directory "
+                    "was started: this process has boot counter {}, but the leader knows another process "
+                    "with boot counter {}. If that process is running, use it; otherwise, {}",
+                    identity_.boot_counter, start.counter, kJoinAnew)};
     }
     const Boot known = newest(start.instance);
     const bool is_newer = start.counter > known.counter;

@@ -50,10 +50,9 @@ uint64_t MemberReplacement::silence(const Member& member) const {
 Status MemberReplacement::make_room(const Member& predecessor, const net::JoinRequest& request) {
   const uint64_t silent_ms = silence(predecessor);
   if (silent_ms < services_.grace_ms) {
-    return {Code::kBusy, text(predecessor) + " has this address and was last heard from " +
-                             in_seconds(silent_ms) +
-                             " ago; a new node can replace it after it has been silent for " +
-                             in_seconds(services_.grace_ms)};
+    return {Code::kBusy, formatted("{} has this address and was last heard from {} ago; a new node can "
+                                   "replace it after it has been silent for {}",
+                                   text(predecessor), in_seconds(silent_ms), in_seconds(services_.grace_ms))};
   }
   const bool was_probed = address_ == request.address && now_ms_ < probed_at_ms_ + kProbeLastsMs;
   if (!was_probed) probe(request.address);

@@ -163,8 +163,8 @@ Status MembershipHandler::check_role_of_target(const Member& target) const {
   if (has_only_vote)
     remedy += "; to make it the only voter, continue with dqlite_role(" + std::to_string(core_.self()) +
               ", 'standby')";
-  return {Code::kRefused,
-          text(target) + " is a " + role_name(target.role) + " and cannot become the leader; " + remedy};
+  return {Code::kRefused, formatted("{} is a {} and cannot become the leader; {}", text(target),
+                                    role_name(target.role), remedy)};
 }
 
 Status MembershipHandler::check_target(NodeId target) const {
@@ -278,10 +278,10 @@ Status MembershipHandler::check_majority_without(NodeId id) const {
     }
   }
   if (voters == 0 || living > voters / 2) return Status::ok();
-  return {Code::kNoQuorum, "the cluster would lose its quorum: without member " + std::to_string(id) +
-                               ", only " + std::to_string(living) + " of " + std::to_string(voters) +
-                               " voters would be reachable; start " + silent +
-                               ", or remove the unreachable voters first"};
+  return {Code::kNoQuorum,
+          formatted("the cluster would lose its quorum: without member {}, only {} of {} voters would be "
+                    "reachable; start {}, or remove the unreachable voters first",
+                    id, living, voters, silent)};
 }
 
 // Gives the standby of a cluster of two its vote, so that the leader can leave. The role is pinned, or the

@@ -39,9 +39,10 @@ void PeerRecords::listen(const net::Hello& hello) {
 // writes to it, or this one does. The one that continues has to show the reason, too.
 void PeerRecords::check_for_other_history(const net::Hello& hello, const PeerRecord& peer_record) {
   if (!services_.core.contradicts(peer_record)) return;
-  lost_ = "conflicting committed entry: member " + std::to_string(hello.node_id) + " at " + hello.address +
-          " has committed entry " + text(peer_record.committed.entry) +
-          ", but this node has no entry or a different entry at that index: " + kTwoHistories;
+  lost_ = formatted(
+      "conflicting committed entry: member {} at {} has committed entry {}, but this node has no entry or a "
+      "different entry at that index: {}",
+      hello.node_id, hello.address, text(peer_record.committed.entry), kTwoHistories);
 }
 
 void PeerRecords::succeed(const net::MemberStart& ended) {

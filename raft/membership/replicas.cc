@@ -110,7 +110,7 @@ Status Replicas::check_rejoin(NodeId former_id, uint64_t instance) const {
   if (const Member* member = core.configuration().find_instance(instance)) {
     if (member->id != core.self() && !services_.handshake.is_heard(*member)) return Status::ok();
     return {Code::kRefused,
-            "cannot rejoin: " + name + " already runs as " + text(*member) + "; " + kJoinAnew};
+            formatted("cannot rejoin: {} already runs as {}; {}", name, text(*member), kJoinAnew)};
   }
 
   // A node that has missed the reply may have expired again, under an id that it never learned.

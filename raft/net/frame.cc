@@ -89,10 +89,11 @@ Status FrameReader::check_header() {
     return {Code::kCorrupt, "corrupt message: header checksum mismatch"};
   }
   if (version < kMinProtocolVersion || version > kMaxProtocolVersion) {
-    return {Code::kUnsupported, "unsupported protocol version " + std::to_string(version) +
-                                    ": this node supports versions " + std::to_string(kMinProtocolVersion) +
-                                    " to " + std::to_string(kMaxProtocolVersion) +
-                                    "; upgrade the older node"};
+    return {
+        Code::kUnsupported,
+        formatted(
+            "unsupported protocol version {}: this node supports versions {} to {}; upgrade the older node",
+            version, kMinProtocolVersion, kMaxProtocolVersion)};
   }
   if (!is_known(type)) {
     return {Code::kUnsupported, "unknown message type " + std::to_string(type)};

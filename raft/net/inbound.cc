@@ -42,10 +42,10 @@ Bytes answer_to_plain_text(ByteView first_bytes) {
 Status check_versions(const Hello& hello) {
   if (hello.min_version <= kMaxProtocolVersion && hello.max_version >= kMinProtocolVersion)
     return Status::ok();
-  return {Code::kUnsupported, "unsupported protocol versions " + std::to_string(hello.min_version) + " to " +
-                                  std::to_string(hello.max_version) + ": this node supports versions " +
-                                  std::to_string(kMinProtocolVersion) + " to " +
-                                  std::to_string(kMaxProtocolVersion) + "; upgrade the older node"};
+  return {Code::kUnsupported,
+          formatted("unsupported protocol versions {} to {}: this node supports versions {} to {}; upgrade "
+                    "the older node",
+                    hello.min_version, hello.max_version, kMinProtocolVersion, kMaxProtocolVersion)};
 }
 
 }  // namespace

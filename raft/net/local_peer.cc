@@ -215,10 +215,9 @@ Status check_reached_user(int descriptor, const std::string& directory, const st
   const bool is_host = !directory.empty() && owns_directory(*user, base::node_directory_in(directory));
   if (is_host || is_admitted(*user, directory)) return Status::ok();
   return {Code::kRefused,
-          "refused the node at " + address + ": it belongs to the user with ID " + std::to_string(*user) +
-              ", and a connection without a key trusts only root, its own user and the owner of its node; "
-              "check the address or, " +
-              kRemedy};
+          formatted("refused the node at {}: it belongs to the user with ID {}, and a connection without a "
+                    "key trusts only root, its own user and the owner of its node; check the address or, {}",
+                    address, *user, kRemedy)};
 }
 
 }  // namespace dqlite::raft::net

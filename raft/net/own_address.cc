@@ -169,10 +169,9 @@ Status compare_machines(const std::string& target, const std::string& listen) {
   const std::string source = source_host(other_socket->front());
   if (source.empty()) return Status::ok();
   return {Code::kInvalid,
-          target + " is on another machine, which cannot reach this node at " + listen +
-              "; stop this process, and open the database with a network address of this machine, "
-              "for example listen=" +
-              base::Address{source, own->port}.text()};
+          formatted("{} is on another machine, which cannot reach this node at {}; stop this process, and "
+                    "open the database with a network address of this machine, for example listen={}",
+                    target, listen, base::Address{source, own->port}.text())};
 }
 
 }  // namespace

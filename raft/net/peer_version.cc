@@ -21,10 +21,11 @@ Status check_peer_version(const std::string& name, const std::string& release, u
 
   const std::string oldest = kOldestPeerRelease;
   const std::string version = release.empty() ? "a version before " + oldest : "version " + release;
-  return {Code::kRefused, "dqlite version too old: " + name + " runs " + version +
-                              ", which cannot share a cluster with version " DQLITE_VERSION
-                              "; upgrade it to " +
-                              oldest + " first, or stop all machines and upgrade them together"};
+  return {Code::kRefused,
+          formatted(
+              "dqlite version too old: {} runs {}{}{} first, or stop all machines and upgrade them together",
+              name, version, ", which cannot share a cluster with version " DQLITE_VERSION "; upgrade it to ",
+              oldest)};
 }
 
 }  // namespace dqlite::raft::net

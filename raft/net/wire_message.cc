@@ -87,10 +87,9 @@ Status read_entries(FieldReader& reader, std::vector<Entry>& entries) {
     reader(entry);
     if (reader.failed()) return {Code::kCorrupt, "malformed append message: an entry is truncated"};
     if (entry.kind < EntryKind::kNoop || entry.kind > EntryKind::kCommand) {
-      return {Code::kUnsupported,
-              "entry " + std::to_string(entry.index) + " has unknown kind " +
-                  std::to_string(static_cast<int>(entry.kind)) +
-                  ": this node runs an older version than its cluster; upgrade this node"};
+      return {Code::kUnsupported, formatted("entry {} has unknown kind {}: this node runs an older version "
+                                            "than its cluster; upgrade this node",
+                                            entry.index, static_cast<int>(entry.kind))};
     }
   }
   return Status::ok();

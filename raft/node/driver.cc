@@ -430,10 +430,10 @@ void Driver::join(const base::Addresses& targets, IndexCompletion completion) {
     if (found) return completion->complete(member_->commit_index());
     completion->complete(Status(
         Code::kRefused,
-        "this node is already a member of cluster " + identity().cluster_id.text() +
-            " and cannot join the cluster at " + target.text() + ": " + found.message() +
-            "; a node's first write creates a cluster, and clusters cannot merge, so keep this "
-            "directory, open a database in an empty one, and call dqlite_join() there before any write"));
+        formatted("this node is already a member of cluster {} and cannot join the cluster at {}: {}; a "
+                  "node's first write creates a cluster, and clusters cannot merge, so keep this directory, "
+                  "open a database in an empty one, and call dqlite_join() there before any write",
+                  identity().cluster_id.text(), target.text(), found.message())));
   });
 }
 

@@ -21,9 +21,10 @@ bool may_be_tried_again(Code code) {
 void Proposer::propose(Origin origin, Proposal proposal) {
   const size_t size = proposal.size_bytes();
   if (size > kMaxCommandBytes) {
-    return applier_.dropped(origin, {Code::kInvalid, "command too large: " + std::to_string(size) +
-                                                         " bytes exceed the limit for one Raft log entry (" +
-                                                         std::to_string(kMaxCommandBytes) + " bytes)"});
+    return applier_.dropped(
+        origin, {Code::kInvalid,
+                 formatted("command too large: {} bytes exceed the limit for one Raft log entry ({} bytes)",
+                           size, kMaxCommandBytes)});
   }
   // Proposals of term 0 are small and the cluster's own: they pass even if space is short.
   if (proposal.term != 0 && core_.role() == Role::kLeader && must_wait_for_space(size)) {

@@ -34,9 +34,9 @@ OpenedLog as_far_as_readable(std::unique_ptr<Log> log, const std::string& why,
   OpenedLog opened;
   opened.failed = {
       Code::kPoisoned,
-      log->damage() + ". " + why +
-          ". Nothing was changed on disk, and plain reads return the data up to the corrupt entry. " +
-          what_to_do};
+      formatted(
+          "{}. {}. Nothing was changed on disk, and plain reads return the data up to the corrupt entry. {}",
+          log->damage(), why, what_to_do)};
   opened.vote_suspended_below = log->highest_term() + 1;
   opened.lost = log->damage();
   opened.log = std::move(log);
@@ -137,9 +137,10 @@ Result<OpenedLog> open_log_of_member(Disk& disk, const NodeOptions& options, con
     has_state = has_state || exists;
   }
   if (!has_state) {
-    return without_votes(options.directory + " belongs to member " + std::to_string(identity.node_id) +
-                         " of a cluster, but its Raft log is missing, including the record of its votes; " +
-                         kJoinAnew);
+    return without_votes(
+        formatted("{} belongs to member {} of a cluster, but its Raft log is missing, including the record "
+                  "of its votes; {}",
+                  options.directory, identity.node_id, kJoinAnew));
   }
   DQLITE_TRY_VALUE(std::optional<RepairMarker> marker, read_repair_marker(disk, options.directory));
   Result<std::unique_ptr<Log>> log = open_log(disk, options, identity, OnDamage::kRefuse);

@@ -137,27 +137,29 @@ Status check_best_survivor(const NewClusterPlan& plan) {
     newest = last;
   }
   if (best == nullptr) return Status::ok();
-  return {Code::kRefused, text(*best) + " has newer data: its Raft log ends with entry " + text(newest) +
-                              ", and this node's with entry " + text(plan.last) +
-                              "; recover that member instead, or stop it to discard its newer entries"};
+  return {Code::kRefused,
+          formatted("{} has newer data: its Raft log ends with entry {}, and this node's with entry {}; "
+                    "recover that member instead, or stop it to discard its newer entries",
+                    text(*best), text(newest), text(plan.last))};
 }
 
 std::string text_of_proposal(const NewClusterPlan& plan) {
-  return "Nothing was changed. dqlite_recover('force') would make this node, " + text(plan.self) +
-         ", a new single-node cluster. It would keep " + kept_of(plan) + "." + comparison_of(plan) +
-         loss_of(plan) + "." +
-         (plan.forgotten.empty() ? ""
-                                 : " It would remove " + names_of(plan.forgotten) +
-                                       "; a removed member can join again only with an empty directory.");
+  return formatted(
+      "Nothing was changed. dqlite_recover('force') would make this node, {}, a new single-node cluster. It "
+      "would keep {}.{}{}.{}",
+      text(plan.self), kept_of(plan), comparison_of(plan), loss_of(plan),
+      plan.forgotten.empty() ? ""
+                             : " It would remove " + names_of(plan.forgotten) +
+                                   "; a removed member can join again only with an empty directory.");
 }
 
 std::string text_of_report(const NewClusterPlan& plan, const ClusterId& cluster) {
-  return "This node, " + text(plan.self) + ", is now a single-node cluster with the new id " +
-         cluster.text() + ". It kept " + kept_of(plan) + "." + loss_of(plan) + "." +
-         (plan.forgotten.empty()
-              ? ""
-              : " It removed " + names_of(plan.forgotten) +
-                    "; if a removed member still exists, stop it, move its directory away, and let it join this node.");
+  return formatted("This node, {}, is now a single-node cluster with the new id {}. It kept {}.{}.{}",
+                   text(plan.self), cluster.text(), kept_of(plan), loss_of(plan),
+                   plan.forgotten.empty() ? ""
+                                          : " It removed " + names_of(plan.forgotten) +
+                                                "; if a removed member still exists, stop it, move its "
+                                                "directory away, and let it join this node.");
 }
 
 Result<ClusterId> random_cluster_id() {

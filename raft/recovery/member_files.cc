@@ -36,18 +36,19 @@ Status repair_interrupted_install(Disk& disk, const NodeOptions& options, Log& l
 // skips what it holds already [A5]. If the log is damaged, the state machine may stand beyond its end.
 Status check_agreement(const Log& log, EntryId durable, bool is_damaged) {
   const EntryId start = log.start().last;
-  const std::string position = "the databases are at entry " + std::to_string(durable.index) + " (term " +
-                               std::to_string(durable.term) + ")";
+  const std::string position =
+      formatted("the databases are at entry {} (term {})", durable.index, durable.term);
   if (durable.index != 0 && durable.index < start.index) {
-    return {Code::kCorrupt, position + ", but the Raft log begins after entry " +
-                                std::to_string(start.index) + ": a database was replaced by an older copy; " +
-                                kJoinAnew};
+    return {
+        Code::kCorrupt,
+        formatted("{}, but the Raft log begins after entry {}: a database was replaced by an older copy; {}",
+                  position, start.index, kJoinAnew)};
   }
   if (is_damaged) return Status::ok();
   if (durable.index > log.last_index()) {
-    return {Code::kCorrupt, position + ", but the Raft log ends at entry " +
-                                std::to_string(log.last_index()) +
-                                ": the Raft log was replaced by an older copy; " + kJoinAnew};
+    return {Code::kCorrupt,
+            formatted("{}, but the Raft log ends at entry {}: the Raft log was replaced by an older copy; {}",
+                      position, log.last_index(), kJoinAnew)};
   }
   if (durable.index > 0 && log.term_at(durable.index) != durable.term) {
     return {Code::kCorrupt, position + ", but that entry of the Raft log has term " +
@@ -67,11 +68,10 @@ std::string find_mixture(const NodeOptions& options, const Log& log, EntryId dur
                                log.term_at(durable.index) != durable.term);
   const bool has_newer_log = last > log.start().last.index && log.term_at(last) > log.hard_state().term;
   if (!has_newer_databases && !has_newer_log) return {};
-  return "the files in " + options.directory +
-         " are inconsistent, as if they had been copied while the node was running: the Raft "
-         "log ends at entry " +
-         text(EntryId{last, log.term_at(last)}) + ", the databases are at entry " + text(durable) +
-         ", and the stored term is " + std::to_string(log.hard_state().term);
+  return formatted(
+      "the files in {} are inconsistent, as if they had been copied while the node was running: the Raft log "
+      "ends at entry {}, the databases are at entry {}, and the stored term is {}",
+      options.directory, text(EntryId{last, log.term_at(last)}), text(durable), log.hard_state().term);
 }
 
 // Entry after which replay begins. A damaged log may end below what the state machine holds, or hold entries
@@ -171,10 +171,10 @@ void refuse_copy(const NodeOptions& options, MemberFiles& files) {
 // A corrupt last batch is cut like a torn write. If one database has its part of a transaction from that batch, the only
 // voter must not continue by itself, because the other parts are lost.
 void refuse_partial_state(const NodeOptions& options, MemberFiles& files, Index partly_held) {
-  files.lost = "the Raft log is corrupt: in " + options.directory + " it ends at entry " +
-               std::to_string(files.recovered.last_index) + ", but a database has entry " +
-               std::to_string(partly_held) +
-               ", and the other databases may lack their part of that transaction";
+  files.lost = formatted(
+      "the Raft log is corrupt: in {} it ends at entry {}, but a database has entry {}, and the other "
+      "databases may lack their part of that transaction",
+      options.directory, files.recovered.last_index, partly_held);
   fail_only_voter(files, files.lost + ". Restore a backup; otherwise, ");
 }
 

@@ -223,8 +223,10 @@ std::string date_text(time_t time) {
 }
 
 std::string begins_later(time_t begin, time_t now) {
-  return " is not valid until " + date_text(begin) + ", but this machine's clock shows " + date_text(now) +
-         "; check the clock and the certificate's dates";
+  return formatted(
+      " is not valid until {}, but this machine's clock shows {}; check the clock and the certificate's "
+      "dates",
+      date_text(begin), date_text(now));
 }
 
 ChainDates::ChainDates(const File& own, const File& authorities)

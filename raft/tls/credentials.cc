@@ -285,9 +285,9 @@ Result<Peer> Credentials::judge(X509* certificate, STACK_OF(X509) * chain, const
 
   const std::vector<std::string> names = dns_names_of(certificate);
   if (std::find_first_of(names.begin(), names.end(), names_.begin(), names_.end()) == names.end()) {
-    return Status(Code::kRefused, "the certificate of " + other + " is for " + listed(names) + ", but " +
-                                      self() + "'s certificate is for " + listed(names_) +
-                                      "; the certificates must have a DNS name in common");
+    return Status(Code::kRefused, formatted("the certificate of {} is for {}, but {}'s certificate is for "
+                                            "{}; the certificates must have a DNS name in common",
+                                            other, listed(names), self(), listed(names_)));
   }
   STACK_OF(X509)* verified = X509_STORE_CTX_get0_chain(verification);
   if (whole_chain_allows(allows_server, verified) && !is_read_only(certificate)) {
@@ -340,15 +340,17 @@ Status Credentials::untrusted(X509_STORE_CTX* verification, const std::string& o
   if (key.empty() && !is_of_cluster_key_ && is_own_authority_)
     return {Code::kRefused, theirs + " is not accepted" + kSharedCertificateAdvice};
   if (key.empty() && !is_of_cluster_key_) {
-    return {Code::kRefused, theirs + ", signed by '" + printable(issuer_of(certificate)) +
-                                "', is not accepted (" + X509_verify_cert_error_string(error) +
-                                "); add its certificate authority to ca.crt on this machine"};
+    return {Code::kRefused,
+            formatted("{}, signed by '{}', is not accepted ({}); add its certificate authority to ca.crt on "
+                      "this machine",
+                      theirs, printable(issuer_of(certificate)), X509_verify_cert_error_string(error))};
   }
   if (key == fingerprint_)
     return {Code::kRefused, theirs + " is not accepted: " + X509_verify_cert_error_string(error)};
   const std::string own_kind = "its own certificate";
-  const std::string both = other + " has " + (key.empty() ? own_kind : "the key " + key) + ", but " + self() +
-                           " has " + (is_of_cluster_key_ ? fingerprint_ : own_kind);
+  const std::string both =
+      formatted("{} has {}, but {} has {}", other, key.empty() ? own_kind : "the key " + key, self(),
+                is_of_cluster_key_ ? fingerprint_ : own_kind);
   return {Code::kRefused,
           both + (is_node_ ? "; all nodes must use the same key file (from tls= in the URI)"
                            : "; create a new client key on that node with dqlite_client_key()")};

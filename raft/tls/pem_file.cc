@@ -95,8 +95,8 @@ Result<size_t> count_pem_blocks(const std::string& path, std::string_view text) 
     const std::string_view unindented = line.substr(line.find_first_not_of(" \t"));
     if (unindented.starts_with('#') || unindented.starts_with(';') || unindented.starts_with("//")) continue;
     if (const char* problem = marker_problem(line, marker)) {
-      return Status(Code::kInvalid, "cannot read the PEM block at line " + std::to_string(number) + " of " +
-                                        path + ": " + problem);
+      return Status(Code::kInvalid,
+                    formatted("cannot read the PEM block at line {} of {}: {}", number, path, problem));
     }
 
     if (line.starts_with(kPemBegin)) begins++;
@@ -162,9 +162,9 @@ Status read_variable(FileText& text) {
 Status add_block(const std::string& path, const PemBlock& block, PemFile& file) {
   const std::string_view label = block.label;
   if (label == PEM_STRING_PKCS7 || label == PEM_STRING_X509_TRUSTED) {
-    return {Code::kInvalid, "cannot use the " + std::string(label) + " block in " + path +
-                                "; convert it with " +
-                                (label == PEM_STRING_PKCS7 ? "openssl pkcs7 -print_certs" : "openssl x509")};
+    return {Code::kInvalid,
+            formatted("cannot use the {} block in {}; convert it with {}", label, path,
+                      label == PEM_STRING_PKCS7 ? "openssl pkcs7 -print_certs" : "openssl x509")};
   }
   const bool is_certificate = label == PEM_STRING_X509 || label == PEM_STRING_X509_OLD;
   const bool is_key = label.ends_with(PEM_STRING_PKCS8INF) && !label.starts_with("OPENSSH");

@@ -160,8 +160,8 @@ Status SecureChannel::outcome_of(int result) {
   if (!failure_.is_ok()) return failure_;  // of `judge_in_handshake`
   if (error == SSL_ERROR_ZERO_RETURN) return {Code::kIo, other_ + ": connection closed by peer"};
   if (is_refusal(ERR_GET_REASON(ERR_peek_last_error()) - SSL_AD_REASON_OFFSET)) {
-    return {Code::kRefused, other_ + " does not accept the key " + credentials_->fingerprint() + " of " +
-                                credentials_->self()};
+    return {Code::kRefused, formatted("{} does not accept the key {} of {}", other_,
+                                      credentials_->fingerprint(), credentials_->self())};
   }
   return {Code::kIo, "the TLS connection with " + other_ + " failed: " + newest_error()};
 }

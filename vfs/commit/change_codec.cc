@@ -42,9 +42,10 @@ Status decode_on(Database& database, PageOf page_of, uint32_t page_size, const c
     DQLITE_TRY_VALUE(SharedPage previous, (database.*page_of)(page.page_number));
     uint64_t previous_hash = hash_of(page.page_number, previous);
     if (codec::needs_previous(page.form) && previous_hash != page.previous_hash) {
-      return {Code::kCorrupt, difference_message(database, "page " + std::to_string(page.page_number) +
-                                                               " is not the version that Raft log entry " +
-                                                               std::to_string(index) + " expects")};
+      return {
+          Code::kCorrupt,
+          difference_message(database, formatted("page {} is not the version that Raft log entry {} expects",
+                                                 page.page_number, index))};
     }
     DQLITE_TRY_VALUE(Bytes bytes, codec::decode_page(page.form, page.bytes, view_of(previous), page_size));
     checksum ^= previous_hash ^ codec::page_hash(page.page_number, bytes);
@@ -117,8 +118,10 @@ Status ChangeEncoder::add(const PageImage& frame, EncodedChange& encoded) {
   const ByteView bytes = ByteView(encoded.bytes).subspan(begin);
   Result<Bytes> decoded = codec::decode_page(form, bytes, base, static_cast<uint32_t>(page->size()));
   if (!decoded || *decoded != *page) {
-    return {Code::kCorrupt, "transaction not committed: page " + std::to_string(number) + " of " +
-                                database_.name() + " changed when it was encoded and decoded again"};
+    return {
+        Code::kCorrupt,
+        formatted("transaction not committed: page {} of {} changed when it was encoded and decoded again",
+                  number, database_.name())};
   }
   checksum_ ^= previous_hash ^ codec::page_hash(number, *page);
   encoded.change.pages.push_back({number, form, codec::needs_previous(form) ? previous_hash : 0, bytes});

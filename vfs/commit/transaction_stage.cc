@@ -92,10 +92,9 @@ Status TransactionStage::stage(Change& change, const codec::TransactionFragment&
                                Database& database) {
   const uint32_t first_page = part.change.pages.front().page_number;
   if (first_page <= change.last_page) {
-    return {Code::kCorrupt, "pages out of order: Raft log entry " + std::to_string(index) +
-                                " contains page " + std::to_string(first_page) + " of " + database.name() +
-                                " after page " + std::to_string(change.last_page) +
-                                " of the same transaction"};
+    return {Code::kCorrupt, formatted("pages out of order: Raft log entry {} contains page {} of {} after "
+                                      "page {} of the same transaction",
+                                      index, first_page, database.name(), change.last_page)};
   }
   change.last_page = part.change.pages.back().page_number;
   Status status = decode_pages(database, part.change, index, change.checksum, appender(change.frames));
@@ -136,9 +135,10 @@ Result<DecodedChange> TransactionStage::close(Database& database, const codec::T
   const auto found = sets_.find(transaction.set);
   const uint32_t count = found == sets_.end() ? 0 : found->second.count;
   if (count != transaction.fragment_count) {
-    return Status(Code::kCorrupt, "Raft log entry " + std::to_string(index) + " completes a transaction of " +
-                                      std::to_string(transaction.fragment_count) +
-                                      " parts, but this node has " + std::to_string(count) + " of them");
+    return Status(
+        Code::kCorrupt,
+        formatted("Raft log entry {} completes a transaction of {} parts, but this node has {} of them",
+                  index, transaction.fragment_count, count));
   }
   if (!DQLITE_CHECK(database.checks(), found->second.term >= term)) return database.checks().failure();
   // The closing entry depends on what is published, as its fragments do.

@@ -25,9 +25,11 @@ Status copy_to_backup(BackupFile& file, const CheckpointRecord& state, const Pag
     DQLITE_TRY(file.maybe_sync());
   }
   if (checksum != state.checksum) {
-    return {Code::kCorrupt, "backup not written: checksum mismatch: the pages " + subject +
-                                " have checksum " + std::to_string(checksum) + " at index " +
-                                std::to_string(state.index) + ", expected " + std::to_string(state.checksum)};
+    return {
+        Code::kCorrupt,
+        formatted(
+            "backup not written: checksum mismatch: the pages {} have checksum {} at index {}, expected {}",
+            subject, checksum, state.index, state.checksum)};
   }
   return file.finish(uint64_t{state.page_count} * state.page_size);
 }

@@ -227,7 +227,7 @@ Result<Bytes> Database::find_page(uint32_t page_number, uint64_t hash) {
   Status read = versions_.file().read(page_number, page);
   if (read && codec::page_hash(page_number, page) == hash) return page;
   return Status(Code::kNotFound,
-                "page " + std::to_string(page_number) + " of " + name_ + " has since changed on this member");
+                formatted("page {} of {} has since changed on this member", page_number, name_));
 }
 
 Status Database::check_page(uint32_t page_number) {

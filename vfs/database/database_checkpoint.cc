@@ -148,10 +148,9 @@ Result<CheckpointCost> Database::carry_out(const CheckpointPlan& plan, Checkpoin
   if (checks_.has_failed()) return checks_.failure();
   if (MutexLock lock(mutex_); planner_.postpone(plan, record, pages, limits_.reader_timeout, Clock::now())) {
     Deadline since = Clock::now();
-    return Status(Code::kBusy, "the checkpoint of " + name_ +
-                                   " is blocked by a long-running read transaction in " +
-                                   readers_.longest_reader(since) +
-                                   ", which needs the old pages; finish that transaction");
+    return Status(Code::kBusy, formatted("the checkpoint of {} is blocked by a long-running read transaction "
+                                         "in {}, which needs the old pages; finish that transaction",
+                                         name_, readers_.longest_reader(since)));
   }
   Result<CheckpointCost> cost = write_file(plan, record_at(target, std::move(record)), pages, deadline);
   mutex_.lock();
@@ -239,14 +238,15 @@ std::string Database::long_wait(Deadline now) {
   const int64_t longest = duration_cast<seconds>(now - since).count();
   if (longest >= kLongWait.count()) {
     const uint64_t kept = versions_.kept_bytes() + wal_.size_bytes() - wal_.pending_bytes();
-    return "a read transaction in " + reader + " has been open for more than " + std::to_string(longest) +
-           " s, so the node is keeping old pages of " + name_ + " (" + std::to_string(kept >> 20) +
-           " MB of them in memory); finish that transaction";
+    return formatted(
+        "a read transaction in {} has been open for more than {} s, so the node is keeping old pages of {} "
+        "({} MB of them in memory); finish that transaction",
+        reader, longest, name_, kept >> 20);
   }
   const int64_t blocked = duration_cast<seconds>(planner_.blocked_for(now)).count();
   if (blocked >= kLongWait.count()) {
-    return "checkpoints of " + name_ + " have been blocked for " + std::to_string(blocked) +
-           " s: " + planner_.blocked_by();
+    return formatted("checkpoints of {} have been blocked for {} s: {}", name_, blocked,
+                     planner_.blocked_by());
   }
   return "";
 }

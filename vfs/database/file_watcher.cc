@@ -26,9 +26,11 @@ std::string overwritten_warning(const std::string& path) {
 }  // namespace
 
 std::string restored_warning(const std::string& path, const std::string& name, const std::string& why_kept) {
-  return path + " was deleted while the node was running, and has been recreated with all its data" +
-         (why_kept.empty() ? "" : " because " + why_kept) + "; to delete a database, call dqlite_drop(" +
-         base::sql_literal(name) + ")" + (why_kept.empty() ? ", or start the node with on_delete=drop" : "");
+  return formatted(
+      "{} was deleted while the node was running, and has been recreated with all its data{}; to delete a "
+      "database, call dqlite_drop({}){}",
+      path, why_kept.empty() ? "" : " because " + why_kept, base::sql_literal(name),
+      why_kept.empty() ? ", or start the node with on_delete=drop" : "");
 }
 
 std::string advice_to_restore(const std::string& path) {

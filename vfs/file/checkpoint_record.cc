@@ -95,9 +95,9 @@ Result<CheckpointRecord> decode_record(ByteView bytes) {
   FieldReader reader(body);
   uint32_t version = reader.u32();
   if (version != kRecordVersion) {
-    return Status(Code::kUnsupported, "unsupported format version " + std::to_string(version) +
-                                          " (this build supports version " + std::to_string(kRecordVersion) +
-                                          "); upgrade dqlite");
+    return Status(Code::kUnsupported,
+                  formatted("unsupported format version {} (this build supports version {}); upgrade dqlite",
+                            version, kRecordVersion));
   }
   CheckpointRecord record;
   reader(record);
@@ -194,10 +194,11 @@ Status RecordStore::load_slot(RecordSlot slot, FoundRecords& found) {
 Status RecordStore::write(RecordSlot slot, const CheckpointRecord& record) {
   Bytes bytes = encode_record(record);
   if (bytes.size() > kBlockSize) {
-    return {Code::kInvalid, "the name of database " + std::to_string(database_) + " is too long: it has " +
-                                std::to_string(record.name.size()) +
-                                " bytes, and a checkpoint record has room for " +
-                                std::to_string(kBlockSize - (bytes.size() - record.name.size()))};
+    return {
+        Code::kInvalid,
+        formatted(
+            "the name of database {} is too long: it has {} bytes, and a checkpoint record has room for {}",
+            database_, record.name.size(), kBlockSize - (bytes.size() - record.name.size()))};
   }
   const std::string name = base::kDatabasePrefix + std::to_string(database_);
   return base::replace_file(files_, node_directory_, name + suffix_of(slot), bytes, name + ".new");

@@ -197,10 +197,9 @@ Status DatabaseFile::State::read(uint32_t page_number, std::span<uint8_t> out, P
     }
     if (!fault.is_ok()) return fault;
     if (page_number == 0 || (size != 0 && out.size() != size)) {
-      return {Code::kInvalid, "invalid read of page " + std::to_string(page_number) + " of " + path +
-                                  " into a buffer of " + std::to_string(out.size()) +
-                                  " bytes: pages are numbered from 1 and have " + std::to_string(size) +
-                                  " bytes"};
+      return {Code::kInvalid, formatted("invalid read of page {} of {} into a buffer of {} bytes: pages are "
+                                        "numbered from 1 and have {} bytes",
+                                        page_number, path, out.size(), size)};
     }
     if (page_number > count || page_number == lock_byte_page(size)) {
       std::fill(out.begin(), out.end(), uint8_t{0});
@@ -226,12 +225,10 @@ Status DatabaseFile::State::read(uint32_t page_number, std::span<uint8_t> out, P
     if (is_released) return {Code::kBusy, page + " has changed since this process left the node"};
     fault = got.status().in(page);
     if (got) {
-      fault = {Code::kCorrupt, page + " is corrupt (offset " + std::to_string(offset) + ", " +
-                                   std::to_string(*got) + " of " + std::to_string(size) +
-                                   " bytes read): its hash is " +
-                                   std::to_string(codec::page_hash(page_number, out)) + ", expected " +
-                                   std::to_string(expected) +
-                                   "; this copy of the database must be fetched again from another member"};
+      fault = {Code::kCorrupt,
+               formatted("{} is corrupt (offset {}, {} of {} bytes read): its hash is {}, expected {}; this "
+                         "copy of the database must be fetched again from another member",
+                         page, offset, *got, size, codec::page_hash(page_number, out), expected)};
     }
     if (fault.code() == Code::kCorrupt || fault.code() == Code::kIo) corruption_watcher(page_number, fault);
     return fault;

@@ -107,11 +107,10 @@ Status DatabaseFile::State::adopt(const CheckpointRecord& first) {
   if (record.database != 0 || first.database == 0 || (first.index == 0 && !found.empty) ||
       !codec::is_page_size(first.page_size) || first.page_count != found.page_count ||
       (!found.empty && first.page_size != found.page_size)) {
-    return {Code::kInvalid,
-            "the first checkpoint record of " + path + " (database " + std::to_string(first.database) +
-                ", index " + std::to_string(first.index) + ") specifies " + std::to_string(first.page_count) +
-                " pages of " + std::to_string(first.page_size) + " bytes, but the file has " +
-                std::to_string(found.page_count) + " pages of " + std::to_string(found.page_size) + " bytes"};
+    return {Code::kInvalid, formatted("the first checkpoint record of {} (database {}, index {}) specifies "
+                                      "{} pages of {} bytes, but the file has {} pages of {} bytes",
+                                      path, first.database, first.index, first.page_count, first.page_size,
+                                      found.page_count, found.page_size)};
   }
   if (file_state == FileState::kNameless) return write_first(first);
   DQLITE_TRY(reopen_if_deleted());
@@ -184,9 +183,10 @@ Status DatabaseFile::State::check_adopted(const CheckpointRecord& first) {
   }
   reads.assume_writer();
   if (uint64_t total = sums.total(); total != first.checksum) {
-    return {Code::kInvalid, "the first checkpoint record of " + path + " has checksum " +
-                                std::to_string(first.checksum) + ", but the file's pages have checksum " +
-                                std::to_string(total)};
+    return {
+        Code::kInvalid,
+        formatted("the first checkpoint record of {} has checksum {}, but the file's pages have checksum {}",
+                  path, first.checksum, total)};
   }
   return Status::ok();
 }

@@ -34,8 +34,9 @@ std::vector<uint32_t> pages_in_motion(const CheckpointRecord& base, const Checkp
 }
 
 Status wrong_replacement(uint32_t page_number, const std::string& path) {
-  return {Code::kInvalid, "cannot repair page " + std::to_string(page_number) + " of " + path +
-                              ": the replacement does not match the last checkpoint"};
+  return {Code::kInvalid,
+          formatted("cannot repair page {} of {}: the replacement does not match the last checkpoint",
+                    page_number, path)};
 }
 
 // `pages` must outlive the result.
@@ -79,15 +80,16 @@ Status DatabaseFile::State::check_next(const CheckpointRecord& next) const {
   if (record.database == 0)
     return {Code::kInvalid, "cannot checkpoint " + path + ": it has no checkpoint record yet"};
   if (next.database != record.database || next.name != record.name || next.index <= record.index) {
-    return {Code::kInvalid, "a checkpoint of " + path + " (database " + std::to_string(record.database) +
-                                " at index " + std::to_string(record.index) +
-                                ") cannot advance to database " + std::to_string(next.database) + ", \"" +
-                                next.name + "\", at index " + std::to_string(next.index)};
+    return {
+        Code::kInvalid,
+        formatted(
+            "a checkpoint of {} (database {} at index {}) cannot advance to database {}, \"{}\", at index {}",
+            path, record.database, record.index, next.database, next.name, next.index)};
   }
   if (!codec::is_page_size(next.page_size) ||
       (record.page_count != 0 && next.page_size != record.page_size)) {
-    return {Code::kInvalid, "a checkpoint of " + path + " cannot change the page size from " +
-                                std::to_string(record.page_size) + " to " + std::to_string(next.page_size)};
+    return {Code::kInvalid, formatted("a checkpoint of {} cannot change the page size from {} to {}", path,
+                                      record.page_size, next.page_size)};
   }
   return Status::ok();
 }
@@ -98,11 +100,9 @@ Status DatabaseFile::State::check_pages(const CheckpointRecord& next,
   for (const PageImage& page : pages) {
     if (page.number <= last || page.number > next.page_count ||
         (!page.is_zeros() && page.size() != next.page_size)) {
-      return {Code::kInvalid, "page " + std::to_string(page.number) + " of a checkpoint of " + path + " to " +
-                                  std::to_string(next.page_count) +
-                                  " pages is out of order, out of range or not " +
-                                  std::to_string(next.page_size) + " bytes long (the one before it is " +
-                                  std::to_string(last) + ")"};
+      return {Code::kInvalid, formatted("page {} of a checkpoint of {} to {} pages is out of order, out of "
+                                        "range or not {} bytes long (the one before it is {})",
+                                        page.number, path, next.page_count, next.page_size, last)};
     }
     last = page.number;
   }
@@ -210,9 +210,9 @@ Result<PageChanges> DatabaseFile::State::compare_all(const CheckpointRecord& nex
 // here, before anything is written.
 Status DatabaseFile::State::check_total(const CheckpointRecord& next, uint64_t total) const {
   if (total != next.checksum) {
-    return {Code::kCorrupt, "checksum mismatch: the pages for the checkpoint of " + path + " at index " +
-                                std::to_string(next.index) + " have checksum " + std::to_string(total) +
-                                ", expected " + std::to_string(next.checksum) + "; nothing was written"};
+    return {Code::kCorrupt, formatted("checksum mismatch: the pages for the checkpoint of {} at index {} "
+                                      "have checksum {}, expected {}; nothing was written",
+                                      path, next.index, total, next.checksum)};
   }
   return Status::ok();
 }
@@ -373,9 +373,8 @@ Status DatabaseFile::State::write_journal(const JournalMark& mark, const std::ve
     const uint64_t offset = uint64_t{page_numbers[i] - 1} * mark.page_size;
     DQLITE_TRY_VALUE(auto got, read_old(offset, old, mark.page_size));
     if (got != old.size()) {
-      return {Code::kCorrupt, path + " is truncated: it ends at byte " + std::to_string(offset + got) +
-                                  ", expected " +
-                                  std::to_string(uint64_t{mark.base_page_count} * mark.page_size)};
+      return {Code::kCorrupt, formatted("{} is truncated: it ends at byte {}, expected {}", path,
+                                        offset + got, uint64_t{mark.base_page_count} * mark.page_size)};
     }
     for (size_t k = 0; k < count; k++) {
       DQLITE_TRY(journal.add(page_numbers[i + k], old.subspan(k * mark.page_size, mark.page_size)));
@@ -458,8 +457,7 @@ Status DatabaseFile::State::read_new_page(const PageChanges& changes, size_t pos
   const uint32_t number = changes.numbers[position];
   DQLITE_TRY(changes.source(number, out));
   if (codec::page_hash(number, out) == changes.hashes[position]) return Status::ok();
-  return {Code::kCorrupt,
-          "page " + std::to_string(number) + " for " + path + " changed while it was being copied"};
+  return {Code::kCorrupt, formatted("page {} for {} changed while it was being copied", number, path)};
 }
 
 Status DatabaseFile::State::write_page1(DataFile& target, const std::string& name, uint32_t stamp,

@@ -85,10 +85,9 @@ bool is_same_state(const FileInfo& left, const FileInfo& right) {
 }
 
 Status foreign_journal(const std::string& journal_path, const std::string& path) {
-  return {Code::kRefused,
-          journal_path +
-              " is the rollback journal of another program, which was interrupted while writing to " + path +
-              " when the node was not running; " + kRemedy};
+  return {Code::kRefused, formatted("{} is the rollback journal of another program, which was interrupted "
+                                    "while writing to {} when the node was not running; {}",
+                                    journal_path, path, kRemedy)};
 }
 
 }  // namespace
@@ -144,9 +143,9 @@ Status DatabaseFile::State::recover(const FoundRecords& records_found) {
     DQLITE_TRY_VALUE(const bool has_transactions, wal_holds_something());
     if (!has_transactions) return Status::ok();
     return {Code::kRefused,
-            wal_path + " contains transactions that another program wrote to " + path +
-                " while the node was not running. To discard them, move the -wal file away. Otherwise, " +
-                kRemedy};
+            formatted("{} contains transactions that another program wrote to {} while the node was not "
+                      "running. To discard them, move the -wal file away. Otherwise, {}",
+                      wal_path, path, kRemedy)};
   };
   DQLITE_TRY(check_wal_is_empty());
   DQLITE_TRY_VALUE(auto empty_wal, files.exists(wal_path));
@@ -196,15 +195,14 @@ Status DatabaseFile::State::recover(const FoundRecords& records_found) {
     case Recovery::kRefuseJournal:
       return foreign_journal(journal_path, path);
     case Recovery::kRefuseChange:
-      return {Code::kRefused, "another program changed " + path +
-                                  " while the node was not running: the stamp in its header is " +
-                                  std::to_string(header.stamp) + ", expected " +
-                                  std::to_string(codec::stamp_of(older.record.index)) + damage + "; " +
-                                  kRemedy};
+      return {Code::kRefused,
+              formatted("another program changed {} while the node was not running: the stamp in its header "
+                        "is {}, expected {}{}; {}",
+                        path, header.stamp, codec::stamp_of(older.record.index), damage, kRemedy)};
     case Recovery::kGiveUp:
-      return {Code::kCorrupt, path + " cannot be recovered: a checkpoint was interrupted, and " +
-                                  journal->damage + damage +
-                                  "; this copy of the database must be fetched again from another member"};
+      return {Code::kCorrupt, formatted("{} cannot be recovered: a checkpoint was interrupted, and {}{}; "
+                                        "this copy of the database must be fetched again from another member",
+                                        path, journal->damage, damage)};
   }
   DQLITE_TRY(verify(*kept, recovery));
   DQLITE_TRY(clean_up(*kept, records_found, journal->state != JournalState::kNone));
@@ -235,10 +233,9 @@ Status DatabaseFile::State::verify(const StoredRecord& kept, Recovery recovery) 
   DQLITE_TRY_VALUE(auto info, file->info());
   const CheckpointRecord& wanted = kept.record;
   if (info.size_bytes != pages_bytes(wanted)) {
-    return {Code::kRefused, "another program changed " + path +
-                                " while the node was not running: the file has " +
-                                std::to_string(info.size_bytes) + " bytes, expected " +
-                                std::to_string(pages_bytes(wanted)) + "; " + kRemedy};
+    return {Code::kRefused, formatted("another program changed {} while the node was not running: the file "
+                                      "has {} bytes, expected {}; {}",
+                                      path, info.size_bytes, pages_bytes(wanted), kRemedy)};
   }
   const bool rolled_back = recovery == Recovery::kRollBack;
   const bool keep = recovery == Recovery::kKeepOlder || recovery == Recovery::kKeepNewer;
@@ -252,13 +249,12 @@ Status DatabaseFile::State::verify(const StoredRecord& kept, Recovery recovery) 
     if (uint64_t total = loaded->total(); total != wanted.checksum) {
       return {
           keep ? Code::kRefused : Code::kCorrupt,
-          path + " does not match the checkpoint at index " + std::to_string(wanted.index) +
-              ": its pages have checksum " + std::to_string(total) + ", expected " +
-              std::to_string(wanted.checksum) +
-              (keep
-                   ? ". Another program changed it while the node was not running, or the disk corrupted it; "
-                   : "; ") +
-              kRemedy};
+          formatted(
+              "{} does not match the checkpoint at index {}: its pages have checksum {}, expected {}{}{}",
+              path, wanted.index, total, wanted.checksum,
+              keep ? ". Another program changed it while the node was not running, or the disk corrupted it; "
+                   : "; ",
+              kRemedy)};
     }
   }
   file_state = FileState::kInPlace;
@@ -333,23 +329,23 @@ Status DatabaseFile::State::read_found() {
     return {Code::kRefused,
             refusal + "its header is encrypted or corrupt; decrypt the file, or copy it again"};
   if (header.write_version > 2 || header.read_version > 2) {
-    return {Code::kRefused, refusal + "its format versions (offsets 18 and 19) are " +
-                                std::to_string(header.write_version) + " and " +
-                                std::to_string(header.read_version) + ", but only 1 and 2 are supported"};
+    return {
+        Code::kRefused,
+        formatted("{}its format versions (offsets 18 and 19) are {} and {}, but only 1 and 2 are supported",
+                  refusal, header.write_version, header.read_version)};
   }
   const uint64_t whole_pages = header.file_size / header.page_size;
   if (whole_pages < header.page_count) {
-    return {Code::kRefused, refusal + "it is truncated: it has " + std::to_string(header.file_size) +
-                                " bytes, but its header specifies " + std::to_string(header.page_count) +
-                                " pages of " + std::to_string(header.page_size) +
-                                " bytes; copy it again, or repair it with sqlite3's .recover"};
+    return {Code::kRefused, formatted("{}it is truncated: it has {} bytes, but its header specifies {} pages "
+                                      "of {} bytes; copy it again, or repair it with sqlite3's .recover",
+                                      refusal, header.file_size, header.page_count, header.page_size)};
   }
   // Bytes after the pages that the header counts mean nothing to SQLite. They are kept, as a further page.
   const uint64_t pages = (header.file_size + header.page_size - 1) / header.page_size;
   if ((pages != whole_pages && header.page_count == 0) || pages > UINT32_MAX) {
-    return {Code::kRefused, refusal + "it has " + std::to_string(header.file_size) +
-                                " bytes, which is not a multiple of its page size " +
-                                std::to_string(header.page_size) + "; repair it with sqlite3's .recover"};
+    return {Code::kRefused, formatted("{}it has {} bytes, which is not a multiple of its page size {}; "
+                                      "repair it with sqlite3's .recover",
+                                      refusal, header.file_size, header.page_size)};
   }
   found = {false, header.page_size, static_cast<uint32_t>(pages)};
   const ExclusiveLock guard(reads);
@@ -385,9 +381,8 @@ Result<PageSums> DatabaseFile::State::sum_pages(uint32_t size, uint32_t count) {
     std::span<uint8_t> bytes = std::span(run).first(size_t{pages} * size);
     DQLITE_TRY_VALUE(auto got, file->read(uint64_t{first - 1} * size, bytes));
     if (got != bytes.size()) {
-      return Status(Code::kCorrupt, path + " is truncated: it ends at byte " +
-                                        std::to_string(uint64_t{first - 1} * size + got) + ", expected " +
-                                        std::to_string(uint64_t{count} * size));
+      return Status(Code::kCorrupt, formatted("{} is truncated: it ends at byte {}, expected {}", path,
+                                              uint64_t{first - 1} * size + got, uint64_t{count} * size));
     }
     if (first == 1) codec::make_canonical_page1(bytes.first(size));
     for (uint32_t i = 0; i < pages; i++) {

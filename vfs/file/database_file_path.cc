@@ -201,13 +201,12 @@ Status DatabaseFile::State::remove_if_empty() {
 }
 
 Status DatabaseFile::State::taken_by_another() const {
-  return {
-      Code::kRefused,
-      "another file has replaced this node's database at " + path +
-          "; the node will not modify that file. Move it away, and the node recreates its database there "
-          "(until then, the data is in " +
-          records->copy_path() +
-          "). To use the contents of the other file, load them through the node, for example with dqlite-ctl restore, or drop the database and open it again"};
+  return {Code::kRefused,
+          formatted("another file has replaced this node's database at {}; the node will not modify that "
+                    "file. Move it away, and the node recreates its database there (until then, the data is "
+                    "in {}). To use the contents of the other file, load them through the node, for example "
+                    "with dqlite-ctl restore, or drop the database and open it again",
+                    path, records->copy_path())};
 }
 
 // Finishes, at a start, the way back of a copy that the end of the process cut off.

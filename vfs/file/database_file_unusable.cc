@@ -46,7 +46,7 @@ Result<std::unique_ptr<DatabaseFile>> DatabaseFile::inspect(Files& files, const 
         stored.damage.empty() ? "its checkpoint record in " + node_directory + " is missing or out of date"
                               : stored.damage;
     opened = {Code::kCorrupt,
-              "cannot tell which transactions " + directory + "/" + record.name + " contains: " + cause};
+              formatted("cannot tell which transactions {}/{} contains: {}", directory, record.name, cause)};
   }
   return unusable(files, directory, node_directory, record, *found, std::move(opened));
 }

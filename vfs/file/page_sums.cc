@@ -63,8 +63,8 @@ Result<PageSums> PageSums::load(Files& files, const std::string& path, uint32_t 
     bytes.resize(std::min(kSumsAtOnce, page_count - sums.size()) * kSumSize);
     DQLITE_TRY_VALUE(const size_t got, file->read(offset, bytes));
     if (got != bytes.size()) {
-      return Status(Code::kCorrupt, path + " has " + std::to_string(offset + got) + " bytes, expected " +
-                                        std::to_string(size_t{page_count} * kSumSize));
+      return Status(Code::kCorrupt, formatted("{} has {} bytes, expected {}", path, offset + got,
+                                              size_t{page_count} * kSumSize));
     }
 
     for (codec::Reader in(bytes); in.remaining() != 0;) sums.push_back(in.u64());

@@ -13,8 +13,10 @@ Status check_wal_has_database(Files& files, const std::string& path) {
 
   return {
       Code::kRefused,
-      "cannot replicate " + path + ": the main file is missing or empty, but " + path +
-          "-wal contains transactions; put the main file back, or move the -wal file away to start without them. Do not open the database with sqlite3 before that, because it would delete the -wal file"};
+      formatted("cannot replicate {}: the main file is missing or empty, but {}-wal contains transactions; "
+                "put the main file back, or move the -wal file away to start without them. Do not open the "
+                "database with sqlite3 before that, because it would delete the -wal file",
+                path, path)};
 }
 
 }  // namespace dqlite::vfs

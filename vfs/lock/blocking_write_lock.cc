@@ -155,9 +155,10 @@ std::string BlockingWriteLock::long_holder(bool for_member) {
   const Clock::duration time = lock_.held_for(Clock::now());
   if (time < timings_.long_hold) return "";
   const LockOwner& owner = *lock_.holder();
-  return (owner.is_remote() ? owner.remote_name : "process " + std::to_string(::getpid())) + ", for " +
-         std::to_string(time / std::chrono::seconds(1)) + " s" +
-         (for_member && owner.is_on_this_machine ? " (on the leader's machine)" : "");
+  return formatted("{}, for {} s{}",
+                   owner.is_remote() ? owner.remote_name : "process " + std::to_string(::getpid()),
+                   time / std::chrono::seconds(1),
+                   for_member && owner.is_on_this_machine ? " (on the leader's machine)" : "");
 }
 
 }  // namespace dqlite::vfs

@@ -81,9 +81,9 @@ Status check_same_database(const Environment& known, const Environment& present)
     return Status::ok();
   }
   return {Code::kRefused,
-          "DQLITE_DATABASE is " + present.database + ", but was " + known.database +
-              " when the extension was loaded earlier; set it to one directory that contains all the "
-              "databases, or use URIs"};
+          formatted("DQLITE_DATABASE is {}, but was {} when the extension was loaded earlier; set it to one "
+                    "directory that contains all the databases, or use URIs",
+                    present.database, known.database)};
 }
 
 // Directories are compared by device and inode, since a bind mount gives one of them several paths.

@@ -91,10 +91,9 @@ Status check_modes(const char* file_name) {
 Status check_name(const std::string& name) {
   constexpr size_t kMaxFileNameBytes = NAME_MAX - std::string_view("-journal").size();
   if (const size_t size = base::split_path(name).name.size(); size > kMaxFileNameBytes) {
-    return {Code::kInvalid, "database name too long: the file name of '" + name + "' has " +
-                                std::to_string(size) +
-                                " bytes, which leaves no room for the ending -journal; use at most " +
-                                std::to_string(kMaxFileNameBytes) + " bytes"};
+    return {Code::kInvalid, formatted("database name too long: the file name of '{}' has {} bytes, which "
+                                      "leaves no room for the ending -journal; use at most {} bytes",
+                                      name, size, kMaxFileNameBytes)};
   }
 
   const bool is_side_file = name.ends_with("-journal") || name.ends_with("-wal");

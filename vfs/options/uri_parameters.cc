@@ -147,9 +147,9 @@ Status UriParameters::check_unknown(const Parameter& unknown) const {
 
 std::string UriParameters::unknown_name(const std::string& name, std::string_view meant) const {
   if (variables_.contains(name))
-    return "unknown variable " + codec::variable_of(name) + "; did you mean " + codec::variable_of(meant) +
-           "?";
-  return "unknown parameter '" + name + "'; did you mean '" + std::string(meant) + "'?";
+    return formatted("unknown variable {}; did you mean {}?", codec::variable_of(name),
+                     codec::variable_of(meant));
+  return formatted("unknown parameter '{}'; did you mean '{}'?", name, meant);
 }
 
 ParameterMistake UriParameters::find_mistake() const {
@@ -172,8 +172,7 @@ ParameterMistake UriParameters::parameter_error_of(const Parameter& parameter) c
   const std::string_view swallowed = is_variable ? "" : swallowed_parameter(typed);
   if (!swallowed.empty() && !find(swallowed) && codec::without_entity(name) != swallowed) {
     // A URL may have a query of its own.
-    return {"'" + typed + "' is parsed as one parameter; put & before " + std::string(swallowed) + "=",
-            name != "url"};
+    return {formatted("'{}' is parsed as one parameter; put & before {}=", typed, swallowed), name != "url"};
   }
   if (parameter::find(name) == nullptr) {
     const std::string meant = codec::nearest_parameter(name);
@@ -182,8 +181,8 @@ ParameterMistake UriParameters::parameter_error_of(const Parameter& parameter) c
   }
   const std::string first = *find(name);
   if (parameter.value == first) return {};
-  return {"duplicate parameter '" + name + "', with the values '" + first + "' and '" + parameter.value +
-              "'; remove one of them",
+  return {formatted("duplicate parameter '{}', with the values '{}' and '{}'; remove one of them", name,
+                    first, parameter.value),
           is_essential_parameter(name)};
 }
 

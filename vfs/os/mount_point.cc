@@ -8,8 +8,8 @@ namespace {
 
 std::string right_mount_for(const std::string& path) {
   const base::Path file = base::locate_database(path);
-  return "mount a directory that contains " + file.name + " at " + file.directory +
-         ", as in -v ./data:" + file.directory;
+  return formatted("mount a directory that contains {} at {}, as in -v ./data:{}", file.name, file.directory,
+                   file.directory);
 }
 
 }  // namespace

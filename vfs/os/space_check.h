@@ -22,9 +22,9 @@ struct SpaceEstimate {
   [[nodiscard]] bool is_short() const { return needed_bytes > free_bytes; }
   // Returns the error for an estimate that `is_short`.
   [[nodiscard]] Status shortage(const std::string& directory, const std::string& operation) const {
-    return {Code::kFull, "not enough disk space in " + directory + ": " + operation + " needs " +
-                             base::megabytes_text(needed_bytes) + "; free at least " +
-                             base::megabytes_text(needed_bytes - free_bytes)};
+    return {Code::kFull,
+            formatted("not enough disk space in {}: {} needs {}; free at least {}", directory, operation,
+                      base::megabytes_text(needed_bytes), base::megabytes_text(needed_bytes - free_bytes))};
   }
 
   uint64_t needed_bytes;

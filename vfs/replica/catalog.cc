@@ -341,12 +341,11 @@ Status Catalog::check_complete() {
   MutexLock lock(mutex_);
   if (unnamed_.empty()) return Status::ok();
   const std::string id = std::to_string(unnamed_.begin()->first);
-  return {
-      Code::kCorrupt,
-      "this node has lost the name and the checkpoint record of the database with ID " + id +
-          ", and is asking the other members for it; if there are none, restore " + node_directory_ + "/" +
-          base::kDatabasePrefix + id +
-          ".* and restart, or move those files away to let the next open import the database file as it is"};
+  return {Code::kCorrupt,
+          formatted("this node has lost the name and the checkpoint record of the database with ID {}, and "
+                    "is asking the other members for it; if there are none, restore {}/{}{}.* and restart, "
+                    "or move those files away to let the next open import the database file as it is",
+                    id, node_directory_, base::kDatabasePrefix, id)};
 }
 
 bool Catalog::has_drop_of(uint64_t id) {

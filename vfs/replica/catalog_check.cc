@@ -56,9 +56,11 @@ void compare_position(DatabaseSet& set, Database& database, const CheckpointReco
   const CommitMark own = database.committed().mark;
   if (theirs.index <= own.index) return;
   if (theirs.index <= applied && !database.is_quarantined()) {
-    set.quarantine(database, {Code::kCorrupt, "the copy of " + theirs.name + " lacks Raft log entry " +
-                                                  std::to_string(theirs.index) +
-                                                  ", as if its files had been replaced by older ones"});
+    set.quarantine(
+        database,
+        {Code::kCorrupt,
+         formatted("the copy of {} lacks Raft log entry {}, as if its files had been replaced by older ones",
+                   theirs.name, theirs.index)});
   }
   if (!database.is_quarantined()) return;
   database.skip_entry(theirs.index);

@@ -7,8 +7,9 @@
 namespace dqlite::vfs {
 
 Status name_collision(const std::string& name, const Database& other) {
-  return {Code::kRefused, "the name " + name + " collides with the database " + other.name() +
-                              ": a file of one would be a directory of the other; choose another name"};
+  return {Code::kRefused, formatted("the name {} collides with the database {}: a file of one would be a "
+                                    "directory of the other; choose another name",
+                                    name, other.name())};
 }
 
 Status DatabaseDirectory::check_directory() const {

@@ -102,7 +102,7 @@ Result<SharedDatabase> DatabaseSet::move_file_away(const std::string& name) {
     MutexLock opening(opening_);
     database->close_unrecorded([&] { moved = strays_.move_away(name); });
   }
-  if (!moved) return moved.in("cannot move " + paths_.directory + "/" + name + " out of the way");
+  if (!moved) return moved.in(formatted("cannot move {}/{} out of the way", paths_.directory, name));
   return database->id() != 0 ? database : open_database(name, true);
 }
 
@@ -205,8 +205,8 @@ Status DatabaseSet::create(uint64_t id, const codec::CreateDatabase& command, Lo
   }
   DQLITE_TRY(database);
   if ((*database)->id() != 0) {
-    return {Code::kCorrupt, "Raft log entry " + std::to_string(id) + " creates " + command.name +
-                                ", which entry " + std::to_string((*database)->id()) + " already created"};
+    return {Code::kCorrupt, formatted("Raft log entry {} creates {}, which entry {} already created", id,
+                                      command.name, (*database)->id())};
   }
   if (!is_blocked) copy_modes_.restrict_copy(command.name, is_own_proposal, replicator);
   if (!is_blocked) permissions_.follow(command.name, false);

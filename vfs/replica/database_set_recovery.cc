@@ -41,29 +41,31 @@ std::string replacement_warning(Files& files, const DatabaseFile& file, FileStat
 
   const std::string earlier = mention_earlier_file(files, file, aside);
   if (found == FileState::kUnreadable) {
-    return file.path() + " was unreadable or not a regular file, and was moved to " + aside + earlier +
-           "; the node uses the cluster's copy, if a member still has one. Check the disk";
+    return formatted(
+        "{} was unreadable or not a regular file, and was moved to {}{}; the node uses the cluster's copy, "
+        "if a member still has one. Check the disk",
+        file.path(), aside, earlier);
   }
 
   const std::string source = earlier.empty() ? base::shell_word(aside) : "FILE";
-  return file.path() +
-         " was changed by another program while this node was down, as by a migration that runs before dqlite-run, "
-         "and such changes are not replicated; the changed file was moved to " +
-         aside + earlier +
-         "; the node uses the cluster's copy, if a member still has one. Repeat the changes under dqlite-run or, to "
-         "replace the data on all members with that file, run: dqlite-ctl restore " +
-         source + " --database " + base::shell_word(file.path());
+  return formatted(
+      "{} was changed by another program while this node was down, as by a migration that runs before "
+      "dqlite-run, and such changes are not replicated; the changed file was moved to {}{}; the node uses "
+      "the cluster's copy, if a member still has one. Repeat the changes under dqlite-run or, to replace the "
+      "data on all members with that file, run: dqlite-ctl restore {} --database {}",
+      file.path(), aside, earlier, source, base::shell_word(file.path()));
 }
 
 std::string absence_of(const DatabaseFile& file) {
   if (file.state() == FileState::kForbidden)
     return file.failure().message() +
            "; correct the owner or the mode of that file, and open the database again";
-  return file.failure().message() +
-         ". If no member has a copy, save the remaining files, and load one or a backup with dqlite-ctl restore. "
-         "To give up this one database on all members instead, call dqlite_drop(" +
-         base::sql_literal(file.record().name) + ") on a connection to another one" +
-         (file.state() == FileState::kRecordLost ? "; the next open then imports the file as it is" : "");
+  return formatted(
+      "{}. If no member has a copy, save the remaining files, and load one or a backup with dqlite-ctl "
+      "restore. To give up this one database on all members instead, call dqlite_drop({}) on a connection to "
+      "another one{}",
+      file.failure().message(), base::sql_literal(file.record().name),
+      file.state() == FileState::kRecordLost ? "; the next open then imports the file as it is" : "");
 }
 
 }  // namespace
@@ -86,10 +88,9 @@ Status DatabaseSet::load(const CheckpointRecord& listed) {
   }
   if (const SharedDatabase older = catalog_.find_name(name)) {
     if (!is_unusable(older->versions().file().state())) {
-      return {Code::kCorrupt, "two checkpoint records in " + paths_.node_directory +
-                                  " refer to the same database, " + name + "; move db-" +
-                                  std::to_string(older->id()) +
-                                  ".*, which is the older one, out of that directory"};
+      return {Code::kCorrupt, formatted("two checkpoint records in {} refer to the same database, {}; move "
+                                        "db-{}.*, which is the older one, out of that directory",
+                                        paths_.node_directory, name, older->id())};
     }
     catalog_.remove(*older, false);
   }

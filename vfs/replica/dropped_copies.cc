@@ -196,13 +196,14 @@ std::string DroppedCopies::warning() {
       " was dropped because its file was deleted on a member with on_delete=drop, or because "
       "it was restored while this member was unreachable or had a corrupt copy, or for a reason "
       "that this member could not learn from the leader";
-  if (copies_.size() > 1)
-    text += "; " + directory() + " has " + std::to_string(copies_.size()) + " such copies";
+  if (copies_.size() > 1) text += formatted("; {} has {} such copies", directory(), copies_.size());
   if (newest.file_name.ends_with(kIncompleteSuffix))
     text += "; the kept copy may be incomplete, so prefer that of another member";
 
-  return text + "; to bring it back within a day, in place of any newer data, run: dqlite-ctl restore " +
-         base::shell_word(path_of(newest.file_name)) + " --database " + base::shell_word(original);
+  return formatted(
+      "{}; to bring it back within a day, in place of any newer data, run: dqlite-ctl restore {} --database "
+      "{}",
+      text, base::shell_word(path_of(newest.file_name)), base::shell_word(original));
 }
 
 }  // namespace dqlite::vfs

@@ -17,9 +17,9 @@ Status check_all_available(const std::vector<SharedDatabase>& databases) {
   const auto first = std::ranges::find_if(databases, &Database::is_quarantined);
   if (first == databases.end()) return Status::ok();
   const auto others = std::ranges::count_if(databases, &Database::is_quarantined) - 1;
-  return {Code::kRefused, "backup not written: " + (*first)->name() +
-                              (others == 0 ? " is" : " and " + std::to_string(others) + " more are") +
-                              " unavailable on this node: " + (*first)->quarantine_reason()};
+  return {Code::kRefused, formatted("backup not written: {}{} unavailable on this node: {}", (*first)->name(),
+                                    others == 0 ? " is" : " and " + std::to_string(others) + " more are",
+                                    (*first)->quarantine_reason())};
 }
 
 }  // namespace
@@ -55,10 +55,9 @@ Result<ExportListing> NodeExports::begin(Deadline deadline, const Cancel& is_can
       return listing;
     }
     if (Clock::now() >= deadline) {
-      return Status(Code::kTimeout,
-                    "backup not written: this node is still catching up, and has applied entry " +
-                        std::to_string(held->index) + " of " + std::to_string(held->needed_index) +
-                        "; retry, or back up another member");
+      return Status(Code::kTimeout, formatted("backup not written: this node is still catching up, and has "
+                                              "applied entry {} of {}; retry, or back up another member",
+                                              held->index, held->needed_index));
     }
   }
   return interrupted();

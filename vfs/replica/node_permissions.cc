@@ -281,17 +281,18 @@ Status check_permissions(const std::string& database_path, const std::string& no
   if (is_denied(database_path, R_OK | W_OK)) {
     return {
         Code::kRefused,
-        "permission denied: " + user + " cannot write to " + database_path +
-            ", and every process that uses the node needs write permission, even to read; run the "
-            "program as the file's owner, or read it with plain SQLite; change the file's owner, group or mode "
-            "only if this user may read and change all its data"};
+        formatted(
+            "permission denied: {} cannot write to {}, and every process that uses the node needs write "
+            "permission, even to read; run the program as the file's owner, or read it with plain SQLite; "
+            "change the file's owner, group or mode only if this user may read and change all its data",
+            user, database_path)};
   }
   if (!is_denied(node_directory, R_OK | W_OK | X_OK)) return Status::ok();
   return {Code::kBusy,
-          "permission denied: " + user + " cannot access " + node_directory +
-              ", which is restricted to the users who had write permission on all of the node's databases "
-              "when the node last ran; run chown -R and chmod -R on it to match the databases, or open a "
-              "database once as root"};
+          formatted("permission denied: {} cannot access {}, which is restricted to the users who had write "
+                    "permission on all of the node's databases when the node last ran; run chown -R and "
+                    "chmod -R on it to match the databases, or open a database once as root",
+                    user, node_directory)};
 }
 
 bool may_get_node(const std::string& directory, const std::string& node_directory) {

@@ -49,9 +49,9 @@ Status PageTransfer::run(uint64_t member, const std::vector<Source>& sources) {
   DQLITE_TRY(finish_all());
   for (const Source& source : sources) {
     if (source.copy->has_target_hashes()) continue;
-    return {Code::kCorrupt, "checksum mismatch: the page hashes of " + source.copy->target().name +
-                                " from member " + std::to_string(member_) + " do not match Raft log entry " +
-                                std::to_string(source.copy->target().index) + "; run dqlite-ctl verify"};
+    return {Code::kCorrupt, formatted("checksum mismatch: the page hashes of {} from member {} do not match "
+                                      "Raft log entry {}; run dqlite-ctl verify",
+                                      source.copy->target().name, member_, source.copy->target().index)};
   }
 
   const uint64_t needed_bytes = plan_space(sources);
@@ -214,8 +214,8 @@ Status PageTransfer::store_pages(StagedCopy& copy, const std::vector<uint32_t>& 
                                  ByteView pages) {
   const size_t size = copy.target().page_size;
   if (pages.size() != page_numbers.size() * size) {
-    return {Code::kCorrupt, "a member sent " + std::to_string(pages.size()) + " bytes for " +
-                                std::to_string(page_numbers.size()) + " pages of " + copy.target().name};
+    return {Code::kCorrupt, formatted("a member sent {} bytes for {} pages of {}", pages.size(),
+                                      page_numbers.size(), copy.target().name)};
   }
 
   // The Raft log may have grown. A write that fails would cost all staged pages of the database.

@@ -184,10 +184,10 @@ void Repairer::report_corruption() {
   const auto& [database, number] = *pages_.begin();
   const size_t others = pages_.size() - 1;
   replication_.replicator().report_corrupt_copy(
-      "page " + std::to_string(number) + " of " + database->versions().file().path() +
-      " is corrupt or unreadable" +
-      (others == 0 ? "" : " (other pages affected: " + std::to_string(others) + ")") +
-      "; it is repaired as soon as another member provides a good copy");
+      formatted("page {} of {} is corrupt or unreadable{}; it is repaired as soon as another member provides "
+                "a good copy",
+                number, database->versions().file().path(),
+                others == 0 ? "" : " (other pages affected: " + std::to_string(others) + ")"));
 }
 
 void Repairer::stop() {
@@ -392,8 +392,8 @@ void Repairer::write_batch(Database& database, const Batch& batch) {
   if (batch.empty() || !database.repair(batch)) return;
   for (const PageImage& page : batch) {
     forget({database.shared_from_this(), page.number});
-    base::queue_log("page " + std::to_string(page.number) + " of " + database.versions().file().path() +
-                    " was repaired with a copy from another member");
+    base::queue_log(formatted("page {} of {} was repaired with a copy from another member", page.number,
+                              database.versions().file().path()));
   }
 }
 

@@ -78,9 +78,8 @@ Status Resync::check_page_size(const CheckpointRecord& state) {
   const uint32_t expected = copy_ ? copy_->target().page_size : view.page_size;
   if (takes_any_size ? codec::is_page_size(state.page_size) : state.page_size == expected)
     return Status::ok();
-  return {Code::kCorrupt, "a member sent " + database_.name() + " with a page size of " +
-                              std::to_string(state.page_size) + " bytes, expected " +
-                              std::to_string(expected)};
+  return {Code::kCorrupt, formatted("a member sent {} with a page size of {} bytes, expected {}",
+                                    database_.name(), state.page_size, expected)};
 }
 
 Status Resync::fetch(const Offer& offer) {

@@ -194,8 +194,8 @@ Status StagedCopy::store(uint32_t first_page, ByteView pages) {
   for (size_t i = 0; i < pages.size() / size; i++) {
     const auto number = static_cast<uint32_t>(first_page + i);
     if (codec::page_hash(number, pages.subspan(i * size, size)) == hashes_[number - 1]) continue;
-    return {Code::kCorrupt, "page " + std::to_string(number) + " of " + target_.name +
-                                " was received with a checksum mismatch"};
+    return {Code::kCorrupt,
+            formatted("page {} of {} was received with a checksum mismatch", number, target_.name)};
   }
   return write(first_page, pages);
 }

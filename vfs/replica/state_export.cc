@@ -25,8 +25,9 @@ Result<ExportedState> StateExports::begin_repair(Database& database, uint64_t at
   if (Status served = database.availability(); !served.is_ok())
     return Status(Code::kNotFound, served.message());
   if (database.committed().mark.index < at_least) {
-    return Status(Code::kNotFound, "Raft log entry " + std::to_string(at_least) + " of " + database.name() +
-                                       " has not been applied on the sending member yet");
+    return Status(Code::kNotFound,
+                  formatted("Raft log entry {} of {} has not been applied on the sending member yet",
+                            at_least, database.name()));
   }
 
   // The ID is random, so that a question from before a restart of this node finds no other export.

@@ -44,15 +44,14 @@ std::string advice_to_replace(Files& files, const std::string& path, const std::
     return std::string("; compare the changed files before you give one to dqlite-ctl restore") +
            kEndOfWarning;
 
-  return std::string(kEndOfWarning) +
-         "; to replace the cluster's database with it, run: dqlite-ctl restore " + base::shell_word(aside) +
-         " --database " + base::shell_word(path);
+  return formatted("{}; to replace the cluster's database with it, run: dqlite-ctl restore {} --database {}",
+                   kEndOfWarning, base::shell_word(aside), base::shell_word(path));
 }
 
 // Returns the end of a warning about a name that the cluster does not have.
 std::string advice_to_create(const std::string& path, const std::string& aside) {
-  return std::string(kEndOfWarning) + "; to make it a database of the cluster, run: dqlite-ctl restore " +
-         base::shell_word(aside) + " --database " + base::shell_word(path);
+  return formatted("{}; to make it a database of the cluster, run: dqlite-ctl restore {} --database {}",
+                   kEndOfWarning, base::shell_word(aside), base::shell_word(path));
 }
 
 }  // namespace
@@ -328,8 +327,9 @@ void StrayFiles::move_candidate_aside(const std::string& name) {
   const Status moved = files_.path_info(candidate) ? move_aside(candidate, path) : Status::ok();
   if (moved) return;
   notices_.announce(path, candidate,
-                    "cannot move " + candidate + " aside: " + moved.message() +
-                        "; move that file away, because an open imports it if the database does not exist");
+                    formatted("cannot move {} aside: {}; move that file away, because an open imports it if "
+                              "the database does not exist",
+                              candidate, moved.message()));
 }
 
 void StrayFiles::give_up(const std::string& name) {
@@ -347,10 +347,11 @@ Status StrayFiles::keep_unlisted(const std::string& name) {
   const MutexLock moving(moving_);
   if (!is_occupied(files_, path)) return Status::ok();
   DQLITE_TRY_VALUE(const std::string aside, vfs::move_aside(files_, path, path + base::kAsideSuffix));
-  notices_.announce(path, aside,
-                    path + " was moved to " + aside +
-                        ", because another member neither has that database nor a record of its drop" +
-                        advice_to_create(path, aside));
+  notices_.announce(
+      path, aside,
+      formatted(
+          "{} was moved to {}, because another member neither has that database nor a record of its drop{}",
+          path, aside, advice_to_create(path, aside)));
   return Status::ok();
 }
 

@@ -66,20 +66,18 @@ CopyFinding verify_once(Database& database, const Cancel& is_cancelled) {
     finding.status = {Code::kCorrupt, first_fault.message() + others};
   } else if (finding.found != finding.expected) {
     finding.status = {Code::kCorrupt,
-                      "checksum mismatch: the pages of " + database.name() + " have checksum " +
-                          std::to_string(finding.found) + " at index " + std::to_string(finding.index) +
-                          ", expected " + std::to_string(finding.expected) +
-                          "; the file matches the last checkpoint, so the corruption is in memory"};
+                      formatted("checksum mismatch: the pages of {} have checksum {} at index {}, expected "
+                                "{}; the file matches the last checkpoint, so the corruption is in memory",
+                                database.name(), finding.found, finding.index, finding.expected)};
   }
   return finding;
 }
 
 void mark_difference(CopyFinding& finding) {
   if (!finding.status) return;
-  finding.status = {Code::kCorrupt, "this member's checksum of " + finding.name + " at index " +
-                                        std::to_string(finding.index) + " is " +
-                                        std::to_string(finding.expected) +
-                                        ", which differs from that of other members at the same index"};
+  finding.status = {Code::kCorrupt, formatted("this member's checksum of {} at index {} is {}, which differs "
+                                              "from that of other members at the same index",
+                                              finding.name, finding.index, finding.expected)};
 }
 
 }  // namespace

@@ -137,12 +137,12 @@ Status LinkHandler::check_hello() {
   peer_.name = hello->who.substr(0, kMaxPeerName);
   if (hello->oldest_version > sharing::kProtocolVersion ||
       hello->newest_version < sharing::kProtocolVersion) {
-    return {Code::kRefused, "protocol version mismatch: process " + std::to_string(::getpid()) +
-                                " runs the node of " + databases_.paths().directory + " with version " +
-                                std::to_string(sharing::kProtocolVersion) +
-                                " of dqlite's protocol, but this program uses version " +
-                                std::to_string(hello->newest_version) +
-                                "; stop the programs that use the older version first"};
+    return {
+        Code::kRefused,
+        formatted(
+            "protocol version mismatch: process {} runs the node of {} with version {} of dqlite's protocol, "
+            "but this program uses version {}; stop the programs that use the older version first",
+            ::getpid(), databases_.paths().directory, sharing::kProtocolVersion, hello->newest_version)};
   }
   return peer_.origin == Origin::kMember ? server_.service().admit_member(*hello)
                                          : server_.service().admit_guest(*hello);

@@ -113,9 +113,10 @@ Status Adopter::adopt(const OpenRequest& request, int timeout_ms) {
     const std::string path = path_of(name);
     const bool has_moved = is_occupied(node_.databases().files(), candidate_path(path));
     // A guest would take kUnknown for the end of its host.
-    return {status.code() == Code::kUnknown ? Code::kTimeout : status.code(),
-            "cannot import " + path + ": " + status.message() +
-                (has_moved ? "; the file is kept as " + candidate_path(path) + " for the next open" : "")};
+    return {
+        status.code() == Code::kUnknown ? Code::kTimeout : status.code(),
+        formatted("cannot import {}: {}{}", path, status.message(),
+                  has_moved ? "; the file is kept as " + candidate_path(path) + " for the next open" : "")};
   }
 }
 

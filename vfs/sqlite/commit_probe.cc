@@ -47,8 +47,8 @@ constexpr std::array<ProbeTransaction, 7> kProbeTransactions = {{
 
 Status untested_sqlite(Code code, const std::string& cause) {
   const std::string tested = "3." + std::to_string(kNewestTestedSqlite / 1000 % 1000);
-  return {code, std::string("cannot write with SQLite ") + sqlite3_libversion() + ", because " + cause +
-                    "; upgrade dqlite, or use SQLite " + tested};
+  return {code, formatted("cannot write with SQLite {}, because {}; upgrade dqlite, or use SQLite {}",
+                          sqlite3_libversion(), cause, tested)};
 }
 
 class CommitProbe {

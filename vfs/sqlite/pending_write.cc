@@ -118,8 +118,7 @@ int PendingWrite::write(const WalPosition& at, ByteView data, bool& is_complete)
   const bool is_header = at.within == 0 && data.size() == kFrameHeaderBytes;
   const bool is_page = at.within == kFrameHeaderBytes && data.size() == at.page_size;
   if (!(is_header || is_page) || slot > frames_.size()) {
-    return refuse_write(std::to_string(data.size()) + " bytes at offset " + std::to_string(at.within) +
-                        " of frame " + std::to_string(at.frame));
+    return refuse_write(formatted("{} bytes at offset {} of frame {}", data.size(), at.within, at.frame));
   }
 
   const bool is_first_write = frames_.empty() && !transaction_.held_header && !transaction_.held_page;
@@ -314,9 +313,9 @@ Status PendingWrite::verify_frames() const {
   const bool ends_with_commit_frame = transaction_.page_count != 0 && !transaction_.held_page;
   if (view_.sealed_frames() == frames_.size() && ends_with_commit_frame) return Status::ok();
 
-  const std::string pattern = "committed " + std::to_string(view_.sealed_frames()) +
-                              " WAL frames but wrote " + std::to_string(frames_.size()) +
-                              (ends_with_commit_frame ? "" : " and did not end with a commit frame");
+  const std::string pattern =
+      formatted("committed {} WAL frames but wrote {}{}", view_.sealed_frames(), frames_.size(),
+                ends_with_commit_frame ? "" : " and did not end with a commit frame");
   return {Code::kNotCommitted, "transaction not committed: " + unsupported_wal_access(pattern)};
 }
 

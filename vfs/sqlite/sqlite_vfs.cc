@@ -376,9 +376,9 @@ Status open_main(const char* name, sqlite3_file* file, int flags, int attempts =
   uint32_t page_size = access->state->committed().page_size;
   if (request.page_size != 0 && page_size != 0 && page_size != request.page_size) {
     const std::string source = source_of("page_size", request.variables.contains("page_size"));
-    return {Code::kInvalid, "page_size=" + std::to_string(request.page_size) + source + ", but " +
-                                request.path.name + " has a page size of " + std::to_string(page_size) +
-                                " bytes; the page size cannot be changed after the database is created"};
+    return {Code::kInvalid, formatted("page_size={}{}, but {} has a page size of {} bytes; the page size "
+                                      "cannot be changed after the database is created",
+                                      request.page_size, source, request.path.name, page_size)};
   }
   ConnectionOptions options{node->timeout_ms, request.page_size};
   // Without a majority, dqlite-run --single ends its program before this timeout.
@@ -500,13 +500,14 @@ Status check_link(const std::string& name, const std::string& target) {
   if (codec::is_in_subdirectory(reached.name) || base::has_node(reached.directory)) return Status::ok();
 
   if (is_next_to_node) {
-    return {Code::kRefused,
-            name + " is a symbolic link to " + target + ", but " + directory +
-                "/dqlite-node is still next to the link; move that directory next to the link's target"};
+    return {Code::kRefused, formatted("{} is a symbolic link to {}, but {}/dqlite-node is still next to the "
+                                      "link; move that directory next to the link's target",
+                                      name, target, directory)};
   }
   if (!codec::is_in_subdirectory(meant.name)) return Status::ok();
-  return {Code::kRefused, name + " would not be replicated, because a symbolic link leads from " +
-                              meant.directory + " to " + target + "; put the link's target in its place"};
+  return {Code::kRefused, formatted("{} would not be replicated, because a symbolic link leads from {} to "
+                                    "{}; put the link's target in its place",
+                                    name, meant.directory, target)};
 }
 
 int full_pathname(sqlite3_vfs*, const char* name, int size, char* out) {

@@ -257,7 +257,7 @@ Status recover(const std::string& path, const Cancel& is_cancelled) {
   DQLITE_TRY_VALUE(const std::string mode, database.ask("PRAGMA journal_mode = DELETE"));
   if (mode == "delete") return Status::ok();
   return {Code::kRefused,
-          "cannot change the journal mode of " + path + ": it is still '" + mode + "', expected 'delete'"};
+          formatted("cannot change the journal mode of {}: it is still '{}', expected 'delete'", path, mode)};
 }
 
 }  // namespace

@@ -118,7 +118,7 @@ void report_unchecked_failure(sqlite3* handle, const base::Path& database, int c
   const int saved_errno = errno;  // for sqlite3_system_errno()
   try {
     const std::string cause = code == SQLITE_IOERR_NOMEM ? "out of memory" : last_error(handle);
-    const std::string details = database.name + ", process " + std::to_string(::getpid()) + ": " + cause;
+    const std::string details = formatted("{}, process {}: {}", database.name, ::getpid(), cause);
     const std::string message = unchecked_failure_message(details) + (ends_process ? kExitNotice : "");
 
     const Deadline deadline = Clock::now() + kUncheckedPrintTime;

@@ -175,9 +175,10 @@ class FileSearch {
     }
     if (!has_data) return;
 
-    failures_.emplace_back(
-        Code::kRefused, "cannot import " + path_of(name) + ": it is a symbolic link to " + target +
-                            ", outside the node's directory; put its target in its place, and import again");
+    failures_.emplace_back(Code::kRefused,
+                           formatted("cannot import {}: it is a symbolic link to {}, outside the node's "
+                                     "directory; put its target in its place, and import again",
+                                     path_of(name), target));
   }
 
   static bool is_plain_database(const std::string& path) {

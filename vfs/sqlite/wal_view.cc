@@ -44,8 +44,9 @@ int read_part(uint32_t page_size, size_t within, std::span<uint8_t> out, ReadWho
 }  // namespace
 
 std::string unsupported_wal_access(const std::string& action) {
-  return std::string("SQLite ") + sqlite3_libversion() + " " + action +
-         ", which this version of dqlite does not support; upgrade dqlite, or use an older SQLite";
+  return formatted(
+      "SQLite {} {}, which this version of dqlite does not support; upgrade dqlite, or use an older SQLite",
+      sqlite3_libversion(), action);
 }
 
 // --- the wal-index ---
@@ -280,8 +281,7 @@ int WalView::copy_frame(const PageImage& frame, uint32_t page_count, const WalPo
     return read_frame(frame, out.subspan(kFrameHeaderBytes));
   }
   if (at.within < kFrameHeaderBytes || at.within - kFrameHeaderBytes + out.size() > at.page_size) {
-    const std::string action = "read " + std::to_string(out.size()) + " bytes at offset " +
-                               std::to_string(at.within) + " of a frame";
+    const std::string action = formatted("read {} bytes at offset {} of a frame", out.size(), at.within);
     return handle_.fail(SQLITE_IOERR_READ, "unexpected WAL read: " + unsupported_wal_access(action));
   }
   return read_part(at.page_size, at.within - kFrameHeaderBytes, out,

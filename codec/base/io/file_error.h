@@ -39,7 +39,7 @@ inline std::string file_error_text(int error, const std::string& path) {
 // Returns "cannot ACTION PATH: CAUSE", followed by "; REMEDY" if there is one.
 inline std::string file_failure_text(const std::string& action, const std::string& path, int error,
                                      const std::string& remedy = "") {
-  const std::string message = "cannot " + action + " " + path + ": " + file_error_text(error, path);
+  const std::string message = formatted("cannot {} {}: {}", action, path, file_error_text(error, path));
   return remedy.empty() ? message : message + "; " + remedy;
 }
 
@@ -51,7 +51,7 @@ inline Status file_failure(const std::string& action, const std::string& path, i
 
 // Returns "CALL of PATH failed: CAUSE". The Raft log and the databases name the system call, and choose the code themselves.
 inline std::string failed_call_text(const std::string& call, const std::string& path, int error) {
-  return call + " of " + path + " failed: " + file_error_text(error, path);
+  return formatted("{} of {} failed: {}", call, path, file_error_text(error, path));
 }
 
 }  // namespace dqlite::base

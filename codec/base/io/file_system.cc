@@ -7,8 +7,8 @@ Result<std::vector<uint8_t>> read_whole_file(FileSystem& files, const std::strin
   DQLITE_TRY_VALUE(const std::shared_ptr<File> file, files.open_existing(path));
   DQLITE_TRY_VALUE(const uint64_t size, file->size());
   if (size > most_bytes) {
-    return Status(Code::kCorrupt, path + " is corrupt: it is " + std::to_string(size) +
-                                      " bytes long, but the maximum is " + std::to_string(most_bytes));
+    return Status(Code::kCorrupt, formatted("{} is corrupt: it is {} bytes long, but the maximum is {}", path,
+                                            size, most_bytes));
   }
   std::vector<uint8_t> bytes(size);
   DQLITE_TRY_VALUE(const size_t got, file->read(0, bytes));

@@ -183,8 +183,8 @@ Status write_events(const std::string& destination, std::span<const EventLine> l
                     : destination == "stderr" ? write_to_stream(STDERR_FILENO, lines)
                                               : append_to_file(destination, lines);
   if (error == 0) return Status::ok();
-  return {Code::kIo, "cannot write the event log to " + (is_syslog ? kSyslogSocket : destination) + ": " +
-                         std::strerror(error) + "; check log= in the URI, or DQLITE_LOG"};
+  return {Code::kIo, formatted("cannot write the event log to {}: {}; check log= in the URI, or DQLITE_LOG",
+                               is_syslog ? kSyslogSocket : destination, std::strerror(error))};
 }
 
 constexpr std::chrono::seconds kRepeatWindow{60};

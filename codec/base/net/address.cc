@@ -117,9 +117,8 @@ Result<std::string> complete_address(std::string_view typed) {
   uint16_t port = 0;
   if (is_ipv6(text.substr(0, colon)) && parse_port(text.substr(colon + 1), port)) {
     const std::string host(text.substr(0, colon));
-    return Status(Code::kInvalid, "ambiguous address '" + std::string(text) + "': write either [" + host +
-                                      "]:" + std::to_string(port) + " or [" + std::string(text) + "]" +
-                                      default_port);
+    return Status(Code::kInvalid, formatted("ambiguous address '{}': write either [{}]:{} or [{}]{}", text,
+                                            host, port, text, default_port));
   }
   return "[" + std::string(text) + "]" + default_port;
 }
