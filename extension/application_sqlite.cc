@@ -1,5 +1,7 @@
 #include "extension/application_sqlite.h"
 
+#include "codec/base/text/formatted.h"
+
 namespace dqlite::extension {
 namespace {
 
@@ -24,9 +26,10 @@ std::string obstacle_in(const sqlite3_api_routines& api) {
   if (api.compileoption_used == nullptr) return {};
   for (const Option& option : kUnusable) {
     if (api.compileoption_used(option.name) == 0) continue;
-    return std::string("unsupported SQLite build: this program's SQLite ") + api.libversion() +
-           " was built with SQLITE_" + option.name + ", which " + option.consequence +
-           "; use a build without that option";
+    return formatted(
+        "unsupported SQLite build: this program's SQLite {} was built with SQLITE_{}, which {}; use a build "
+        "without that option",
+        api.libversion(), option.name, option.consequence);
   }
   return {};
 }

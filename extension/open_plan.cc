@@ -74,8 +74,9 @@ Status check_port(const std::string& typed, const std::string& parameter) {
     if (socket >= 0) return base::close_descriptor(socket), Status::ok();
     if (error != EADDRINUSE) error = errno;
   }
-  return {Code::kInvalid, "cannot listen on " + typed + ": " + std::strerror(error) + "; give " + parameter +
-                              " an address of this machine with a free port"};
+  return {Code::kInvalid,
+          formatted("cannot listen on {}: {}; give {} an address of this machine with a free port", typed,
+                    std::strerror(error), parameter)};
 }
 
 // Besides the plan, this tries what a start learns only by doing it: permissions, keys, ports and the header of the file.
@@ -149,9 +150,10 @@ class OpenPlan {
       say(named_.string() + " would be replicated, which has the stored files of --files.");
     } else if (named_.has_filename()) {
       const bool has_others = recorded.size() > recorded.count(path_.name);
-      say(named_.string() + " would be replicated. Other databases" +
-          (has_others ? " that the node does not already replicate" : "") + " stay plain" +
-          (plain.empty() ? "." : ", including " + base::name_list(plain, kMostNamedFiles) + " beside it."));
+      say(formatted(
+          "{} would be replicated. Other databases{} stay plain{}", named_.string(),
+          has_others ? " that the node does not already replicate" : "",
+          plain.empty() ? "." : ", including " + base::name_list(plain, kMostNamedFiles) + " beside it."));
     } else if (vfs::environment_names(directory / "subdirectory" / "database")) {
       say("All databases below " + named_.string() + " would be replicated. Databases elsewhere stay plain.");
     } else {

@@ -119,10 +119,10 @@ Status EntryReader::compare_overlap(const Object& piece) {
     if (checksums_.try_emplace(index, checksum).first->second == checksum) continue;
     return {
         Code::kRefused,
-        "the archive has two histories with the same positions: entry " + std::to_string(index) + " in " +
-            name_of(branch().cluster(), piece) +
-            " differs from that in another piece, so a copy of the cluster has written to this store; restore " +
-            position_text(branch().cluster(), index - 1) + ", or move the pieces of one history away"};
+        formatted("the archive has two histories with the same positions: entry {} in {} differs from that "
+                  "in another piece, so a copy of the cluster has written to this store; restore {}, or move "
+                  "the pieces of one history away",
+                  index, name_of(branch().cluster(), piece), position_text(branch().cluster(), index - 1))};
   }
   checksums_.erase(checksums_.begin(), checksums_.upper_bound(shared_after));
   return Status::ok();

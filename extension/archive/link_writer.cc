@@ -111,10 +111,10 @@ std::string LinkWriter::overlap_warning(const Lineage& lineage, const Line& line
     const raft::ClusterId& cluster = tip->branch.cluster();
     if (cluster == facts_.cluster || !line.branch_of(cluster)) continue;
 
-    warning = "overlap=successor has discarded " + std::to_string(tip->discarded) +
-              " transactions that cluster " + short_id(cluster) +
-              " wrote to the archive after its successor had started; restore the position " +
-              tip->position().text() + " to a file to get them";
+    warning = formatted(
+        "overlap=successor has discarded {} transactions that cluster {} wrote to the archive after its "
+        "successor had started; restore the position {} to a file to get them",
+        tip->discarded, short_id(cluster), tip->position().text());
   }
   return warning;  // about the newest overlap
 }

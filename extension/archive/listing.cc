@@ -158,9 +158,9 @@ Result<std::vector<Branch>> find_branches(const Listing& listing) {
     if (std::ranges::any_of(branches, [end](const Branch& branch) { return branch.contains(end); })) continue;
     if (branches.size() == kMostBranches || branches.size() * ends.size() > kMostSearchedPieces ||
         copied > ends.size() + kMostSharedPieces) {
-      return Status(Code::kCorrupt, "the archive of cluster " + listing.cluster.text() + " has more than " +
-                                        std::to_string(branches.size()) +
-                                        " forks or gaps; move the objects of old ones out of the store");
+      return Status(Code::kCorrupt, formatted("the archive of cluster {} has more than {} forks or gaps; "
+                                              "move the objects of old ones out of the store",
+                                              listing.cluster.text(), branches.size()));
     }
     const Branch& added = branches.emplace_back(listing, end);
     copied += added.pieces().size() + added.heads().size();

@@ -448,9 +448,10 @@ Status Replay::advance_to(Place place) {
         reader.place().branch == before.branch ? state_->apply(entry) : state_->enter_cluster(entry.id);
     if (applied) continue;
     if (applied.code() != Code::kCorrupt) return applied;
-    return {Code::kCorrupt, "cannot replay entry " + raft::text(entry.id) +
-                                " of the archive: " + applied.message() +
-                                "; the last position that can be restored is " + line().text_at(before)};
+    return {
+        Code::kCorrupt,
+        formatted("cannot replay entry {} of the archive: {}; the last position that can be restored is {}",
+                  raft::text(entry.id), applied.message(), line().text_at(before))};
   }
   const auto wanted = state_->ids.find(state_->options.database.value_or(""));
   if (wanted != state_->ids.end() && state_->databases[wanted->second].is_missing) {

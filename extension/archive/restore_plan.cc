@@ -101,9 +101,9 @@ UtcTime Planner::last_time() const {
 Status Planner::check_past(const Moment& moment) const {
   if (!moment.time || *moment.time <= std::max(asker_.now, last_time()) + kToleratedSkew) return Status::ok();
   const std::string typed = time_text(*moment.time);
-  return {Code::kRefused, typed + " UTC is in the future: it is now " + time_text(asker_.now) +
-                              " UTC; give a local time with its offset, as in '" +
-                              typed.substr(0, typed.find('.')) + "+01:00', or an age such as '10m'"};
+  return {Code::kRefused, formatted("{} UTC is in the future: it is now {} UTC; give a local time with its "
+                                    "offset, as in '{}+01:00', or an age such as '10m'",
+                                    typed, time_text(asker_.now), typed.substr(0, typed.find('.')))};
 }
 
 // Adds what can be restored to `cause`.
@@ -115,8 +115,8 @@ Status Planner::refuse(const std::string& cause) const {
     if (!(*tip)->is_leaf()) continue;
     const Line line = lineage_.line_to((*tip)->position());
     if (line.heads().empty()) continue;
-    spans += (++count == 1 ? "" : ", and ") + period_of(line) + " (" +
-             line.text_at(line.heads().front().last) + " to " + line.text_at(line.end()) + ")";
+    spans += formatted("{}{} ({} to {})", ++count == 1 ? "" : ", and ", period_of(line),
+                       line.text_at(line.heads().front().last), line.text_at(line.end()));
   }
   return {Code::kRefused,
           cause + (count == 0 ? "; nothing can be restored" : "; what can be restored is " + spans)};
@@ -127,8 +127,8 @@ Result<Planner::Choice> Planner::only_one(const std::vector<Choice>& choices) co
     return choices.front();
   std::string list;
   for (size_t i = 0; i < std::min(choices.size(), kMostListed); i++) {
-    list += (i == 0 ? "" : " or ") + choices[i].position.text() + " (archived " +
-            period_of(lineage_.line_to(choices[i].tip->position())) + ")";
+    list += formatted("{}{} (archived {})", i == 0 ? "" : " or ", choices[i].position.text(),
+                      period_of(lineage_.line_to(choices[i].tip->position())));
   }
   return Status(Code::kRefused,
                 "the archive has several histories of that moment; choose the position " + list);
@@ -263,8 +263,8 @@ Result<RestorePlan> Planner::plan(const Moment& moment) const {
   const Branch& oldest = line.branches().front();
   const std::string piece = name_of(oldest.cluster(), {.last = oldest.start()});
   constexpr size_t kEntryDigits = 2 * 17;  // an index and a term, each with its dash
-  return refuse("no base leads to " + choice.position.text() + ": its base, its origin, or the piece " +
-                piece.substr(0, piece.rfind('/') + 1 + kEntryDigits) + "*, is missing");
+  return refuse(formatted("no base leads to {}: its base, its origin, or the piece {}*, is missing",
+                          choice.position.text(), piece.substr(0, piece.rfind('/') + 1 + kEntryDigits)));
 }
 
 Result<RestorePlan> Planner::plan_restore(const std::string& at) const {

@@ -79,11 +79,10 @@ Status check_not_repeated(ObjectStore& objects, const Lineage& lineage, const Po
                        has_transaction(objects, branch, branch.start().index, false, is_cancelled));
     }
     if (!has_written) continue;
-    return {
-        Code::kRefused,
-        "a cluster has already started from that state, at " + time_text(origin.time) +
-            " UTC, and its transactions would be discarded; use restore=latest to continue with them, or restore=" +
-            position_text(child.cluster(), origin.last.index) + " to discard them"};
+    return {Code::kRefused,
+            formatted("a cluster has already started from that state, at {} UTC, and its transactions would "
+                      "be discarded; use restore=latest to continue with them, or restore={} to discard them",
+                      time_text(origin.time), position_text(child.cluster(), origin.last.index))};
   }
   return Status::ok();
 }

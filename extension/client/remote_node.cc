@@ -98,9 +98,8 @@ Result<uint64_t> RemoteNode::receive_head(codec::ResponseType expected) {
     return interrupted();
   }
   if (header.type != static_cast<uint8_t>(codec::ResponseType::kFailure)) {
-    return Status(Code::kCorrupt, "protocol error: " + name_ + " sent a message of type " +
-                                      std::to_string(header.type) + ", expected " +
-                                      std::to_string(static_cast<int>(expected)));
+    return Status(Code::kCorrupt, formatted("protocol error: {} sent a message of type {}, expected {}",
+                                            name_, header.type, static_cast<int>(expected)));
   }
   DQLITE_TRY(read(body_, header.body_size));
   const Result<codec::ClientFailure> failure = codec::decode_failure(body_);

@@ -90,14 +90,14 @@ Status DatabaseOpener::check_address_and_key(const vfs::OpenParameters& paramete
   const std::string end =
       is_guest || has_guests_() ? "; stop all programs that use the node" : "; stop the process";
   if (listen != running) {
-    return {Code::kRefused, "listen=" + listen + runs +
-                                (running.empty() ? " without a network address" : " at " + running) + end +
-                                " to change the address"};
+    return {Code::kRefused,
+            formatted("listen={}{}{}{} to change the address", listen, runs,
+                      running.empty() ? " without a network address" : " at " + running, end)};
   }
   const std::string key = settings_.security.path();
-  return {Code::kRefused, "tls=" + (parameters.tls->empty() ? "off" : *parameters.tls) + runs +
-                              (key.empty() ? " without a key" : " with the key " + key) + end +
-                              " to change tls="};
+  return {Code::kRefused,
+          formatted("tls={}{}{}{} to change tls=", parameters.tls->empty() ? "off" : *parameters.tls, runs,
+                    key.empty() ? " without a key" : " with the key " + key, end)};
 }
 
 Status DatabaseOpener::open(const vfs::OpenRequest& request, bool create) {

@@ -63,9 +63,9 @@ class FileImport {
 
  private:
   static Status stopped(const Status& cause, size_t imported, size_t total) {
-    return {cause.code(), "the import stopped after " + std::to_string(imported) + " of " +
-                              std::to_string(total) + " databases: " + cause.message() +
-                              "; the next import continues it"};
+    return {cause.code(),
+            formatted("the import stopped after {} of {} databases: {}; the next import continues it",
+                      imported, total, cause.message())};
   }
 
   bool is_member() { return node_.consensus().node_state() > raft::NodeState::kJoining; }

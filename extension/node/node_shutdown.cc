@@ -230,9 +230,10 @@ void NodeShutdown::Steps::stop_archiver() {
 
   const std::string cause =
       flush_result_->is_ok() ? "they were committed while the node was stopping" : flush_result_->message();
-  const std::string message =
-      "the archive may lack the last transactions of " + node_.directory() + ": " + cause +
-      "; keep that directory, and run its node until SELECT dqlite_archive_now() succeeds";
+  const std::string message = formatted(
+      "the archive may lack the last transactions of {}: {}; keep that directory, and run its node until "
+      "SELECT dqlite_archive_now() succeeds",
+      node_.directory(), cause);
   base::queue_log(message, base::Level::kError);
   base::print_error(message, Clock::now() + kPrintTime);
 }

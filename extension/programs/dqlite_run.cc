@@ -237,8 +237,9 @@ int become(const Options& options) {
   const std::vector<char*> arguments = launcher::pointers_to(options.program);
   ::execvp(arguments[0], arguments.data());
   const int error = errno;
-  return fail(error == ENOENT ? kNotFound : kCannotRun,
-              "cannot run " + options.program[0] + ": " + std::strerror(error) + options.advice_on_program);
+  return fail(
+      error == ENOENT ? kNotFound : kCannotRun,
+      formatted("cannot run {}: {}{}", options.program[0], std::strerror(error), options.advice_on_program));
 }
 
 // Returns only if `command` cannot be run.

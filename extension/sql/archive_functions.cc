@@ -150,17 +150,18 @@ Result<std::string> database_to_restore(sqlite3* handle, const std::optional<std
   if (given) return name_for_path(given->substr(2), seen);
   if (!std::ranges::all_of(names, codec::is_file_store)) std::erase_if(names, codec::is_file_store);
   if (names.size() == 1) return names.front();
-  return Status(Code::kRefused,
-                "no database was named, and the archive has " + std::to_string(names.size()) +
-                    " databases at " + plan.line.text_at(plan.line.end()) +
-                    (names.empty() ? "; choose another moment" : "; name one of " + databases_text(names)));
+  return Status(Code::kRefused, formatted("no database was named, and the archive has {} databases at {}{}",
+                                          names.size(), plan.line.text_at(plan.line.end()),
+                                          names.empty() ? "; choose another moment"
+                                                        : "; name one of " + databases_text(names)));
 }
 
 // Returns the error for a database that is not among the `names` that exist at `position`.
 Status no_such_database(const std::string& name, const std::string& position,
                         const std::vector<std::string>& names) {
-  return {Code::kNotFound, "no such database: '" + name + "' does not exist at " + position +
-                               "; the databases at that position are: " + databases_text(names)};
+  return {Code::kNotFound,
+          formatted("no such database: '{}' does not exist at {}; the databases at that position are: {}",
+                    name, position, databases_text(names))};
 }
 
 // Returns a value for ReplayOptions::progress.
@@ -206,9 +207,9 @@ Status check_nothing_omitted(sqlite3* handle, const OpenedArchive& opened, const
     return Status::ok();
 
   return {Code::kRefused,
-          "nothing was restored: " + opened.archived.message() +
-              "; repair the archive, or accept its state at " + position +
-              " with dqlite-ctl's --allow-stale or dqlite_restore(path, at, NULL, NULL, 'stale')"};
+          formatted("nothing was restored: {}; repair the archive, or accept its state at {} with "
+                    "dqlite-ctl's --allow-stale or dqlite_restore(path, at, NULL, NULL, 'stale')",
+                    opened.archived.message(), position)};
 }
 
 // The replay ends with this function, so that `BackupFile::finish` closes the file.
@@ -223,8 +224,9 @@ Result<RestoredFile> replay_into_file(archive::ObjectStore& objects, const archi
   if (replay.images().empty()) return no_such_database(name, position, replay.names());
   const archive::DatabaseImage& image = *replay.images().front();
   if (image.page_count() == 0)
-    return Status(Code::kNotFound, "nothing to restore: " + name + " is still empty at " + position +
-                                       "; choose a later moment");
+    return Status(
+        Code::kNotFound,
+        formatted("nothing to restore: {} is still empty at {}; choose a later moment", name, position));
   const std::string checksum = formatted("{:016x}", image.checksum());
   const std::optional<archive::UtcTime> time = replay.time();
   return RestoredFile{image.size_bytes(), R"({"position":")" + position + R"(","time":)" +

@@ -61,8 +61,8 @@ void warn_of_missing_file(const vfs::Selection& selection) {
       vfs::find_unreplicated_files({selection.directory, vfs::Selection::Scope::kDirectory});
   if (others.empty()) return;
 
-  vfs::report_warning_to_launcher("nothing to import: " + path + " does not exist, but " +
-                                  others.front().name + " does; check --database");
+  vfs::report_warning_to_launcher(formatted(
+      "nothing to import: {} does not exist, but {} does; check --database", path, others.front().name));
 }
 
 Status import_selected_files(const std::string& directory) {
@@ -87,8 +87,7 @@ Status import_selected_files(const std::string& directory) {
   // The start of the node may have adopted files before the command counted them.
   const size_t total = found + failures.size();
   const size_t imported = total - std::min(total, report.problems.size());
-  vfs::report_progress_to_launcher("imported " + std::to_string(imported) + " of " + std::to_string(total) +
-                                   " databases");
+  vfs::report_progress_to_launcher(formatted("imported {} of {} databases", imported, total));
   return Status::ok();
 }
 

@@ -242,8 +242,8 @@ Status LeaderDatabase::connect(Clock::time_point deadline) {
       node_->ask({.type = RequestType::kOpen, .text = target_.database}, ResponseType::kDatabase).status();
   if (opened && has_fence()) {
     const codec::Fence& fence = own_->connection->fence();
-    const std::string setting = "SELECT 1 WHERE dqlite_run_fence(" + std::to_string(fence.epoch) + ", " +
-                                std::to_string(static_cast<int64_t>(fence.claim)) + ")";
+    const std::string setting =
+        formatted("SELECT 1 WHERE dqlite_run_fence({}, {})", fence.epoch, static_cast<int64_t>(fence.claim));
     opened = node_->ask({.type = RequestType::kExecSql, .text = setting}, ResponseType::kResult).status();
   }
   if (opened && script_timeout_) {

@@ -124,10 +124,11 @@ class ScriptForeignKeys {
   Result<bool> may_cascade(const std::string& table) {
     const std::string name = base::sql_literal(table) + " COLLATE NOCASE";
     return query_(
-        "SELECT 1 FROM main.sqlite_master AS child, pragma_foreign_key_list(child.name, 'main') AS reference "
-        "WHERE on_delete IN ('CASCADE', 'SET NULL', 'SET DEFAULT') AND reference.\"table\" = " +
-        name + " AND child.name <> " + name + " UNION SELECT 1 FROM sqlite_temp_master WHERE name = " + name +
-        " UNION SELECT 1 FROM pragma_database_list WHERE seq > 1");
+        formatted("SELECT 1 FROM main.sqlite_master AS child, pragma_foreign_key_list(child.name, 'main') AS "
+                  "reference WHERE on_delete IN ('CASCADE', 'SET NULL', 'SET DEFAULT') AND "
+                  "reference.\"table\" = {} AND child.name <> {} UNION SELECT 1 FROM sqlite_temp_master "
+                  "WHERE name = {} UNION SELECT 1 FROM pragma_database_list WHERE seq > 1",
+                  name, name, name));
   }
 
   Query query_;

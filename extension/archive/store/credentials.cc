@@ -67,8 +67,8 @@ Result<std::string> ask_credential_server(const Settings& settings, const Creden
   std::string path = url.path;
   if (!request.path.empty() && path.ends_with('/')) path.pop_back();
   path += request.path;
-  std::string head = request.method + " " + (path.empty() ? "/" : path) +
-                     " HTTP/1.1\r\nhost: " + url.authority + "\r\nuser-agent: dqlite\r\n";
+  std::string head = formatted("{} {} HTTP/1.1\r\nhost: {}\r\nuser-agent: dqlite\r\n", request.method,
+                               path.empty() ? "/" : path, url.authority);
   if (!request.header_value.empty()) head += request.header_name + ": " + request.header_value + "\r\n";
   if (request.method != "GET") head += "content-length: " + std::to_string(request.body.size()) + "\r\n";
   DQLITE_TRY_VALUE(const HttpResponse response,

@@ -354,7 +354,7 @@ Result<std::unique_ptr<HttpConnection>> HttpClient::open_tunnel(const Cancel& is
   std::string credentials;
   DQLITE_TRY_VALUE(const base::Address proxy, parse_proxy(settings_.proxy, credentials));
   DQLITE_TRY_VALUE(std::unique_ptr<HttpConnection> connection, dial(proxy, is_cancelled));
-  std::string head = "CONNECT " + url_.server.text() + " HTTP/1.1\r\nhost: " + url_.server.text() + "\r\n";
+  std::string head = formatted("CONNECT {} HTTP/1.1\r\nhost: {}\r\n", url_.server.text(), url_.server.text());
   if (!credentials.empty())
     head += "proxy-authorization: Basic " + raft::tls::base64(as_bytes(credentials)) + "\r\n";
   ResponseParser parser(0, true);

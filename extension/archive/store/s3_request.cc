@@ -187,7 +187,8 @@ std::string signed_head(const Credentials& credentials, const Bucket& bucket, co
   std::string query;
   for (const auto& [name, value] : request.query)
     query.append(query.empty() ? "" : "&").append(name).append("=").append(percent_encoded(value));
-  std::string head = request.method + " " + path + (query.empty() ? "" : "?") + query + " HTTP/1.1\r\n";
+  std::string head =
+      formatted("{} {}{}{} HTTP/1.1\r\n", request.method, path, query.empty() ? "" : "?", query);
   std::string canonical = request.method + "\n" + path + "\n" + query + "\n";
   std::string names;
   for (const auto& [name, value] : headers) {
@@ -205,9 +206,11 @@ std::string signed_head(const Credentials& credentials, const Bucket& bucket, co
   const std::string signed_text = "AWS4-HMAC-SHA256\n" + std::string(stamp) + "\n" + scope + "\n" +
                                   base::hex_of_bytes(raft::tls::sha256(as_bytes(canonical)));
   if (is_put) head += "content-length: " + std::to_string(request.body.size()) + "\r\n";
-  return head + "user-agent: dqlite\r\nauthorization: AWS4-HMAC-SHA256 Credential=" + credentials.id + "/" +
-         scope + ", SignedHeaders=" + names +
-         ", Signature=" + base::hex_of_bytes(raft::tls::hmac_sha256(key, as_bytes(signed_text))) + "\r\n\r\n";
+  return formatted(
+      "{}user-agent: dqlite\r\nauthorization: AWS4-HMAC-SHA256 Credential={}/{}, SignedHeaders={}, "
+      "Signature={}\r\n\r\n",
+      head, credentials.id, scope, names,
+      base::hex_of_bytes(raft::tls::hmac_sha256(key, as_bytes(signed_text))));
 }
 
 std::map<std::string, std::string> xml_children(std::string_view xml, std::string_view parent) {

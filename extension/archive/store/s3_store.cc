@@ -109,9 +109,8 @@ Result<Bytes> S3Store::send(const char* action, const std::string& name, const S
   const Code code = body.status().code();
   if (body || code == interrupted().code()) return body;
   // A malformed response is not the caller's mistake, and a failed connection says nothing about the cluster.
-  return Status(
-      code == Code::kInvalid || code == Code::kNoQuorum ? Code::kIo : code,
-      std::string("cannot ") + action + " " + description() + "/" + name + ": " + body.status().message());
+  return Status(code == Code::kInvalid || code == Code::kNoQuorum ? Code::kIo : code,
+                formatted("cannot {} {}/{}: {}", action, description(), name, body.status().message()));
 }
 
 Result<Bytes> S3Store::send_with_retries(const S3Request& request, const Cancel& is_cancelled) {

@@ -85,22 +85,21 @@ void warn_of_watch_limit(const std::string& directory, const std::string& lock,
   if (watches.limit == 0 || 4 * watches.needed < 3 * watches.limit) return;
 
   warnings.push_back(
-      {"the files of the lock '" + lock + "' need " + std::to_string(watches.needed) +
-       " watches for their directories and hard links, and the limit of inotify is " +
-       std::to_string(watches.limit) +
-       "; raise the sysctl fs.inotify.max_user_watches on every machine, because COMMITs and responses fail at that limit"});
+      {formatted("the files of the lock '{}' need {} watches for their directories and hard links, and the "
+                 "limit of inotify is {}; raise the sysctl fs.inotify.max_user_watches on every machine, "
+                 "because COMMITs and responses fail at that limit",
+                 lock, watches.needed, watches.limit)});
 }
 
 Advice aside_warning(const std::string& directory) {
   const std::optional<codec::FilesAside> summary = read_files_aside(directory);
   const std::string amount = summary ? " (" + aside_text(*summary) + ")" : "";
   return {
-      .text =
-          "files that the cluster has not stored were moved to " + directory + base::kFilesAsideDirectory +
-          amount +
-          ": they were added or changed while this machine was not running the program, or just before a crash; "
-          "publish those that you need with 'dqlite-ctl files choose PATH', and delete the rest with 'files clear-aside'; "
-          "to list them, run",
+      .text = formatted(
+          "files that the cluster has not stored were moved to {}{}{}: they were added or changed while this "
+          "machine was not running the program, or just before a crash; publish those that you need with "
+          "'dqlite-ctl files choose PATH', and delete the rest with 'files clear-aside'; to list them, run",
+          directory, base::kFilesAsideDirectory, amount),
       .command = "files aside",
       .is_local = true};
 }
@@ -182,9 +181,9 @@ std::string aside_time_text(int64_t unix_s) {
 
 std::string aside_text(const codec::FilesAside& summary) {
   const bool is_one = summary.count == 1;
-  return std::to_string(summary.count) + (is_one ? " file, " : " files, ") +
-         base::amount_text(summary.bytes) + (is_one ? ", moved at " : ", the newest moved at ") +
-         aside_time_text(summary.newest_unix_s) + " UTC";
+  return formatted("{}{}{}{}{} UTC", summary.count, is_one ? " file, " : " files, ",
+                   base::amount_text(summary.bytes), is_one ? ", moved at " : ", the newest moved at ",
+                   aside_time_text(summary.newest_unix_s));
 }
 
 uint64_t files_lag_ms(const codec::FilesStatus& status) {
@@ -221,9 +220,10 @@ std::vector<Advice> files_warnings(const std::string& directory) {
     warn_of_unprotected_paths(risks, status.lock, warnings);
     warn_of_watch_limit(directory, status.lock, warnings);
     if (status.bytes > codec::kMaxStoredBytes / 4 * 3) {
-      warnings.push_back({"the files of the lock '" + status.lock + "' take " +
-                          base::amount_text(status.bytes) +
-                          ", and the limit is 32 GiB; delete some, or leave them out with --files-exclude"});
+      warnings.push_back(
+          {formatted("the files of the lock '{}' take {}, and the limit is 32 GiB; delete some, or leave "
+                     "them out with --files-exclude",
+                     status.lock, base::amount_text(status.bytes))});
     }
   }
 

@@ -126,8 +126,9 @@ Verdict Formation::admit_restore(const Request& request) const {
   if (archive_.wanted.at.empty() || archive_.activity == Activity::kIdle || gives_up_listing)
     return run_first({.kind = Effect::Kind::kStoreRestore, .restore = wanted});
   return {kRefuse,
-          {Code::kRefused, "cannot apply " + wanted.text() + ": this node has begun with " +
-                               archive_.wanted.text() + "; restart the process that runs it"}};
+          {Code::kRefused,
+           formatted("cannot apply {}: this node has begun with {}; restart the process that runs it",
+                     wanted.text(), archive_.wanted.text())}};
 }
 
 Verdict Formation::admit_open(const Request& request) const {

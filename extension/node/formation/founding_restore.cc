@@ -82,9 +82,9 @@ Result<raft::Index> FoundingRestore::list_and_download(StartFacts& facts, const 
 
   Result<raft::Index> restored = download(wanted, report);
   if (!restored.is_ok()) {
-    return Status(Code::kRefused, "cannot apply " + wanted.text() +
-                                      (wanted.from.empty() ? " with the archive " + archive_ : "") + ": " +
-                                      restored.status().message());
+    return Status(Code::kRefused, formatted("cannot apply {}{}: {}", wanted.text(),
+                                            wanted.from.empty() ? " with the archive " + archive_ : "",
+                                            restored.status().message()));
   }
 
   facts.archived_names = files_.names();

@@ -69,11 +69,11 @@ std::string successor_obstacle(const raft::NodeStatus& status, const codec::Lock
 
     std::string obstacle = network_obstacle(status, lock, waiter);
     if (!waiter.obstacle.empty())
-      obstacle = "no waiting machine is fit to run the program of " + name + "; on " + waiter.address + ", " +
-                 waiter.obstacle;
+      obstacle = formatted("no waiting machine is fit to run the program of {}; on {}, {}", name,
+                           waiter.address, waiter.obstacle);
     if (!waiter.is_ready)
-      obstacle = "the launcher on " + waiter.address + " waits for " + name +
-                 ", but its node or its files are not ready";
+      obstacle = formatted("the launcher on {} waits for {}, but its node or its files are not ready",
+                           waiter.address, name);
     if (obstacle.empty()) return "";
     if (first.empty()) first = obstacle;
   }

@@ -20,10 +20,11 @@ std::string outer_directory_of(const std::string& directory) {
 std::string nested_warning(const std::string& inner) {
   const std::string outer = base::inode_at(inner + base::kNestedMarker) != 0 ? outer_directory_of(inner) : "";
   if (outer.empty()) return "";
-  return "the databases in " + inner +
-         " form a separate cluster of one, and are not replicated by the node of " + outer +
-         "; to replicate them, give that node subdirectories=1, stop their programs cleanly, and move " +
-         inner + "/dqlite-node away; to keep them separate, delete " + inner + base::kNestedMarker;
+  return formatted(
+      "the databases in {} form a separate cluster of one, and are not replicated by the node of {}; to "
+      "replicate them, give that node subdirectories=1, stop their programs cleanly, and move {}/dqlite-node "
+      "away; to keep them separate, delete {}{}",
+      inner, outer, inner, inner, base::kNestedMarker);
 }
 
 }  // namespace

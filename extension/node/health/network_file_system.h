@@ -27,9 +27,10 @@ inline std::string network_file_system_warning(const std::string& directory) {
 
   for (const auto& [type, name] : kNetworkTypes) {
     if (type != static_cast<uint32_t>(found.f_type)) continue;
-    return "unsupported network file system: " + directory + " is on " + name +
-           ", where a lost lock or a stale cache can corrupt the databases; move them to a local disk, and use "
-           "network storage only for the archive";
+    return formatted(
+        "unsupported network file system: {} is on {}, where a lost lock or a stale cache can corrupt the "
+        "databases; move them to a local disk, and use network storage only for the archive",
+        directory, name);
   }
   return "";
 }

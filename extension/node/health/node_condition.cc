@@ -181,11 +181,12 @@ std::string why_unreachable(const raft::NodeStatus& status) {
 
 std::string other_cluster_warning(const raft::NodeStatus& status) {
   if (status.listed_nodes.finding != raft::ListedNodes::Finding::kOtherCluster) return {};
-  return "join= leads to another cluster: " + status.listed_nodes.detail +
-         ", but this node already has its own cluster, " + status.identity.cluster_id.text() +
-         ", because one of them has run without join=, or has dqlite-node from an image or a copy; stop the "
-         "node whose data you do not need, move its directory away, and start it again; if all machines have "
-         "such a copy, move only dqlite-node away on each; to stay separate, remove join=";
+  return formatted(
+      "join= leads to another cluster: {}, but this node already has its own cluster, {}, because one of "
+      "them has run without join=, or has dqlite-node from an image or a copy; stop the node whose data you "
+      "do not need, move its directory away, and start it again; if all machines have such a copy, move only "
+      "dqlite-node away on each; to stay separate, remove join=",
+      status.listed_nodes.detail, status.identity.cluster_id.text());
 }
 
 std::string mtu_obstacle(const raft::NodeStatus& status) {

@@ -200,16 +200,15 @@ Status ExistingData::compare_files(const Introduction& other) {
     if (!file.is_selected || own.mark.page_count == 0 || own.mark.checksum == file.checksum) continue;
 
     if (own.mark.page_count == 1) {
-      return {
-          Code::kBusy,
-          "existing databases differ: " + file.name + " has data on this machine, but no tables on " +
-              founder +
-              ", which has created a cluster by itself; stop the other nodes, move their directories away, and start them again"};
+      return {Code::kBusy, formatted("existing databases differ: {} has data on this machine, but no tables "
+                                     "on {}, which has created a cluster by itself; stop the other nodes, "
+                                     "move their directories away, and start them again",
+                                     file.name, founder)};
     }
 
     const uint64_t own_bytes = uint64_t{own.mark.page_count} * own.page_size;
-    return needs_choice(file.name + " on this machine (" + std::to_string(file.size_bytes) +
-                        " bytes) and on " + founder + " (" + std::to_string(own_bytes) + " bytes)");
+    return needs_choice(formatted("{} on this machine ({} bytes) and on {} ({} bytes)", file.name,
+                                  file.size_bytes, founder, own_bytes));
   }
   return Status::ok();
 }

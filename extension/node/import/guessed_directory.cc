@@ -43,11 +43,10 @@ Status check_guess(ByteView guess, const std::vector<std::string>& names) {
   if (example == names.end()) return Status::ok();
 
   return {Code::kRefused,
-          "cannot tell the node's directory from " + path +
-              ": the cluster has databases in subdirectories, such as " + *example +
-              (is_at_top ? "" : ", and no " + name + " at its top") +
-              "; name the top directory with dqlite-run --database, DQLITE_DATABASE or dqlite_start(), "
-              "or first open a database that the cluster has there"};
+          formatted("cannot tell the node's directory from {}: the cluster has databases in subdirectories, "
+                    "such as {}{}; name the top directory with dqlite-run --database, DQLITE_DATABASE or "
+                    "dqlite_start(), or first open a database that the cluster has there",
+                    path, *example, is_at_top ? "" : ", and no " + name + " at its top")};
 }
 
 Status give_up_misplaced_node(const std::string& node_directory, bool is_new, const Status& refusal) {

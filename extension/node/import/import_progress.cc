@@ -32,8 +32,7 @@ void ImportProgress::begin(uint64_t total_bytes, uint64_t log_bytes) {
 }
 
 void ImportProgress::set(const char* verb, size_t done, size_t total) {
-  const std::string text =
-      std::string(verb) + " " + std::to_string(done) + " of " + std::to_string(total) + " databases";
+  const std::string text = formatted("{} {} of {} databases", verb, done, total);
   const auto thread = static_cast<pid_t>(::syscall(SYS_gettid));
   {
     const MutexLock lock(mutex_);

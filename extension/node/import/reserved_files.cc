@@ -28,9 +28,9 @@ bool may_have_content(vfs::Files& files, const std::string& path) {
 }
 
 Status not_replicated_yet(const std::string& name, const Reservations::Machine& holder, const Status& cause) {
-  return {Code::kBusy, "database not replicated yet: " + name + " is still a plain file on " +
-                           holder.address + "; " +
-                           (cause.is_ok() ? "retry when that machine has imported it" : cause.message())};
+  return {Code::kBusy,
+          formatted("database not replicated yet: {} is still a plain file on {}; {}", name, holder.address,
+                    cause.is_ok() ? "retry when that machine has imported it" : cause.message())};
 }
 
 const raft::MemberStatus* member_of_holder(const raft::NodeStatus& status,
@@ -319,9 +319,11 @@ Result<bool> ReservedFiles::compare(raft::Node& node, const std::string& name,
   for (const Reservations::Machine& other : others) {
     const Result<FileState> file = ask_for_state(node, other, name);
     if (!file.is_ok())
-      return Status(Code::kBusy, "the comparison needs the file on " + other.address +
-                                     ", unless dqlite-ctl found on " + status.address +
-                                     " chooses the file there; " + file.status().message());
+      return Status(
+          Code::kBusy,
+          formatted(
+              "the comparison needs the file on {}, unless dqlite-ctl found on {} chooses the file there; {}",
+              other.address, status.address, file.status().message()));
 
     if (file->progress == Progress::kNoFile) reservations_.release(name, other);
     if (file->progress != Progress::kPlain) return false;

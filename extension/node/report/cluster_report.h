@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "codec/base/text/formatted.h"
 #include "extension/node/advice/advice.h"
 #include "extension/node/report/report_words.h"
 
@@ -156,7 +157,7 @@ struct LockReport {
              "' serves; that needs --forward or --health-check";
 
     const std::string text =
-        "the service '" + name + "' is " + service.text() + (address.empty() ? "" : " on " + address);
+        formatted("the service '{}' is {}{}", name, service.text(), address.empty() ? "" : " on " + address);
     return service_problem.empty() ? text : text + ": " + service_problem;
   }
 };

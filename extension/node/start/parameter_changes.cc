@@ -231,8 +231,9 @@ vfs::OpenParameters PendingParameters::without_changes(vfs::OpenParameters param
 
   parameters.parameter_error = warnings_apart_from(failed, running);
   base::append_item(parameters.parameter_error,
-                    "cannot apply " + settings + ": " + failure.message() +
-                        "; the node runs with its former values, so correct that, and restart the program",
+                    formatted("cannot apply {}: {}; the node runs with its former values, so correct that, "
+                              "and restart the program",
+                              settings, failure.message()),
                     "\n");
   return parameters;
 }

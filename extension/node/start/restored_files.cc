@@ -176,8 +176,11 @@ Status RestoredFiles::prepare(const raft::ClusterId& cluster) {
 Status RestoredFiles::install() {
   for (const vfs::CheckpointRecord& record : header_.databases) {
     if (Status installed = install(record); !installed) {
-      return {installed.code(), "cannot install the restored database " + record.name + ": " +
-                                    installed.message() + "; the next start of this node continues with it"};
+      return {
+          installed.code(),
+          formatted(
+              "cannot install the restored database {}: {}; the next start of this node continues with it",
+              record.name, installed.message())};
     }
   }
   for (const vfs::CheckpointRecord& record : header_.missing) {

@@ -141,10 +141,10 @@ class StartPlanner {
   }
 
   [[nodiscard]] Status refuse_changed_file() const {
-    return refuse_restore(facts_.directory + "/" + facts_.changed_file +
-                          " has changed since it was restored; move the file away, or move " +
-                          node_directory() +
-                          " away and use restore=none to import the existing files instead");
+    return refuse_restore(
+        formatted("{}/{} has changed since it was restored; move the file away, or move {} away and use "
+                  "restore=none to import the existing files instead",
+                  facts_.directory, facts_.changed_file, node_directory()));
   }
 
   // The rest is the plan for the directory that the undo leaves.
@@ -198,11 +198,14 @@ class StartPlanner {
 
     if (!facts_.history) return ask(Question::kHistory);
     if (facts_.history == History::kSuperseded)
-      return refuse_own_data("another node has continued the archive " + plan_.archive +
-                             ", so the databases in " + facts_.directory + " are out of date");
+      return refuse_own_data(
+          formatted("another node has continued the archive {}, so the databases in {} are out of date",
+                    plan_.archive, facts_.directory));
     if (facts_.history == History::kUnrelated)
-      return refuse_own_data("the archive " + plan_.archive + " has the databases of another cluster, and " +
-                             node_directory() + " has its own, perhaps from an image or an earlier run");
+      return refuse_own_data(
+          formatted("the archive {} has the databases of another cluster, and {} has its own, perhaps from "
+                    "an image or an earlier run",
+                    plan_.archive, node_directory()));
 
     if (facts_.history == History::kOwn) return check_own_file();
 
@@ -210,13 +213,15 @@ class StartPlanner {
     if (facts_.history == History::kDenied && !facts_.archive.empty()) return Status::ok();
 
     if (facts_.history != History::kEmpty) {
-      plan_.warning =
-          "cannot compare the databases in " + facts_.directory + " with the archive " + plan_.archive +
-          ": the archive cannot be read; the node serves its own databases, so stop it if another node has replaced it";
+      plan_.warning = formatted(
+          "cannot compare the databases in {} with the archive {}: the archive cannot be read; the node "
+          "serves its own databases, so stop it if another node has replaced it",
+          facts_.directory, plan_.archive);
     } else if (facts_.archive.empty() && plan_.restore.at != "latest") {
-      plan_.warning = plan_.restore.text() + " restores nothing: the archive " + plan_.archive +
-                      " is empty, and the existing node in " + facts_.directory +
-                      " serves its own databases; if they came from an image, check archive=";
+      plan_.warning = formatted(
+          "{} restores nothing: the archive {} is empty, and the existing node in {} serves its own "
+          "databases; if they came from an image, check archive=",
+          plan_.restore.text(), plan_.archive, facts_.directory);
     }
     return Status::ok();
   }
@@ -261,9 +266,10 @@ class StartPlanner {
     if (parameters_.archive) return Status::ok();
 
     // The directory may be an old copy that an operator only wants to read.
-    plan_.notice = "this node no longer writes to the archive " + plan_.archive + ", because " +
-                   node_directory() +
-                   " was copied or moved; if it replaces the original, start it with archive=";
+    plan_.notice = formatted(
+        "this node no longer writes to the archive {}, because {} was copied or moved; if it replaces the "
+        "original, start it with archive=",
+        plan_.archive, node_directory());
     plan_.archive.clear();
     return Status::ok();
   }
@@ -308,13 +314,12 @@ class StartPlanner {
   [[nodiscard]] Status refuse_copy() const {
     return {
         Code::kRefused,
-        "cannot start the node: " + node_directory() +
-            " was copied, restored or moved from another location, and two nodes with the same identity "
-            "could split the cluster. If the original node still exists, keep using it, and join it from "
-            "a new directory. Otherwise, move " +
-            node_directory() +
-            " away (never the database files next to it); the database files, as of the last checkpoint or "
-            "clean shutdown, then become the initial state of a new cluster, which lacks all later commits"};
+        formatted("cannot start the node: {} was copied, restored or moved from another location, and two "
+                  "nodes with the same identity could split the cluster. If the original node still exists, "
+                  "keep using it, and join it from a new directory. Otherwise, move {} away (never the "
+                  "database files next to it); the database files, as of the last checkpoint or clean "
+                  "shutdown, then become the initial state of a new cluster, which lacks all later commits",
+                  node_directory(), node_directory())};
   }
 
   Status choose_restore() {
@@ -333,10 +338,10 @@ class StartPlanner {
 
   Status continue_join() {
     if (parameters_.listen && !is_in_use()) {
-      plan_.warning =
-          "this node continues to join " + facts_.join_target +
-          ", although this start has no join=; if that join was a mistake, stop the node, and move " +
-          node_directory() + " away";
+      plan_.warning = formatted(
+          "this node continues to join {}, although this start has no join=; if that join was a mistake, "
+          "stop the node, and move {} away",
+          facts_.join_target, node_directory());
     }
     return decide(Action::kJoin, ", and continue to join its cluster");
   }
@@ -386,9 +391,10 @@ class StartPlanner {
     if (!has_data && !is_for(Kind::kFounder) && !is_in_use()) return ask(Question::kArchive);
 
     if (has_data && has_data->is_ok() && **has_data) {
-      plan_.warning = "nothing is restored: the existing " + facts_.caller.database +
-                      " begins a new cluster, although the archive " + plan_.archive +
-                      " has the databases of another one; run dqlite-ctl archive to choose between them";
+      plan_.warning = formatted(
+          "nothing is restored: the existing {} begins a new cluster, although the archive {} has the "
+          "databases of another one; run dqlite-ctl archive to choose between them",
+          facts_.caller.database, plan_.archive);
     }
     return found_without_archive();
   }
@@ -473,7 +479,8 @@ class StartPlanner {
     if (!facts_.caller.is_main_database || facts_.file != StartFacts::File::kEmpty) return Status::ok();
     if (std::ranges::contains(names, wanted)) return Status::ok();
 
-    const std::string cause = "the archive " + source() + " has " + some_names(names) + ", but not " + wanted;
+    const std::string cause =
+        formatted("the archive {} has {}, but not {}", source(), some_names(names), wanted);
     if (plan_.restore.at != "latest" && !facts_.caller.may_be_new) {
       const char* remedy = plan_.restore.at == "required" ? "use restore=latest" : "select its directory";
       return refuse_restore(cause + "; correct the file name, or " + remedy +
@@ -510,9 +517,10 @@ Status check_join(const std::string& join, const std::string& listen, bool is_ow
 }
 
 Status archive_unanswered(const std::string& archive, const std::string& cause) {
-  return {Code::kNoQuorum, "cannot create a cluster before the archive " + archive +
-                               " is known to be empty: " + cause +
-                               "; make the archive available, or use restore=none to begin without data"};
+  return {Code::kNoQuorum,
+          formatted("cannot create a cluster before the archive {} is known to be empty: {}; make the "
+                    "archive available, or use restore=none to begin without data",
+                    archive, cause)};
 }
 
 std::string file_prevents_restore(const std::string& path, StartFacts::File file) {
@@ -528,17 +536,16 @@ std::string file_prevents_restore(const std::string& path, StartFacts::File file
 
 std::string restore_advice(const std::string& directory, const std::string& archive) {
   const std::string node_directory = base::node_directory_in(directory);
-  return "to restore all databases from the archive " + archive +
-         ", stop the node, move its remaining databases away, run mv -T " + base::shell_word(node_directory) +
-         " " + base::shell_word(node_directory + ".old") + ", and start it with restore=required";
+  return formatted(
+      "to restore all databases from the archive {}, stop the node, move its remaining databases away, run "
+      "mv -T {} {}, and start it with restore=required",
+      archive, base::shell_word(node_directory), base::shell_word(node_directory + ".old"));
 }
 
 Status lost_file(const std::string& directory, const std::string& name, const std::string& archive) {
-  return {
-      Code::kRefused,
-      "cannot open " + directory + "/" + name +
-          ": the file is missing or empty, and only a new node restores databases; put the file back or, " +
-          restore_advice(directory, archive)};
+  return {Code::kRefused, formatted("cannot open {}/{}: the file is missing or empty, and only a new node "
+                                    "restores databases; put the file back or, {}",
+                                    directory, name, restore_advice(directory, archive))};
 }
 
 }  // namespace dqlite::extension

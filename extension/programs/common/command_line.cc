@@ -50,9 +50,9 @@ Status add_value(const std::string& option, const std::string& value, const Comm
   if (is_new || known->second == value) return Status::ok();
 
   const bool is_list = known->first == "join" || known->first == "node";
-  return {Code::kInvalid, option + " is given twice, as '" + base::without_secrets(known->second) +
-                              "' and as '" + base::without_secrets(value) + "'; give it once" +
-                              (is_list ? ", and separate the addresses with commas" : "")};
+  return {Code::kInvalid, formatted("{} is given twice, as '{}' and as '{}'; give it once{}", option,
+                                    base::without_secrets(known->second), base::without_secrets(value),
+                                    is_list ? ", and separate the addresses with commas" : "")};
 }
 
 // A word may begin with a hyphen if it is `-` alone, or has white space where an option has its name, as an SQL comment

@@ -49,9 +49,9 @@ std::string http_request_of(const HealthCheck& check) {
   const base::Address host{check.address.is_wildcard() ? "localhost" : check.address.host,
                            check.address.port};
   const std::string text = host.text();
-  return "GET " + check.path +
-         " HTTP/1.1\r\nHost: " + (host.port == 80 ? text.substr(0, text.rfind(':')) : text) +
-         "\r\nUser-Agent: dqlite-run\r\nAccept: */*\r\nConnection: close\r\n\r\n";
+  return formatted(
+      "GET {} HTTP/1.1\r\nHost: {}\r\nUser-Agent: dqlite-run\r\nAccept: */*\r\nConnection: close\r\n\r\n",
+      check.path, host.port == 80 ? text.substr(0, text.rfind(':')) : text);
 }
 
 }  // namespace

@@ -41,8 +41,8 @@ Result<std::string> find_library(const std::string& name) {
     if (std::filesystem::exists(directory / name, failure))
       return (directory / name).lexically_normal().string();
   }
-  return Status(Code::kNotFound,
-                "cannot find " + name + " in " + here.string() + "; install this program with its libraries");
+  return Status(Code::kNotFound, formatted("cannot find {} in {}; install this program with its libraries",
+                                           name, here.string()));
 }
 
 Result<void*> open_system_sqlite() {
@@ -52,8 +52,9 @@ Result<void*> open_system_sqlite() {
   // The container image has this copy. Its name keeps the dynamic linker from giving it to applications.
   if (const Result<std::string> copy = find_library("dqlite-sqlite.so"); copy.is_ok()) {
     if (void* const loaded = ::dlopen(copy->c_str(), RTLD_NOW)) return loaded;
-    return Status(Code::kNotFound, "cannot load " + *copy + ": " + ::dlerror() +
-                                       "; install SQLite 3.35 or later, or use a newer base image");
+    return Status(Code::kNotFound,
+                  formatted("cannot load {}: {}; install SQLite 3.35 or later, or use a newer base image",
+                            *copy, ::dlerror()));
   }
 
   if (library == nullptr)

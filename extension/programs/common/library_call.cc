@@ -20,8 +20,7 @@ std::string literal_of(const admin::SqlValue& value) {
 }  // namespace
 
 std::string call_sql(const admin::EncodedRequest& request) {
-  return std::string("SELECT ") + request.command.name + "(" +
-         base::join(request.arguments, ", ", literal_of) + ")";
+  return formatted("SELECT {}({})", request.command.name, base::join(request.arguments, ", ", literal_of));
 }
 
 Result<admin::SqlRows> run_call(SqliteClient& connection, const admin::EncodedRequest& request) {

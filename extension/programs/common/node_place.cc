@@ -82,11 +82,11 @@ Status check_node_has_moved(const std::string& database_directory, const std::st
                               base::inode_at(database_directory + store) != 0;
   if (!base::has_node(database_directory) && !has_left_store) return Status::ok();
 
-  return {Code::kRefused, failure + (has_left_store ? "the node's store" : "the node") + " is in " +
-                              database_directory + "; " + (has_left_store ? "" : "omit the option, or ") +
-                              "stop the node and run as its user: mkdir -p " + shell_word(node_directory) +
-                              " && mv " + shell_word(database_directory) + "/dqlite-* " +
-                              shell_word(node_directory)};
+  return {Code::kRefused,
+          formatted("{}{} is in {}; {}stop the node and run as its user: mkdir -p {} && mv {}/dqlite-* {}",
+                    failure, has_left_store ? "the node's store" : "the node", database_directory,
+                    has_left_store ? "" : "omit the option, or ", shell_word(node_directory),
+                    shell_word(database_directory), shell_word(node_directory))};
 }
 
 // A node without the files would lose the last edits, and files without their node would come back as a new machine's.
@@ -97,9 +97,9 @@ Status check_volumes(const std::string& database_directory, const std::string& n
 
   const std::string& kept = is_node_on_volume ? node_directory : database_directory;
   const std::string& lost = is_node_on_volume ? database_directory : node_directory;
-  return {Code::kRefused, "cannot use the node directory " + node_directory + ": " + kept +
-                              " is on a volume, but " + lost +
-                              " is lost with the container; put both directories on volumes"};
+  return {Code::kRefused, formatted("cannot use the node directory {}: {} is on a volume, but {} is lost "
+                                    "with the container; put both directories on volumes",
+                                    node_directory, kept, lost)};
 }
 
 bool is_lost_with_container(const std::string& directory) {

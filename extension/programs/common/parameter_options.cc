@@ -34,7 +34,7 @@ Status check_parameter_option(const std::string& name, const std::string& typed)
   if (typed.empty())
     return {Code::kInvalid, "invalid " + option + ": the value is empty; give a value, or omit the option"};
 
-  const std::string invalid = "invalid " + option + " '" + typed + "': ";
+  const std::string invalid = formatted("invalid {} '{}': ", option, typed);
   const std::string mistake = codec::mistake_in_value(*declared, typed);
   return mistake.empty() ? Status::ok() : Status(Code::kInvalid, invalid + mistake);
 }

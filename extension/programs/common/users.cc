@@ -106,8 +106,10 @@ Status become_user(const Credentials& credentials) {
 
   const std::string cause = std::strerror(errno);
   const std::string& name = user_name(credentials.user);
-  return {Code::kRefused, "cannot become the service's user " + name + ": " + cause +
-                              "; use sudo or, in a container, docker exec --user " + name};
+  return {
+      Code::kRefused,
+      formatted("cannot become the service's user {}: {}; use sudo or, in a container, docker exec --user {}",
+                name, cause, name)};
 }
 
 bool is_own_group(gid_t id) {

@@ -189,9 +189,9 @@ Status check_options(const Subcommand& subcommand, const launcher::CommandLine& 
     for (const Subcommand& other : subcommands()) {
       if (takes(other, option)) owners.push_back("'dqlite-ctl " + std::string(other.name) + "'");
     }
-    return {Code::kInvalid, option_text(name) + " is not an option of '" + std::string(subcommand.name) +
-                                "': it is among the options of " + listed(owners, "and") + " only" +
-                                kNextLine + usage_of(subcommand)};
+    return {Code::kInvalid, formatted("{} is not an option of '{}': it is among the options of {} only{}{}",
+                                      option_text(name), subcommand.name, listed(owners, "and"), kNextLine,
+                                      usage_of(subcommand))};
   }
   return Status::ok();
 }
@@ -269,9 +269,9 @@ std::string help_of(const Subcommand& subcommand) {
   std::string details(subcommand.details);
   if (subcommand.more_details != nullptr) details += "\n\n" + subcommand.more_details();
 
-  return "dqlite-ctl " + name + ": " + std::string(subcommand.summary) + "\n\n" + usage_of(subcommand) +
-         "\n\n" + details + "\n\n" + options_help(&subcommand) + "\nExample:\n  dqlite-ctl " + name + " " +
-         std::string(subcommand.example) + "\n";
+  return formatted("dqlite-ctl {}: {}\n\n{}\n\n{}\n\n{}\nExample:\n  dqlite-ctl {} {}\n", name,
+                   subcommand.summary, usage_of(subcommand), details, options_help(&subcommand), name,
+                   subcommand.example);
 }
 
 }  // namespace dqlite::ctl

@@ -182,7 +182,7 @@ bool await_own_address(const char* parameter, int until) {
   if (host.empty() || codec::is_switch_word(codec::lower_case(typed)) || can_listen()) return true;
 
   const std::string wait =
-      "waiting for the address " + host + " of --" + parameter + ", which this machine does not have";
+      formatted("waiting for the address {} of --{}, which this machine does not have", host, parameter);
   print_problem(LOG_WARNING, wait + "; if the address has changed, correct that option");
   notify_service_manager("STATUS=" + base::one_line(wait));
   while (!can_listen()) {
@@ -226,9 +226,9 @@ void flush_archive(const std::string& directory, const std::string& extension) {
   const Status flushed = start_briefly(directory, extension, "flush", {"plaintext", "log"});
   if (flushed.is_ok()) return;
 
-  print_problem(LOG_ERR,
-                "the archive may lack the last transactions of " + directory + ": " + flushed.message() +
-                    "; keep that directory, and run its node until SELECT dqlite_archive_now() succeeds");
+  print_problem(LOG_ERR, formatted("the archive may lack the last transactions of {}: {}; keep that "
+                                   "directory, and run its node until SELECT dqlite_archive_now() succeeds",
+                                   directory, flushed.message()));
   ::_exit(0);  // exit() would wait for the store again
 }
 

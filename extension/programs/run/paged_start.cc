@@ -63,10 +63,9 @@ Status check_paged_file(const Options& options) {
   if (const std::string path = codec::without_links(options.database); base::is_mount_point(path)) {
     const std::string directory = base::split_path(path).directory;
     return {Code::kRefused,
-            "cannot replicate " + path +
-                ": the file is a mount point, which is neither stored nor updated; mount a directory that "
-                "contains it at " +
-                directory + ", as in -v ./data:" + directory};
+            formatted("cannot replicate {}: the file is a mount point, which is neither stored nor updated; "
+                      "mount a directory that contains it at {}, as in -v ./data:{}",
+                      path, directory, directory)};
   }
 
   if (::access(options.database.c_str(), R_OK | W_OK) == 0 || errno != EACCES) return Status::ok();

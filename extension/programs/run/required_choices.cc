@@ -49,22 +49,21 @@ Status check_required_choices(const Options& options) {
   if (single.name == codec::kDefaultLockName && single.files.empty() && !single.is_files_off) {
     const std::string replicate =
         has_forward_choice ? "--files DIR" : "--files DIR --forward PORT:PROGRAM_PORT";
-    return {Code::kInvalid, "--single requires --files DIR or --files off" + origin +
-                                ": a failover loses the uploads, settings and other databases that are not "
-                                "replicated; to replicate their directory, run: " +
-                                command_with(options, replicate) +
-                                "; if the program keeps everything in its database, run: " +
-                                command_with(options, "--files off")};
+    return {Code::kInvalid,
+            formatted("--single requires --files DIR or --files off{}: a failover loses the uploads, "
+                      "settings and other databases that are not replicated; to replicate their directory, "
+                      "run: {}; if the program keeps everything in its database, run: {}",
+                      origin, command_with(options, replicate), command_with(options, "--files off"))};
   }
   if (single.files.empty() || has_forward_choice) return Status::ok();
 
   return {Code::kInvalid,
-          "--files DIR requires --forward PORT:PROGRAM_PORT or --forward off" + origin +
-              ": only responses through --forward with two ports wait for the files, so a failover "
-              "can lose an upload that was answered otherwise; to make responses wait, run: " +
-              command_with(options, "--forward PORT:PROGRAM_PORT") +
-              "; if the program has no port, or only its COMMITs need to wait, run: " +
-              command_with(options, "--forward off")};
+          formatted("--files DIR requires --forward PORT:PROGRAM_PORT or --forward off{}: only responses "
+                    "through --forward with two ports wait for the files, so a failover can lose an upload "
+                    "that was answered otherwise; to make responses wait, run: {}; if the program has no "
+                    "port, or only its COMMITs need to wait, run: {}",
+                    origin, command_with(options, "--forward PORT:PROGRAM_PORT"),
+                    command_with(options, "--forward off"))};
 }
 
 }  // namespace dqlite::launcher

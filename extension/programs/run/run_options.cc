@@ -72,8 +72,8 @@ std::string advice_on_program(const Words& before, const Words& program, const C
   if (name == "listen" && word.find_first_not_of(":0123456789") == word.npos)
     return "; if it is a port, write --listen HOST:PORT without spaces";
   if (!is_cut_off && !name.empty() && !is_joined && word.find('/') == word.npos)
-    return "; '" + before.back() + "' is taken as the value of " + option +
-           ", so put -- before the program if that is wrong";
+    return formatted("; '{}' is taken as the value of {}, so put -- before the program if that is wrong",
+                     before.back(), option);
   if (!is_cut_off) return "";
   return "; it is taken as the program because it is neither an option nor the value of one. An option has one value, and "
          "begins with two hyphens";
@@ -157,8 +157,9 @@ Status check_address_option(const std::string& name, const std::string& value) {
   const std::string tidy = tidy_addresses(value);
   const bool lacks_commas = name == "join" && std::ranges::count(tidy, ',') > std::ranges::count(value, ',');
   if (!lacks_commas && value.find("://") == value.npos) return Status::ok();
-  return {Code::kInvalid, option_text(name) + " takes " + (name == "join" ? "HOST:PORT,..." : "HOST:PORT") +
-                              "; did you mean " + option_text(name) + " " + base::shell_word(tidy) + "?"};
+  return {Code::kInvalid, formatted("{} takes {}; did you mean {} {}?", option_text(name),
+                                    name == "join" ? "HOST:PORT,..." : "HOST:PORT", option_text(name),
+                                    base::shell_word(tidy))};
 }
 
 Status check_variable(const std::string& name, const std::string& value) {
@@ -175,7 +176,8 @@ Status check_variable(const std::string& name, const std::string& value) {
   const char* advice = is_timeout
                            ? "; if the variable belongs to the application, set DQLITE_COMMIT_TIMEOUT=5s"
                            : codec::kRenameAdvice;
-  return {Code::kInvalid, "invalid " + codec::variable_of(name) + " '" + value + "': " + mistake + advice};
+  return {Code::kInvalid,
+          formatted("invalid {} '{}': {}{}", codec::variable_of(name), value, mistake, advice)};
 }
 
 // The program may not open its database for a long time, or may hide the error, so it is not started with an invalid value.
@@ -204,10 +206,10 @@ void warn_of_renaming_link(Options& options) {
   const std::string name = std::filesystem::path(options.database).filename();
   if (!target.has_filename() || target.filename() == name) return;
 
-  options.warnings.push_back(options.database + " is a symbolic link, so the cluster knows the database as " +
-                             target.filename().string() +
-                             "; create the same link on every machine, because " + name +
-                             " is another database without it");
+  options.warnings.push_back(
+      formatted("{} is a symbolic link, so the cluster knows the database as {}; create the same link on "
+                "every machine, because {} is another database without it",
+                options.database, target.filename().string(), name));
 }
 
 // These values are not refused, because the program may create the key, or add a parameter in its URI.

@@ -170,10 +170,9 @@ Status reach(LocalNode& node, const LogPosition& position, const CommandCall& ca
     if (cluster && status.applied_index >= position.index) return Status::ok();
     if (call.is_cancelled()) return interrupted();
     if (Clock::now() >= deadline) {
-      return {Code::kTimeout, "timed out waiting for position " + position.text() +
-                                  ": this node has applied entry " + std::to_string(status.applied_index) +
-                                  " of " + std::to_string(position.index) +
-                                  "; see state and warning in dqlite_status"};
+      return {Code::kTimeout, formatted("timed out waiting for position {}: this node has applied entry {} "
+                                        "of {}; see state and warning in dqlite_status",
+                                        position.text(), status.applied_index, position.index)};
     }
     node.consensus().expect_entry(std::min(position.index, status.last_index + 1));
     Status waited = node.consensus().wait_applied(std::max<uint64_t>(position.index, 1),

@@ -101,12 +101,13 @@ Response check_active(const raft::NodeStatus& status, const std::string& name) {
   const bool is_stopping = lock->view.is_program_stopping();
   if (lock->is_active_here) return {200, is_stopping ? "stopping\n" : "active\n"};
   if (is_stopping)
-    return unavailable("the lock '" + name + "' is held by " + lock->view.address +
-                       ", whose program is stopping");
+    return unavailable(
+        formatted("the lock '{}' is held by {}, whose program is stopping", name, lock->view.address));
 
   const bool runs_elsewhere = lock->view.is_running && lock->view.member != status.identity.node_id;
-  return unavailable("the lock '" + name + "' is held by " + lock->view.address +
-                     (runs_elsewhere ? ", which runs the program" : ", but its program is not known to run"));
+  return unavailable(
+      formatted("the lock '{}' is held by {}{}", name, lock->view.address,
+                runs_elsewhere ? ", which runs the program" : ", but its program is not known to run"));
 }
 
 Response Endpoints::answer(const Request& request) {

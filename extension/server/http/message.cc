@@ -72,15 +72,12 @@ std::optional<Request> parse_head(std::string_view input) {
 }
 
 std::string serialize(const Response& response, bool with_body) {
-  return "HTTP/1.1 " + std::to_string(response.code) + " " + reason_phrase(response.code) +
-         "\r\nContent-Type: " + response.content_type +
-         "\r\nContent-Length: " + std::to_string(response.body.size()) +
-         "\r\nAllow: GET, HEAD, OPTIONS"
-         "\r\nCache-Control: no-store"
-         "\r\nContent-Security-Policy: default-src 'none'; style-src 'unsafe-inline'"
-         "\r\nX-Content-Type-Options: nosniff"
-         "\r\nConnection: close\r\n\r\n" +
-         (with_body ? response.body : "");
+  return formatted(
+      "HTTP/1.1 {} {}\r\nContent-Type: {}\r\nContent-Length: {}\r\nAllow: GET, HEAD, "
+      "OPTIONS\r\nCache-Control: no-store\r\nContent-Security-Policy: default-src 'none'; style-src "
+      "'unsafe-inline'\r\nX-Content-Type-Options: nosniff\r\nConnection: close\r\n\r\n{}",
+      response.code, reason_phrase(response.code), response.content_type, response.body.size(),
+      with_body ? response.body : "");
 }
 
 }  // namespace dqlite::extension::http

@@ -62,8 +62,8 @@ void Exposition::family(std::string_view name, Type type, std::string_view help)
   const std::string stem = "dqlite_" + std::string(name);
   sample_name_ = stem + (type == Type::kCounter ? "_total" : "");
   const std::string& declared = is_open_metrics_ ? stem : sample_name_;
-  text_ += "# HELP " + declared + " " + std::string(help) + "\n";
-  text_ += "# TYPE " + declared + " " + kTypeNames[static_cast<size_t>(type)] + "\n";
+  text_ += formatted("# HELP {} {}\n", declared, help);
+  text_ += formatted("# TYPE {} {}\n", declared, kTypeNames[static_cast<size_t>(type)]);
 }
 
 void Exposition::sample(const std::string& value, Labels labels, std::string_view suffix) {

@@ -56,7 +56,7 @@ std::string size_text(uint64_t bytes) {
 // A text of another kind, such as javascript:, is shown and cannot be clicked.
 std::string link_or_text(const std::string& url) {
   const bool is_web = url.starts_with("http://") || url.starts_with("https://");
-  return is_web ? "<a href=\"" + escaped(url) + "\">" + escaped(url) + "</a>" : escaped(url);
+  return is_web ? formatted("<a href=\"{}\">{}</a>", escaped(url), escaped(url)) : escaped(url);
 }
 
 // Returns the advice, with its command in a form that one click selects.
@@ -86,8 +86,7 @@ std::string summary_html(const raft::NodeStatus& status, const Health& health) {
   std::string condition = headline;
   if (condition.front() >= 'a' && condition.front() <= 'z')
     condition.front() = static_cast<char>(condition.front() - 'a' + 'A');
-  std::string html =
-      std::string("<p class=\"") + (is_well ? "good" : "bad") + "\">" + escaped(condition) + ".</p>\n";
+  std::string html = formatted("<p class=\"{}\">{}.</p>\n", is_well ? "good" : "bad", escaped(condition));
   for (const Advice& advice : health.advice) {
     if (advice.text != headline && !repeats_service_problem(advice, health))
       html += advice_html(advice, health.context);
@@ -103,8 +102,8 @@ std::string service_html(const LockReport& lock, const CommandContext& context) 
   if (lock.service == ServiceState::kServing) style = "good";
   if (lock.service == ServiceState::kFailing) style = "bad";
 
-  std::string html = std::string("<p class=\"") + style + "\">The service <b>" + escaped(lock.name) +
-                     "</b> is <b>" + lock.service.text() + "</b>";
+  std::string html = formatted("<p class=\"{}\">The service <b>{}</b> is <b>{}</b>", style,
+                               escaped(lock.name), lock.service.text());
   if (!lock.address.empty()) html += " on " + escaped(lock.address);
   if (const std::string cause = failure_of_service(lock); !cause.empty()) html += ": " + escaped(cause);
   if (lock.service != ServiceState::kStopped) return html + ".</p>\n";
@@ -219,12 +218,12 @@ std::string plot(const char* title, const char* unit, const std::vector<std::opt
             rounded_text(std::max(value / highest * kPlotHeight, 1.0), 1) + "h.8V100z";
   }
   const bool has_newest = !values.empty() && values.back().has_value();
-  return std::string("<figure><figcaption>") + title + " <b>" +
-         (has_newest ? short_text(values.back().value_or(0)) + unit : "&ndash;") +
-         "</b></figcaption><svg role=\"img\" aria-label=\"" + title + "\" viewBox=\"0 0 " +
-         std::to_string(capacity) + " 100\" preserveAspectRatio=\"none\"><path d=\"" + bars +
-         "\"/></svg><small><span>5 minutes ago</span><span>peak: " + short_text(highest) + unit +
-         "</span><span>now</span></small></figure>\n";
+  return formatted(
+      "<figure><figcaption>{} <b>{}</b></figcaption><svg role=\"img\" aria-label=\"{}\" viewBox=\"0 0 {} "
+      "100\" preserveAspectRatio=\"none\"><path d=\"{}\"/></svg><small><span>5 minutes ago</span><span>peak: "
+      "{}{}</span><span>now</span></small></figure>\n",
+      title, has_newest ? short_text(values.back().value_or(0)) + unit : "&ndash;", title, capacity, bars,
+      short_text(highest), unit);
 }
 
 std::string commits_html(NodeMonitor& monitor) {
@@ -264,11 +263,12 @@ std::string databases_html(LocalNode& node, const CommandContext& context) {
                            [](const Row& row) { return std::pair(!row.state.empty(), row.bytes); });
   std::string html = "<h2>Databases</h2>";
   if (rows.size() > kMostDatabases) {
-    html += "<p>" + std::to_string(rows.size()) + " databases, " + size_text(total) +
-            (troubled.empty() ? ". These are the largest"
-                              : ". Those with a problem (" + std::to_string(troubled.size()) +
-                                    ") come first, and then the largest") +
-            "; to list all, run: <code>" + escaped(command_line("databases", context)) + "</code></p>";
+    html += formatted("<p>{} databases, {}{}; to list all, run: <code>{}</code></p>", rows.size(),
+                      size_text(total),
+                      troubled.empty() ? ". These are the largest"
+                                       : ". Those with a problem (" + std::to_string(troubled.size()) +
+                                             ") come first, and then the largest",
+                      escaped(command_line("databases", context)));
     rows.resize(kMostDatabases);
   }
   html += "<table><tr><th>Name<th>Size<th>WAL size<th>Waiting writers\n";
@@ -288,11 +288,12 @@ std::string archive_html(archive::Archiver* archiver) {
   if (!state.problem.empty())
     problem = "<tr><td colspan=\"4\"><strong>" + escaped(state.problem) + "</strong>\n";
 
-  return "<h2>Archive</h2><table><tr><th>Location<th>Archived index<th>Lag<th>Newest base\n<tr><td>" +
-         escaped(archiver->location()) + "<td>" + std::to_string(state.index) + "<td>" +
-         short_text(std::chrono::duration<double>(state.lag).count()) + "&nbsp;s<td>" +
-         (state.base_time ? archive::time_text(*state.base_time) + "&nbsp;UTC" : "none") + "\n" + problem +
-         "</table>\n";
+  return formatted(
+      "<h2>Archive</h2><table><tr><th>Location<th>Archived index<th>Lag<th>Newest "
+      "base\n<tr><td>{}<td>{}<td>{}&nbsp;s<td>{}\n{}</table>\n",
+      escaped(archiver->location()), state.index,
+      short_text(std::chrono::duration<double>(state.lag).count()),
+      state.base_time ? archive::time_text(*state.base_time) + "&nbsp;UTC" : "none", problem);
 }
 
 }  // namespace
@@ -300,7 +301,7 @@ std::string archive_html(archive::Archiver* archiver) {
 Response page(LocalNode& node, const raft::NodeStatus& status, const Health& health) {
   const std::string name = escaped(status.address.empty() ? node.directory() : status.address);
   std::string html = kPageHead;
-  html += "<title>" + name + ": " + state_name(status.node_state) + "</title>\n<h1>" + name + "</h1>\n";
+  html += formatted("<title>{}: {}</title>\n<h1>{}</h1>\n", name, state_name(status.node_state), name);
   html += "<small>" + escaped(node.directory()) +
           (node.settings().addresses.is_guessed
                ? " &middot; address detected automatically; set advertise= to override it"
@@ -310,11 +311,11 @@ Response page(LocalNode& node, const raft::NodeStatus& status, const Health& hea
   html += summary_html(status, health) + failover_html(health.failover) + members_html(status) +
           locks_html(status, health) + files_html(node.directory()) + commits_html(node.health().monitor()) +
           archive_html(node.archiver()) + databases_html(node, health.context);
-  html +=
-      "<footer><small>dqlite " DQLITE_VERSION " &middot; term " + std::to_string(status.term) +
-      " &middot; commit index " + std::to_string(status.commit_index) + " &middot; Raft log " +
-      size_text(status.log_bytes) +
-      " &middot; <a href=\"status\">status</a> &middot; <a href=\"metrics\">metrics</a></small></footer></html>\n";
+  html += formatted(
+      "{}{} &middot; commit index {} &middot; Raft log {} &middot; <a href=\"status\">status</a> &middot; <a "
+      "href=\"metrics\">metrics</a></small></footer></html>\n",
+      "<footer><small>dqlite " DQLITE_VERSION " &middot; term ", status.term, status.commit_index,
+      size_text(status.log_bytes));
   return {200, std::move(html), "text/html; charset=utf-8"};
 }
 

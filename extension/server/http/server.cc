@@ -109,9 +109,9 @@ Status Server::listen(const std::string& address) {
     if (error == 0) return Status::ok();
     if (error == EADDRINUSE) break;
   }
-  return {error == EADDRINUSE ? Code::kBusy : Code::kInvalid, "cannot listen on http=" + address + ": " +
-                                                                  std::strerror(error) +
-                                                                  "; use another address, or set http=off"};
+  return {error == EADDRINUSE ? Code::kBusy : Code::kInvalid,
+          formatted("cannot listen on http={}: {}; use another address, or set http=off", address,
+                    std::strerror(error))};
 }
 
 void Server::begin() {

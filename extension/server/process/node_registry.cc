@@ -41,9 +41,8 @@ Result<std::string> canonical(const std::string& directory) {
   char resolved[PATH_MAX];
   if (::realpath(directory.c_str(), resolved) != nullptr) return std::string(resolved);
   if (errno == ENOENT) {
-    return Status(Code::kNotFound, "the directory " + directory +
-                                       " does not exist; create it first (mkdir -p " +
-                                       base::shell_word(directory) + ")");
+    return Status(Code::kNotFound, formatted("the directory {} does not exist; create it first (mkdir -p {})",
+                                             directory, base::shell_word(directory)));
   }
   return Status(Code::kIo, base::file_failure_text("access the directory", directory, errno));
 }

@@ -101,11 +101,9 @@ bool may_replace(const NodeEntry& entry, bool has_users, const std::string& name
 }  // namespace
 
 Status was_stopped(const std::string& directory) {
-  return {Code::kRefused,
-          "the node of " + directory +
-              " was shut down by dqlite_stop(); to restart it, close its connections, and call "
-              "dqlite_start(" +
-              base::sql_literal(directory) + ") on a connection to :memory:"};
+  return {Code::kRefused, formatted("the node of {} was shut down by dqlite_stop(); to restart it, close its "
+                                    "connections, and call dqlite_start({}) on a connection to :memory:",
+                                    directory, base::sql_literal(directory))};
 }
 
 Status descriptors_are_lost(const NodeEntry& entry) {
@@ -251,9 +249,9 @@ void NodeStopper::retire_unused(size_t limit, bool lacks_descriptors) {
     if (!entry.has_left()) {
       if (!entry.is_in_place() || !entry.server()->usage().is_idle()) continue;
 
-      base::queue_log("stopping the unused node of " + entry.directory() +
-                          ": this process has resources for " + std::to_string(limit) +
-                          " unused nodes; to keep one running, call dqlite_start()",
+      base::queue_log(formatted("stopping the unused node of {}: this process has resources for {} unused "
+                                "nodes; to keep one running, call dqlite_start()",
+                                entry.directory(), limit),
                       base::Level::kInfo);
       ended_idle_.push_back(entry.directory());
       if (ended_idle_.size() > kRememberedDirectories) ended_idle_.pop_front();

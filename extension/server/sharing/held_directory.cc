@@ -42,11 +42,11 @@ Status HeldDirectory::check() const {
   const bool has_identity =
       identity_at(directory.base, directory.path + "/" + base::kIdentityFile).has_value();
   if (!has_identity && errno == EACCES) {
-    return {
-        Code::kRefused,
-        "permission denied: this process cannot reconnect to its node, because user " +
-            std::to_string(::geteuid()) + " cannot access " + path_ +
-            "; restart the program, or if that user may read and change all the data, give it write permission on all of the node's databases"};
+    return {Code::kRefused,
+            formatted("permission denied: this process cannot reconnect to its node, because user {} cannot "
+                      "access {}; restart the program, or if that user may read and change all the data, "
+                      "give it write permission on all of the node's databases",
+                      ::geteuid(), path_)};
   }
 
   if (has_identity && identity_at(directory.base, directory.path) == identity_) return Status::ok();

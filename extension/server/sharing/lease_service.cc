@@ -60,10 +60,12 @@ Status check_guest_version(const codec::sharing::Hello& hello, const std::string
   if (!raft::net::is_before_previous_release(hello.release)) return Status::ok();
 
   const std::string oldest = raft::net::kOldestPeerRelease;
-  return {Code::kRefused, "dqlite version too old: this program has loaded a dqlite library before " +
-                              oldest + ", and the node of " + directory +
-                              " runs version " DQLITE_VERSION
-                              "; upgrade that library, and restart the program"};
+  return {
+      Code::kRefused,
+      formatted(
+          "dqlite version too old: this program has loaded a dqlite library before {}, and the node of {}{}",
+          oldest, directory,
+          " runs version " DQLITE_VERSION "; upgrade that library, and restart the program")};
 }
 
 Result<Bytes> NodeLeaseService::call(ByteView request, const Cancel& is_cancelled) {

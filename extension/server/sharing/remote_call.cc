@@ -73,8 +73,8 @@ Result<CommandAnswer> ask_one_host(vfs::GuestNode& guest, const admin::EncodedRe
   const admin::Declaration& command = request.command;
   const Bytes bytes = request_for(request, call);
   if (bytes.size() > kMaxCommandRequest) {
-    return Status(Code::kInvalid, std::string("arguments too large: the limit for ") + command.name + " is " +
-                                      std::to_string(kMaxCommandRequest >> 10) + " KB");
+    return Status(Code::kInvalid, formatted("arguments too large: the limit for {} is {} KB", command.name,
+                                            kMaxCommandRequest >> 10));
   }
   HostWait wait(guest, call);
   const Result<Bytes> answer = guest.call(bytes, Deadline::max(), [&] { return wait.gives_up(); });
@@ -119,9 +119,9 @@ Result<Bytes> answer_call(LocalNode& node, ByteView rest, const Cancel& is_cance
   DQLITE_TRY_VALUE(const CommandRequest request, codec::sharing::decode_fields<CommandRequest>(rest));
   const AdminHandler* handler = AdminHandler::find(request.name);
   if (handler == nullptr) {
-    return Status(Code::kRefused, "process " + std::to_string(::getpid()) + " runs the node with dqlite " +
-                                      DQLITE_VERSION + ", which does not support " + request.name +
-                                      "; stop the programs that use the older version first");
+    return Status(Code::kRefused, formatted("process {} runs the node with dqlite {}, which does not support "
+                                            "{}; stop the programs that use the older version first",
+                                            ::getpid(), DQLITE_VERSION, request.name));
   }
   // A host that was stopped finds requests that their senders have cancelled long ago.
   const auto is_over = [&] { return node.lease_server().is_leaving() || is_cancelled(); };

@@ -26,9 +26,11 @@ Status check_archive_root(const std::string& archive) {
     if (parts[i].size() != kIdDigits || parts[i].find_first_not_of("0123456789abcdef") != std::string::npos)
       continue;
     const std::string parent = archive.substr(0, archive.rfind(parts[i]));
-    return {Code::kRefused, "there is no archive in " + archive +
-                                ": it is within the folder of one cluster; did you mean --archive " +
-                                base::shell_word(parent.empty() ? "." : parent) + "?"};
+    return {
+        Code::kRefused,
+        formatted(
+            "there is no archive in {}: it is within the folder of one cluster; did you mean --archive {}?",
+            archive, base::shell_word(parent.empty() ? "." : parent))};
   }
   return Status::ok();
 }
@@ -200,12 +202,12 @@ Status show_history(const Invocation& invocation) {
   const std::string since = resolved(invocation.option("since", "1h"));
   DQLITE_TRY_VALUE(
       const Table changes,
-      query_archive(
-          invocation.target, Target::Database::kOnly, "reading the history",
-          "SELECT * FROM dqlite_history(?3, ?4, nullif(?1, ''), nullif(?2, '')) WHERE (?5 = '' OR name = ?5 COLLATE NOCASE)" +
-              (most.empty() ? "" : " AND " + most + " > 0 ORDER BY " + most + " DESC") + " LIMIT " +
-              std::to_string(*limit),
-          {since, invocation.option("until", "latest"), invocation.option("table")}));
+      query_archive(invocation.target, Target::Database::kOnly, "reading the history",
+                    "SELECT * FROM dqlite_history(?3, ?4, nullif(?1, ''), nullif(?2, '')) WHERE (?5 = '' OR "
+                    "name = ?5 COLLATE NOCASE)" +
+                        (most.empty() ? "" : formatted(" AND {} > 0 ORDER BY {} DESC", most, most)) +
+                        " LIMIT " + std::to_string(*limit),
+                    {since, invocation.option("until", "latest"), invocation.option("table")}));
   Table shown{{"TIME", "TABLE", "INSERTED", "UPDATED", "DELETED", "BEFORE"}};
   for (size_t row = 0; row < changes.rows.size(); row++) {
     const auto value = [&](const char* column) { return changes.at(row, column); };
@@ -247,8 +249,8 @@ Status restore_moment(const Invocation& invocation) {
           "json_extract(?2, '$.checksum') AS checksum",
           {path, json.at(0, "json").text}));
   const std::string time = result.at(0, "time").text;
-  invocation.report(result, "wrote " + path + ", the state at " + result.at(0, "position").text +
-                                (time.empty() ? "" : "; its last transaction was at " + time + " UTC"));
+  invocation.report(result, formatted("wrote {}, the state at {}{}", path, result.at(0, "position").text,
+                                      time.empty() ? "" : "; its last transaction was at " + time + " UTC"));
   return Status::ok();
 }
 

@@ -33,8 +33,11 @@ Result<std::vector<AsideFile>> named_aside_files(const Invocation& invocation) {
     return launcher::files::is_at_or_below(directory + "/" + file.relative, path);
   };
   const auto not_kept = [&directory](const std::string& typed) {
-    return Status(Code::kNotFound, "no file that was moved aside is kept at '" + typed +
-                                       "'; name a path in " + directory + ", as 'files aside' lists them");
+    return Status(
+        Code::kNotFound,
+        formatted(
+            "no file that was moved aside is kept at '{}'; name a path in {}, as 'files aside' lists them",
+            typed, directory));
   };
   for (const std::string& typed : std::span(invocation.arguments).subspan(1)) {
     // The last name may be a link that was moved aside.
@@ -86,8 +89,9 @@ Status clear_aside_files(const Invocation& invocation) {
   const std::string directory = aside_directory(location);
   DQLITE_TRY_VALUE(const std::vector<AsideFile> named, named_aside_files(invocation));
   if (!named.empty()) {
-    DQLITE_TRY(invocation.confirm("Delete " + extension::aside_text(launcher::files::summary_of(named)) +
-                                  ", from " + directory + "? There may be no other copies."));
+    DQLITE_TRY(
+        invocation.confirm(formatted("Delete {}, from {}? There may be no other copies.",
+                                     extension::aside_text(launcher::files::summary_of(named)), directory)));
   }
 
   // The order does not cover a file that has arrived or changed while the operator was asked.

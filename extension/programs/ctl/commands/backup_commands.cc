@@ -67,9 +67,10 @@ Status back_up_all(const Invocation& invocation) {
   warn_if_stale(target, staleness_of(invocation));
   DQLITE_TRY(check_backup_not_stale(path));
   const std::string count = result.at(0, "databases").text;
-  invocation.report(result, "wrote " + path + " (" + count + (count == "1" ? " database, " : " databases, ") +
-                                size_text(std::stoull(result.at(0, "bytes").text)) + "), the state at " +
-                                result.at(0, "position").text);
+  invocation.report(
+      result, formatted("wrote {} ({}{}{}), the state at {}", path, count,
+                        count == "1" ? " database, " : " databases, ",
+                        size_text(std::stoull(result.at(0, "bytes").text)), result.at(0, "position").text));
   return Status::ok();
 }
 
@@ -167,7 +168,7 @@ Status back_up(const Invocation& invocation) {
                    new_file_path(typed, "the backup", name.empty() ? "app.db" : name));
   DQLITE_TRY(write_any_backup(invocation, path));
   note_omitted_files(invocation);
-  invocation.report(file_result(path), "wrote " + path + " (" + size_text(size_of_file(path)) + ")");
+  invocation.report(file_result(path), formatted("wrote {} ({})", path, size_text(size_of_file(path))));
   return Status::ok();
 }
 

@@ -210,9 +210,9 @@ class PathChooser {
 
     const std::optional<std::string> key = key_of(path);
     if (!key) {
-      return {Code::kRefused, refusal + "it is not in " +
-                                  base::join(tree_->selection().roots(), " or ", &files::Root::path) +
-                                  ", the directories of --files, nor in " + settings_.aside_directory};
+      return {Code::kRefused, formatted("{}it is not in {}, the directories of --files, nor in {}", refusal,
+                                        base::join(tree_->selection().roots(), " or ", &files::Root::path),
+                                        settings_.aside_directory)};
     }
 
     const bool is_root = tree_->selection().root_of(*key + "/")->prefix == *key + "/";

@@ -61,8 +61,8 @@ bool is_named(const MemberReport& member, const std::string& typed) {
 std::string describe_member(const ClusterReport& health, const std::string& member) {
   for (const MemberReport& each : health.members) {
     if (is_named(each, member))
-      return "member " + each.id_text() + " (" + each.address + ", " + each.role.text() + ", " +
-             each.state.text() + ")";
+      return formatted("member {} ({}, {}, {})", each.id_text(), each.address, each.role.text(),
+                       each.state.text());
   }
   return "member " + member;
 }
@@ -183,10 +183,11 @@ Result<std::string> typed_role(const Invocation& invocation) {
   std::string role = codec::lower_case(codec::clean_value(words[1]));
   if (std::ranges::contains(roles, role)) return role;
   const bool is_swapped = std::ranges::contains(roles, codec::lower_case(words[0]));
-  return Status(Code::kInvalid, "unknown role '" + words[1] + "'; " +
-                                    (is_swapped ? "the member comes first: did you mean 'role " +
-                                                      base::shell_word(words[1]) + " " + words[0] + "'?"
-                                                : suggestion(role, roles)));
+  return Status(Code::kInvalid,
+                "unknown role '" + words[1] + "'; " +
+                    (is_swapped ? formatted("the member comes first: did you mean 'role {} {}'?",
+                                            base::shell_word(words[1]), words[0])
+                                : suggestion(role, roles)));
 }
 
 // Passes a text to the thread of a Progress.

@@ -113,8 +113,9 @@ Status create_key(const Invocation& invocation) {
 
   DQLITE_TRY_VALUE(const std::string fingerprint, call_library(invocation.target.connection(), request));
   const std::string kind = is_cluster_key ? "cluster" : "client";
-  invocation.report(one_cell("fingerprint", fingerprint),
-                    "wrote the " + kind + " key " + path + "; the cluster's fingerprint is " + fingerprint);
+  invocation.report(
+      one_cell("fingerprint", fingerprint),
+      formatted("wrote the {} key {}; the cluster's fingerprint is {}", kind, path, fingerprint));
   return Status::ok();
 }
 

@@ -171,12 +171,12 @@ Status extract_entries(const Invocation& invocation, files::Store& store, const 
     return files::failed_to("sync", path);
 
   const std::string count = std::to_string(entries.size());
-  invocation.report(
-      {{"directory", "files", "bytes"},
-       {{{Cell::Type::kText, path},
-         {Cell::Type::kNumber, count},
-         {Cell::Type::kNumber, std::to_string(bytes)}}}},
-      "wrote " + count + (entries.size() == 1 ? " file (" : " files (") + size_text(bytes) + ") to " + path);
+  invocation.report({{"directory", "files", "bytes"},
+                     {{{Cell::Type::kText, path},
+                       {Cell::Type::kNumber, count},
+                       {Cell::Type::kNumber, std::to_string(bytes)}}}},
+                    formatted("wrote {}{}{}) to {}", count, entries.size() == 1 ? " file (" : " files (",
+                              size_text(bytes), path));
   return Status::ok();
 }
 
@@ -210,9 +210,9 @@ Status check_is_whole(files::Store& store, const std::string& key, const std::st
     DQLITE_TRY_VALUE(const std::optional<files::Entry> side, store.find(key + ending));
     if (!side || side->size == 0) continue;
 
-    return {Code::kRefused,
-            "backup not written: " + name + " is stored with a " + ending +
-                " file now, which one file cannot hold; use 'dqlite-ctl files extract' or 'backup --all'"};
+    return {Code::kRefused, formatted("backup not written: {} is stored with a {} file now, which one file "
+                                      "cannot hold; use 'dqlite-ctl files extract' or 'backup --all'",
+                                      name, ending)};
   }
   return Status::ok();
 }

@@ -24,10 +24,9 @@ Result<std::string> name_to_import(const Location& location, const std::string& 
 
   const base::Path found = base::locate_database(path);
   if (found.directory == location.directory) return found.name;
-  return Status(Code::kRefused, "cannot import " + typed +
-                                    ": it does not belong to this node; copy it into " +
-                                    location.directory.string() +
-                                    " or, for a subdirectory, start the node with --subdirectories");
+  return Status(Code::kRefused, formatted("cannot import {}: it does not belong to this node; copy it into "
+                                          "{} or, for a subdirectory, start the node with --subdirectories",
+                                          typed, location.directory.string()));
 }
 
 void print_import_advice(const std::string& text, extension::CommandContext context) {
@@ -79,10 +78,9 @@ Status import_files(const Invocation& invocation) {
   const std::string imported = std::to_string(count);
   const std::string json = "{\"imported\": " + imported + ", \"problems\": [" + problems_json + "]}";
   const size_t total = count + problems.size();
-  const std::string sentence =
-      total == 0
-          ? "nothing to import on this machine: its selected files with tables are replicated; to import another file, name it"
-          : "imported " + imported + " of " + std::to_string(total) + " databases";
+  const std::string sentence = total == 0 ? "nothing to import on this machine: its selected files with "
+                                            "tables are replicated; to import another file, name it"
+                                          : formatted("imported {} of {} databases", imported, total);
   std::cout << (invocation.wants_json() ? json : sentence) << "\n";
   return problems.empty() ? Status::ok() : Status::unexplained(Code::kRefused);  // the warnings have said why
 }

@@ -126,7 +126,7 @@ void print_local_files_notes(const Invocation& invocation, const std::string& lo
         std::to_string(kept->size()) + (kept->size() == 1 ? " deleted file" : " deleted files");
     const std::string names = base::name_list(*kept, kMaxNotedPaths, &KeptFile::path);
     print_note_with_command(
-        invocation, "this machine keeps " + count + " in " + deleted_directory(invocation) + ": " + names,
+        invocation, formatted("this machine keeps {} in {}: {}", count, deleted_directory(invocation), names),
         "files deleted");
   }
 

@@ -68,8 +68,8 @@ Status choose_origin(const Invocation& invocation, const std::string& path) {
   if (location.database.empty()) invocation.target.set_database(origin);
   if (origin.empty() || origin == location.database || is_typed) return Status::ok();
 
-  return {Code::kInvalid, "it is a copy of " + origin + ", but DQLITE_DATABASE names " + location.database +
-                              "; add " + location.options(origin)};
+  return {Code::kInvalid, formatted("it is a copy of {}, but DQLITE_DATABASE names {}; add {}", origin,
+                                    location.database, location.options(origin))};
 }
 
 // The file of a replicated database lacks the commits since its last checkpoint, and may change at any time.
@@ -145,9 +145,9 @@ Status check_page_sizes(Backup& backup, SqlConnection& database) {
   if (!found || !needed) return found ? needed.status() : found.status();
   const std::string size = needed->at(0, "page_size").text;
   if (found->at(0, "page_size").text == size || needed->at(0, "page_count").text == "0") return Status::ok();
-  return {Code::kRefused, "its page size is " + found->at(0, "page_size").text + ", and the database's is " +
-                              size + "; convert it with: PRAGMA page_size = " + size +
-                              "; VACUUM INTO 'converted.db'"};
+  return {Code::kRefused, formatted("its page size is {}, and the database's is {}; convert it with: PRAGMA "
+                                    "page_size = {}; VACUUM INTO 'converted.db'",
+                                    found->at(0, "page_size").text, size, size)};
 }
 
 // Returns a copy of the file in `spool`, with the page size of `database`. An immutable connection would ignore the new size.
@@ -212,10 +212,10 @@ Status restore_lost(const Invocation& invocation, Backup& backup, const std::str
   const std::string file = target.location().directory / name;
 
   DQLITE_TRY(invocation.confirm(
-      "No reachable member has a usable copy of " + name +
-      ". Start any member that is down first, because it may have newer data. Stop the application, "
-      "because it would see an empty database meanwhile. Drop the database on every member, and create it from " +
-      path + " (" + size_text(size_of_file(path)) + ")?"));
+      formatted("No reachable member has a usable copy of {}. Start any member that is down first, because "
+                "it may have newer data. Stop the application, because it would see an empty database "
+                "meanwhile. Drop the database on every member, and create it from {} ({})?",
+                name, path, size_text(size_of_file(path)))));
 
   struct stat former {};
   const bool had_file = ::stat(file.c_str(), &former) == 0;
@@ -226,11 +226,13 @@ Status restore_lost(const Invocation& invocation, Backup& backup, const std::str
   Status restored = target.open_new_database();
   if (restored) restored = copy_with_progress(backup, target.connection());
   if (!restored) {
-    return {restored.code(), name + " was dropped, but may not be restored: " + restored.message() +
-                                 "; keep " + path + ", stop the application, and repeat this command"};
+    return {restored.code(), formatted("{} was dropped, but may not be restored: {}; keep {}, stop the "
+                                       "application, and repeat this command",
+                                       name, restored.message(), path)};
   }
-  invocation.report(file_result(path),
-                    "restored " + name + " from " + path + "; restart the programs that still have it open");
+  invocation.report(
+      file_result(path),
+      formatted("restored {} from {}; restart the programs that still have it open", name, path));
   return Status::ok();
 }
 
@@ -282,13 +284,14 @@ Status restore_absent(const Invocation& invocation, Backup& backup, const std::s
   const std::string meant = mistyped_name(name, names);
   if (!meant.empty() && origin_of(backup.path, location.directory) != name &&
       base::split_path(backup.path).name != file_name) {
-    return {Code::kNotFound, "the cluster has no database " + name + "; did you mean " +
-                                 base::shell_word(meant) + "? Otherwise, rename the backup to " +
-                                 base::shell_word(file_name) + ", and restore that file"};
+    return {Code::kNotFound, formatted("the cluster has no database {}; did you mean {}? Otherwise, rename "
+                                       "the backup to {}, and restore that file",
+                                       name, base::shell_word(meant), base::shell_word(file_name))};
   }
 
-  DQLITE_TRY(invocation.confirm("The cluster has no database " + name + ". Create it from " + path + " (" +
-                                size_text(size_of_file(path)) + "), on every member?"));
+  DQLITE_TRY(
+      invocation.confirm(formatted("The cluster has no database {}. Create it from {} ({}), on every member?",
+                                   name, path, size_text(size_of_file(path)))));
   DQLITE_TRY_VALUE(const bool exists, target.has_database(name));
   if (exists)
     return {Code::kRefused,
@@ -367,8 +370,8 @@ Status restore(const Invocation& invocation) {
   const Status usable = backup ? check_page_sizes(*backup, target.connection()) : backup.status();
   if (!usable) return usable.in("cannot restore " + path);
   const std::string& name = target.location().database;
-  DQLITE_TRY(invocation.confirm("Replace all data of " + name + " with " + path + " (" +
-                                size_text(size_of_file(path)) + "), on every member?"));
+  DQLITE_TRY(invocation.confirm(formatted("Replace all data of {} with {} ({}), on every member?", name, path,
+                                          size_text(size_of_file(path)))));
   DQLITE_TRY(copy_with_progress(*backup, target.connection()));
   invocation.report(file_result(path), "restored " + name + " from " + path);
   return Status::ok();

@@ -57,7 +57,7 @@ Status check_encoding(std::string_view sql) {
   if (!is_dump(codec::trimmed(sql)))
     return {Code::kInvalid, "the script was not run: " + cause + "; " + remedy};
 
-  std::cerr << "warning: the dump's texts are stored unchanged, although " + cause + "; " + remedy + "\n";
+  std::cerr << formatted("warning: the dump's texts are stored unchanged, although {}; {}\n", cause, remedy);
   return Status::ok();
 }
 
@@ -71,9 +71,9 @@ Result<std::string> statements_of(const Invocation& invocation) {
   const std::string_view sql = codec::trimmed(*input);
   if (sql.empty()) return Status(Code::kInvalid, "no SQL statement was given");
   if (is_argument && sql.ends_with(".sql") && !sql.contains(' '))
-    return Status(Code::kInvalid, "'" + std::string(sql) +
-                                      "' is a file name, not SQL; did you mean: dqlite-ctl sql < " +
-                                      base::shell_word(std::string(sql)) + "?");
+    return Status(Code::kInvalid,
+                  formatted("'{}' is a file name, not SQL; did you mean: dqlite-ctl sql < {}?", sql,
+                            base::shell_word(std::string(sql))));
   if (sql.starts_with('.'))
     return Status(
         Code::kInvalid,

@@ -47,7 +47,8 @@ Result<ToolService> service_of_setup(const Setup& setup) {
   const std::string name = node.setting("User").empty() ? "0" : node.setting("User");
   std::optional<Credentials> user = launcher::credentials_of(name, node.setting("Group"));
   if (!user)
-    return Status(Code::kRefused, "the user " + name + " of " + setup.service + " does not exist; create it");
+    return Status(Code::kRefused,
+                  formatted("the user {} of {} does not exist; create it", name, setup.service));
   for (const std::string& group : split_unit_words(node.setting("SupplementaryGroups")))
     user->groups.push_back(launcher::group_id(group));
 

@@ -35,8 +35,11 @@ PortOwner owner_of(SqlConnection& connection, const std::string& address) {
 // `failure` is that of the request which preceded the probe.
 std::string why_no_answer(const std::string& address, PortOwner owner, const std::string& failure) {
   if (owner == PortOwner::kNobody)
-    return "the node is not running at " + address + " (" + failure +
-           "); start the application there, or give the address of another member. If the application is running, its node may have failed to start; for the cause, run 'dqlite-ctl status' there with --database";
+    return formatted(
+        "the node is not running at {} ({}); start the application there, or give the address of another "
+        "member. If the application is running, its node may have failed to start; for the cause, run "
+        "'dqlite-ctl status' there with --database",
+        address, failure);
   if (owner == PortOwner::kHttp)
     return address +
            " is an HTTP port; give the address on which the node listens for members and clients (--listen)";
@@ -50,9 +53,9 @@ std::string remedy_for_stopped_node(const Location& location) {
   if (!setup)
     return "start the application, or run the node alone with: dqlite-run " + location.options() + "/";
 
-  return "start it with 'sudo systemctl start " + setup->node_unit() +
-         "'; if it does not start or is still starting, '" + journal_command(setup->node_unit()) +
-         "' says why";
+  return formatted(
+      "start it with 'sudo systemctl start {}'; if it does not start or is still starting, '{}' says why",
+      setup->node_unit(), journal_command(setup->node_unit()));
 }
 
 }  // namespace

@@ -38,13 +38,14 @@ std::string path_in_uri(std::string uri) {
 
 Result<Location> location_of_path(const std::string& typed) {
   if (looks_like_address(typed) && !is_present(typed.substr(0, typed.find('/'))))
-    return Status(Code::kInvalid, "'" + typed + "' is an address, not a path; did you mean --node " +
-                                      shell_word(typed) + "?");
+    return Status(Code::kInvalid, formatted("'{}' is an address, not a path; did you mean --node {}?", typed,
+                                            shell_word(typed)));
   const Result<std::string> absolute = codec::absolute_database_path(typed);
   if (const std::string path = path_in_uri(typed);
       !absolute && path != typed && codec::absolute_database_path(path))
-    return Status(Code::kInvalid, "invalid --database '" + base::without_secrets(typed) +
-                                      "': it is a URI; did you mean --database " + shell_word(path) + "?");
+    return Status(Code::kInvalid,
+                  formatted("invalid --database '{}': it is a URI; did you mean --database {}?",
+                            base::without_secrets(typed), shell_word(path)));
   DQLITE_TRY(absolute);
   DQLITE_TRY(base::check_links(*absolute));
   const std::filesystem::path path = codec::without_links(*absolute);
@@ -59,9 +60,9 @@ Result<Location> location_of_path(const std::string& typed) {
 Status check_addresses(const std::string& typed) {
   const std::string refusal = "'" + base::without_secrets(typed) + "' is not an address";
   if (const size_t key = typed.find("?tls="); key != std::string::npos)
-    return {Code::kInvalid, refusal + ": the key has an option of its own; did you mean --node " +
-                                shell_word(typed.substr(0, key)) + " --tls " +
-                                shell_word(typed.substr(key + 5)) + "?"};
+    return {Code::kInvalid,
+            formatted("{}: the key has an option of its own; did you mean --node {} --tls {}?", refusal,
+                      shell_word(typed.substr(0, key)), shell_word(typed.substr(key + 5)))};
   const bool has_slash = typed.contains('/');
   if (typed.find_first_of("/.~") == 0 || base::has_node(typed) ||
       (has_slash ? base::has_node(base::split_path(typed).directory)
@@ -191,10 +192,10 @@ Status no_node_in(const Location& location) {
   if (!sibling.empty() && !is_present(directory))
     meant = Location{.directory = directory.parent_path() / sibling}.options(location.database);
   if (!child.empty()) meant = Location{.directory = directory / child}.options();
-  return {Code::kNotFound,
-          "there is no node in " + directory.string() + ": the directory " +
-              (is_present(directory) ? "has no dqlite-node; " : "does not exist; ") +
-              (meant.empty() ? "check the path, or start the application" : "did you mean " + meant + "?")};
+  return {Code::kNotFound, formatted("there is no node in {}: the directory {}{}", directory.string(),
+                                     is_present(directory) ? "has no dqlite-node; " : "does not exist; ",
+                                     meant.empty() ? "check the path, or start the application"
+                                                   : "did you mean " + meant + "?")};
 }
 
 Result<Location> read_location(const launcher::CommandLine& line, const codec::Settings& variables) {

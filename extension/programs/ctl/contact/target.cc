@@ -389,12 +389,11 @@ Status Target::check_name(Database which, bool& is_new) {
       names->empty() ? "it has no databases yet." : "its databases are " + listed(*names, "and") + ".";
   if (!nearest.empty()) advice = "did you mean " + base::shell_word(nearest) + "?";
   if (std::ranges::any_of(*names, codec::is_file_store)) advice.append(" ").append(kFileStoreAdvice);
-  return {
-      Code::kNotFound,
-      "the cluster has no database " + name +
-          ": it was dropped or has not been created yet, or the name is mistyped; " + advice +
-          " To create it from a backup, run on a member of a cluster that has a leader: dqlite-ctl restore FILE --database " +
-          base::shell_word(location_.is_local() ? file : "DIRECTORY/" + name)};
+  return {Code::kNotFound,
+          formatted("the cluster has no database {}: it was dropped or has not been created yet, or the name "
+                    "is mistyped; {} To create it from a backup, run on a member of a cluster that has a "
+                    "leader: dqlite-ctl restore FILE --database {}",
+                    name, advice, base::shell_word(location_.is_local() ? file : "DIRECTORY/" + name))};
 }
 
 Status Target::open_database(Database which) {

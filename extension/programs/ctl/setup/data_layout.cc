@@ -127,10 +127,10 @@ Status CreatedDirectories::provide(const Layout& layout, const Account& account)
       DQLITE_TRY(create(path, owner->user, owner->group,
                         static_cast<mode_t>(std::strtoul(line[3].c_str(), nullptr, 8))));
     } else if (is_accounts && owner && !may_write(*owner, path)) {
-      return {Code::kRefused, ("the user " + user).append(" cannot write to ").append(path) +
-                                  ", but owns it on the first machine; run: sudo chown " +
-                                  base::shell_word(user + ":" + group_name(owner->group)) + " " +
-                                  base::shell_word(path)};
+      return {Code::kRefused,
+              formatted("{}, but owns it on the first machine; run: sudo chown {} {}",
+                        ("the user " + user).append(" cannot write to ").append(path),
+                        base::shell_word(user + ":" + group_name(owner->group)), base::shell_word(path))};
     }
   }
   return Status::ok();

@@ -364,11 +364,11 @@ UnitSettings DropIn::record() const {
 
 std::string drop_in_text(const Setup& setup, const Service& service, const Machine& machine) {
   const DropIn drop_in(setup, service, machine);
-  return file_heading(setup) +
-         "# Run that command again after the service's own commands have changed.\n[Unit]\n" +
-         settings_text(drop_in.unit_settings()) + "\n[Service]\n" +
-         settings_text(drop_in.service_settings()) + "\n[" + kRecordSection + "]\n" +
-         settings_text(drop_in.record());
+  return formatted(
+      "{}# Run that command again after the service's own commands have "
+      "changed.\n[Unit]\n{}\n[Service]\n{}\n[{}]\n{}",
+      file_heading(setup), settings_text(drop_in.unit_settings()), settings_text(drop_in.service_settings()),
+      kRecordSection, settings_text(drop_in.record()));
 }
 
 bool has_record(const std::string& drop_in) {

@@ -86,9 +86,9 @@ Status report_unready_node(const Setup& setup, Target& node, const std::string& 
   if (setup.options.has("single") && has_all_machines && !is_spare) {
     const Result<std::string> reason = node.why_not_ready();
     return {Code::kRefused,
-            setup.service + " has not started, because " + cause + ": " +
-                (reason ? *reason : reason.status().message()) +
-                "; see 'sudo dqlite-ctl status', and run: " + journal_command(setup.node_unit())};
+            formatted("{} has not started, because {}: {}; see 'sudo dqlite-ctl status', and run: {}",
+                      setup.service, cause, reason ? *reason : reason.status().message(),
+                      journal_command(setup.node_unit()))};
   }
 
   std::cerr << "\nNot checked: " << setup.service << " has not started, because " << cause

@@ -35,7 +35,7 @@ struct LocalProcess {
   // Returns an empty text for a process outside all services.
   [[nodiscard]] std::string service() const;
   // Returns a text such as "process 812 (php)".
-  [[nodiscard]] std::string description() const { return "process " + id + " (" + name + ")"; }
+  [[nodiscard]] std::string description() const { return formatted("process {} ({})", id, name); }
   // Returns one of `paths` that the process has open, or an empty text.
   [[nodiscard]] std::string opened_file(const std::vector<std::string>& paths) const;
   [[nodiscard]] bool has_opened_for_writing(const std::string& path) const;

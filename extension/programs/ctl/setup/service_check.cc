@@ -101,8 +101,8 @@ ServiceReport UnitsCheck::run() {
 bool UnitsCheck::check_state(const Service& service) {
   const std::string& unit = service.name;
   if (base::inode_at(drop_in_path(unit)) == 0) {
-    add_problem(unit + " does not use the node, because " + drop_in_path(unit) +
-                " is missing; run: sudo dqlite-ctl setup " + shell_word(unit));
+    add_problem(formatted("{} does not use the node, because {} is missing; run: sudo dqlite-ctl setup {}",
+                          unit, drop_in_path(unit), shell_word(unit)));
     return false;
   }
 
@@ -192,8 +192,8 @@ void UnitsCheck::check_database_users(const std::string& unit) {
   }
 
   if (!opened.empty())
-    return report_.confirmed.push_back(unit + " has " + opened + " open" +
-                                       (needs_library() ? " through the node" : ""));
+    return report_.confirmed.push_back(
+        formatted("{} has {} open{}", unit, opened, needs_library() ? " through the node" : ""));
   report_.unchecked.push_back("no process of " + unit +
                               " has the database open now, as is usual between requests");
 }
@@ -220,17 +220,15 @@ void UnitsCheck::check_write_access(const Service& service) {
 
   // No command is offered, because the database may have passwords that this user must not read.
   if (has_own_user(service))
-    return add_problem(
-        unit + " works as the user " + service.property("User") + ", who may not write " +
-        listed(paths, "or") +
-        "; set User= to their owner, or give that user write permission if it may read and change all "
-        "the data; then run: sudo dqlite-ctl setup " +
-        shell_word(setup_.service));
+    return add_problem(formatted(
+        "{} works as the user {}, who may not write {}; set User= to their owner, or give that user write "
+        "permission if it may read and change all the data; then run: sudo dqlite-ctl setup {}",
+        unit, service.property("User"), listed(paths, "or"), shell_word(setup_.service)));
 
   // If the data has an owner, the workers of that user may be idle, as in a pool of PHP-FPM that starts them on demand.
   if (node.st_uid != 0)
-    return report_.unchecked.push_back("no process of " + unit + " works as " + user_name(node.st_uid) +
-                                       " now");
+    return report_.unchecked.push_back(
+        formatted("no process of {} works as {} now", unit, user_name(node.st_uid)));
 
   // Postfix and Dovecot keep a database from their workers on purpose, and open it before they drop root.
   report_.unchecked.push_back("the database belongs to root, so " + unit +
@@ -260,9 +258,9 @@ void UnitsCheck::check_outsiders() {
     if (file.empty() || !process.has_opened_for_writing(file) || process.uses_node(data_.node_directory()))
       continue;
 
-    std::string text = process.description() + " has opened " + file +
-                       " without the node, so it cannot write; run it with: " + tool_command(setup_) +
-                       " PROGRAM";
+    std::string text =
+        formatted("{} has opened {} without the node, so it cannot write; run it with: {} PROGRAM",
+                  process.description(), file, tool_command(setup_));
     if (const std::string unit = process.service(); !unit.empty())
       text += "; or if it is the program of its unit, run: sudo dqlite-ctl setup " +
               shell_word(setup_.service) + " " + shell_word(unit);

@@ -114,7 +114,7 @@ Result<Account> ServiceData::account(const Service& service) const {
     if (const std::optional<Credentials> found = credentials_of(user, ""))
       return Account{user, service.property("Group"), found->user};
     return Status(Code::kRefused,
-                  "cannot set up " + service.name + ": its user " + user + " does not exist; create it");
+                  formatted("cannot set up {}: its user {} does not exist; create it", service.name, user));
   }
 
   struct stat data {};
@@ -130,8 +130,8 @@ Status ServiceData::check_other_users(const Setup& setup, bool allows_guests) co
       continue;
     if (allows_guests && process.uses_node(node_directory())) continue;
 
-    std::string message = file + " is in use by " + process.description() + ", which is not part of " +
-                          setup.service + "; stop it first";
+    std::string message = formatted("{} is in use by {}, which is not part of {}; stop it first", file,
+                                    process.description(), setup.service);
     if (const std::string unit = process.service(); !unit.empty())
       message += ", or if it is the program of " + unit + ", name that unit after the service";
     return {Code::kRefused,

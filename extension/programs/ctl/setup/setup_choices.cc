@@ -57,8 +57,8 @@ Choice files_choice(const RunOptions& options, const std::string& directory,
                     const std::vector<std::string>& names, const std::vector<std::string>& ports) {
   std::string facts = "There are no other files in " + directory + " now.";
   if (!names.empty())
-    facts = "These files are beside the database in " + directory + ": " +
-            base::name_list(names, kMaxListedNames) + ".";
+    facts = formatted("These files are beside the database in {}: {}.", directory,
+                      base::name_list(names, kMaxListedNames));
 
   return {.name = "files",
           .requirement =
@@ -88,8 +88,8 @@ Choice forward_choice(const std::vector<std::string>& ports) {
 Status refuse_without(const Choice& choice, const SetupRequest& request) {
   const std::string off =
       choice.condition_for_off + ", run: " + command_with(request, "--" + choice.name + " off");
-  std::string replicate =
-      choice.facts + kNextLine + choice.purpose + ", run: " + command_with(request, choice.example);
+  std::string replicate = formatted("{}{}{}, run: {}", choice.facts, kNextLine, choice.purpose,
+                                    command_with(request, choice.example));
 
   // The machines must replicate the same files and forward the same ports, so one machine alone can only choose `off`.
   if (request.reads_token) {

@@ -135,7 +135,7 @@ Status Planner::choose_units() {
     DQLITE_TRY_VALUE(const Service named, facts_.named_units[index]);
     if (token_ && index == 0 && !std::ranges::contains(names, named.name))
       return {Code::kRefused,
-              "the token is for " + token_->units + ", not for " + named.name + "; check both"};
+              formatted("the token is for {}, not for {}; check both", token_->units, named.name)};
     names.push_back(named.name);
   }
 
@@ -208,10 +208,10 @@ Status Planner::check_lock_name() const {
   const std::string word = codec::lower_case(name);
   const bool is_switch = codec::means_off(word) || word == "none";
   if (!is_switch || setup_.options.value("single") == name) return Status::ok();
-  return {
-      Code::kInvalid,
-      "--single=" + name + " would take a lock named '" + name +
-          "'; did you mean --unset single, to run the service on every machine, or --single, to run it on one at a time?"};
+  return {Code::kInvalid,
+          formatted("--single={} would take a lock named '{}'; did you mean --unset single, to run the "
+                    "service on every machine, or --single, to run it on one at a time?",
+                    name, name)};
 }
 
 // The node's unit and the other machines must know what dqlite-run would find out by itself. The trial checks the options further.
@@ -342,9 +342,9 @@ Status Planner::check_ports() {
 
       // On a further machine, the program may get other settings with the cluster's files.
       if (rule.is_mapped() && !installed_ && !token_ && process.is_program_of(setup_.service)) {
-        return refusal(setup_.service + " listens on " + rule.listen.text() +
-                       ", which --forward needs; let it listen on port " + std::to_string(rule.program.port) +
-                       " instead, and restart it");
+        return refusal(formatted(
+            "{} listens on {}, which --forward needs; let it listen on port {} instead, and restart it",
+            setup_.service, rule.listen.text(), rule.program.port));
       }
       if (process.belongs_to(setup_.service)) continue;
       return refusal(process.description() + " listens on " + rule.listen.text() +
@@ -427,10 +427,11 @@ void Planner::choose_layout() {
   const std::string examples =
       "Copy those that the service needs, such as keys or an .htaccess that protects the database";
   if (plan_.begins_cluster && !facts_.unreplicated_names.empty()) {
-    plan_.warnings.push_back("these files in " + facts_.directory + " stay on this machine only: " +
-                             base::name_list(facts_.unreplicated_names, kMaxShownFiles) + ". " + examples +
-                             ", or replicate them with --single --files " +
-                             base::shell_word(facts_.directory) + " --forward PORT:PROGRAM_PORT");
+    plan_.warnings.push_back(
+        formatted("these files in {} stay on this machine only: {}. {}, or replicate them with --single "
+                  "--files {} --forward PORT:PROGRAM_PORT",
+                  facts_.directory, base::name_list(facts_.unreplicated_names, kMaxShownFiles), examples,
+                  base::shell_word(facts_.directory)));
   }
   if (plan_.origin == Origin::kToken && !facts_.missing_files.empty())
     plan_.warnings.push_back("this machine lacks files that the first machine has: " +
@@ -506,9 +507,10 @@ Status Planner::check_other_databases() {
                                      : base::join(accepted, " ", [](const std::string& path) {
                                          return "--accept-loss " + base::shell_word(path);
                                        });
-  return refusal("these databases are not replicated, and would differ on each machine: " + names +
-                 kNextLine + "To replicate them, " + replication + kNextLine +
-                 "If they are local caches or backups, add: " + acceptance);
+  return refusal(
+      formatted("these databases are not replicated, and would differ on each machine: {}{}To replicate "
+                "them, {}{}If they are local caches or backups, add: {}",
+                names, kNextLine, replication, kNextLine, acceptance));
 }
 
 Status Planner::plan_files() {

@@ -140,7 +140,8 @@ Result<std::string> output_of_command(const std::vector<std::string>& command) {
   // The outcome is unknown if this process has inherited an ignored SIGCHLD, and every command would then seem to fail.
   const int outcome = launcher::await_child(child);
   if (outcome == 0 || outcome == launcher::kUnknownOutcome) return output;
-  return Status(Code::kRefused, command[0] + " " + command[1] + " has failed" + as_error_lines(output));
+  return Status(Code::kRefused,
+                formatted("{} {} has failed{}", command[0], command[1], as_error_lines(output)));
 }
 
 Result<std::string> systemctl(std::vector<std::string> arguments, const std::vector<std::string>& units) {
@@ -193,7 +194,7 @@ Result<Service> load_service(const std::string& name) {
     const std::string cause =
         state.empty() || state == "not-found" ? "systemd has no such unit" : "its state is " + state;
     return Status(Code::kNotFound,
-                  "cannot use " + name + ": " + cause + "; install the service, or correct the name");
+                  formatted("cannot use {}: {}; install the service, or correct the name", name, cause));
   }
   service.name = service.property("Id");
   service.properties.merge(shown_properties(

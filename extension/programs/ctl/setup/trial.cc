@@ -226,8 +226,11 @@ Status try_placing_file(const Service& service, const Machine& machine, const Sc
   const auto remove = [&] { return std::filesystem::remove_all(file.parent_path(), failure) != 0; };
 
   if (!succeeds_as(owner, create))
-    return {Code::kRefused, "the user " + machine.account.user + " cannot write to " + machine.directory +
-                                "; move the database into a directory that belongs to that user"};
+    return {
+        Code::kRefused,
+        formatted(
+            "the user {} cannot write to {}; move the database into a directory that belongs to that user",
+            machine.account.user, machine.directory)};
   DQLITE_TRY(run_as_service(service, {command_value(words)}));
   const bool is_removed = succeeds_as(owner, remove);
   DQLITE_TRY_VALUE(const std::string output, run_as_service(service, {command_value(words)}));

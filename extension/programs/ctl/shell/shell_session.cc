@@ -123,9 +123,9 @@ Status ShellSession::confirm_commit(const std::string& sql, Kind kind) {
   if (!has_error_ || tried_commit_ == previous) return Status::ok();
 
   const std::string verb = kind == Kind::kCommit ? "COMMIT" : "RELEASE";
-  return {Code::kRefused, verb + " was not run: a statement of this transaction has failed" + kNextLine +
-                              "repeat the " + verb +
-                              " to keep the changes of the other statements, or enter ROLLBACK;"};
+  return {Code::kRefused, formatted("{} was not run: a statement of this transaction has failed{}repeat the "
+                                    "{} to keep the changes of the other statements, or enter ROLLBACK;",
+                                    verb, kNextLine, verb)};
 }
 
 // --- running ---

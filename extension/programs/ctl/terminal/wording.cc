@@ -88,7 +88,7 @@ void replace_calls(std::string& text, std::string_view name, const std::string& 
     if (!words) continue;
     const bool has_options = !words->empty() && !options.empty() && !whole.substr(end).starts_with(") on ");
     const std::string command =
-        "'dqlite-ctl " + std::string(name) + *words + (has_options ? " " + options : "") + "'";
+        formatted("'dqlite-ctl {}{}{}'", name, *words, has_options ? " " + options : "");
     if (whole.substr(0, at).ends_with(kSelect)) at -= kSelect.size();
     text.replace(at, end + 1 - at, command);
     at += command.size() - 1;

@@ -179,9 +179,9 @@ Status AppliedState::check_mounts(const Tree& tree) {
     DQLITE_TRY_VALUE(const bool was_bound, was_mount_point(any_bound));
     DQLITE_TRY_VALUE(const bool is_bound_directory, was_mount_point(this_bound));
     if (!was_mounted && (!was_bound || is_bound_directory)) continue;
-    return {Code::kRefused, "the directory " + root.path +
-                                " of --files is no longer mounted; mount it or, if that is intended, " +
-                                "stop dqlite-run and delete " + path_};
+    return {Code::kRefused, formatted("the directory {} of --files is no longer mounted; mount it or, if "
+                                      "that is intended, stop dqlite-run and delete {}",
+                                      root.path, path_)};
   }
   return Status::ok();
 }

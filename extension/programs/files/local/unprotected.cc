@@ -124,8 +124,8 @@ bool is_accepted(const std::string& path, const std::vector<std::string>& accept
 std::string options_against_mark(const Tree& tree, const std::string& key, const std::string& directory) {
   const std::string replication =
       directory.empty() ? "" : "--files " + base::shell_word(directory) + " to replicate it, or ";
-  return "add " + replication + exclusion_option(tree, key) +
-         " if each machine may have its own, or --accept-loss " + base::shell_word(tree.path_of(key));
+  return formatted("add {}{} if each machine may have its own, or --accept-loss {}", replication,
+                   exclusion_option(tree, key), base::shell_word(tree.path_of(key)));
 }
 
 Status refuse_first_loss(const Tree& tree, const Survey& surveyed,
@@ -133,9 +133,9 @@ Status refuse_first_loss(const Tree& tree, const Survey& surveyed,
   for (const auto& [key, each] : surveyed.unprotected.by_key()) {
     if (!surveyed.losses.contains(key) || is_accepted(each.path, accepted_paths)) continue;
 
-    return {Code::kRefused, "a failover would lose the changes of " + each.path + ": " +
-                                codec::unprotected_cause_text(each) + "; " +
-                                options_against_mark(tree, key, each.detail)};
+    return {Code::kRefused,
+            formatted("a failover would lose the changes of {}: {}; {}", each.path,
+                      codec::unprotected_cause_text(each), options_against_mark(tree, key, each.detail))};
   }
   return Status::ok();
 }
@@ -146,9 +146,9 @@ std::string unwritten_link_text(const Tree& tree, const std::string& key, const 
                                     ? target.path
                                     : std::filesystem::path(target.path).parent_path().string();
   const bool can_be_added = target.kind != Kind::kMissing && !is_above_selected_directory(tree, directory);
-  return "there is no failover after the first write to " + tree.path_of(key) + ": " +
-         codec::unprotected_cause_text({"", Cause::kOutsideLink, target.path}) + "; " +
-         options_against_mark(tree, key, can_be_added ? directory : "");
+  return formatted("there is no failover after the first write to {}: {}; {}", tree.path_of(key),
+                   codec::unprotected_cause_text({"", Cause::kOutsideLink, target.path}),
+                   options_against_mark(tree, key, can_be_added ? directory : ""));
 }
 
 }  // namespace

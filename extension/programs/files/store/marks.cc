@@ -75,9 +75,11 @@ Status accept_loss(Store& store, const std::string& key, const Limits& limits) {
 
 std::string marked_machine_text(const StoredMarks& marks) {
   const size_t others = marks.marks.size() - 1;
-  return "only " + (marks.machine.empty() ? "the machine that ran the program last" : marks.machine) +
-         " has the latest changes of " + marks.marks.begin()->second.path +
-         (others == 0 ? "" : " and " + std::to_string(others) + (others == 1 ? " more path" : " more paths"));
+  return formatted(
+      "only {} has the latest changes of {}{}",
+      marks.machine.empty() ? "the machine that ran the program last" : marks.machine,
+      marks.marks.begin()->second.path,
+      others == 0 ? "" : " and " + std::to_string(others) + (others == 1 ? " more path" : " more paths"));
 }
 
 std::string accept_loss_command(const Marks& marks, const std::string& options) {
@@ -92,9 +94,11 @@ std::string accept_loss_command(const Marks& marks, const std::string& options) 
 }
 
 std::string stale_copy_text(const StoredMarks& marks, const std::string& options) {
-  return "the program cannot start on this machine: " + marked_machine_text(marks) +
-         "; start it there with its disk or, to lose those changes, start dqlite-run with" +
-         accept_loss_options(marks.marks) + " or run: " + accept_loss_command(marks.marks, options);
+  return formatted(
+      "the program cannot start on this machine: {}; start it there with its disk or, to lose those changes, "
+      "start dqlite-run with{} or run: {}",
+      marked_machine_text(marks), accept_loss_options(marks.marks),
+      accept_loss_command(marks.marks, options));
 }
 
 }  // namespace dqlite::launcher::files

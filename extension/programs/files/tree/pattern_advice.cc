@@ -74,10 +74,10 @@ Status check_pattern_syntax(const std::string& pattern, const std::vector<Root>&
   const char* syntax = foreign_syntax_of(relative, relative != pattern);
   if (syntax == nullptr) return Status::ok();
 
-  return {Code::kInvalid,
-          "invalid --files-exclude " + base::shell_word(pattern) + ": " + syntax +
-              " is not supported; give one shell pattern per option, with the wildcards *, ? and [...]. "
-              "A name such as '*.log' matches at any depth, and \\ makes the next character literal"};
+  return {Code::kInvalid, formatted("invalid --files-exclude {}: {} is not supported; give one shell pattern "
+                                    "per option, with the wildcards *, ? and [...]. A name such as '*.log' "
+                                    "matches at any depth, and \\ makes the next character literal",
+                                    base::shell_word(pattern), syntax)};
 }
 
 std::string pattern_warning(const std::string& pattern, const std::vector<Root>& roots) {

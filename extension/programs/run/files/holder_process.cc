@@ -66,10 +66,11 @@ bool is_temporary(const Status& failure) {
 }
 
 std::string rollback_journal_text(const std::string& path) {
-  return path +
-         " has a rollback journal, so all of it is read at each commit, which delays responses by about half a second for each GB; " +
-         "convert it once on the active machine, with: sqlite3 " + base::shell_word(path) +
-         " 'PRAGMA journal_mode = WAL'";
+  return formatted(
+      "{} has a rollback journal, so all of it is read at each commit, which delays responses by about half "
+      "a second for each GB; convert it once on the active machine, with: sqlite3 {} 'PRAGMA journal_mode = "
+      "WAL'",
+      path, base::shell_word(path));
 }
 
 std::string hidden_process_text(pid_t process) {
@@ -88,9 +89,9 @@ std::string long_flush_text(const Tree& tree, const std::string& key, Clock::dur
   const std::optional<Tree::Found> found = tree.find(key);
   const std::string size =
       found ? " (" + base::amount_text(static_cast<uint64_t>(found->info.st_size)) + ")" : "";
-  return "responses and COMMITs wait, because storing the changes has taken " +
-         std::to_string(time / std::chrono::seconds(1)) + " s so far, and is now at " + tree.path_of(key) +
-         size;
+  return formatted(
+      "responses and COMMITs wait, because storing the changes has taken {} s so far, and is now at {}{}",
+      time / std::chrono::seconds(1), tree.path_of(key), size);
 }
 
 class Holder {
@@ -391,11 +392,13 @@ class Holder {
     if (!stored.is_ok()) return;
 
     const std::string problem =
-        stored->empty() ? ""
-                        : marked_machine_text(*stored) + ", so no other machine may run the program; " +
-                              codec::unprotected_path_text(stored->marks.begin()->second) +
-                              "; or, to allow a failover that loses those changes, run: " +
-                              accept_loss_command(stored->marks, session_.command_options());
+        stored->empty()
+            ? ""
+            : formatted(
+                  "{}, so no other machine may run the program; {}; or, to allow a failover that loses those "
+                  "changes, run: {}",
+                  marked_machine_text(*stored), codec::unprotected_path_text(stored->marks.begin()->second),
+                  accept_loss_command(stored->marks, session_.command_options()));
     if (std::exchange(marks_problem_, problem) == problem) return;
 
     print_problem(problem.empty() ? LOG_INFO : LOG_WARNING,

@@ -47,8 +47,8 @@ std::string store_path_of(const FilesTask& task) {
 }
 
 Status selection_differs(const std::string& own, const std::string& stored, const std::string& alternative) {
-  return {Code::kRefused, "this launcher has " + own + ", but the cluster stores " + stored +
-                              "; use those options" + alternative};
+  return {Code::kRefused, formatted("this launcher has {}, but the cluster stores {}; use those options{}",
+                                    own, stored, alternative)};
 }
 
 }  // namespace
@@ -206,9 +206,9 @@ Result<Plan> Session::update_files(Comparison comparison, const std::set<std::st
     const std::string remedy = has_refused_deletions ? ""
                                                      : "; to use them on all machines, run: " +
                                                            choose_command({report.aside_directory});
-    print_warning("moved " + std::to_string(count) + (count == 1 ? " file" : " files") + " to " +
-                  report.aside_directory + ": the cluster has not stored this machine's version of " +
-                  paths_text(report.moved_aside) + remedy);
+    print_warning(formatted("moved {}{} to {}: the cluster has not stored this machine's version of {}{}",
+                            count, count == 1 ? " file" : " files", report.aside_directory,
+                            paths_text(report.moved_aside), remedy));
   }
   if (!report.why_not_kept.empty())
     warn_unless_repeated("deleted files are not kept: " + report.why_not_kept);

@@ -102,11 +102,11 @@ Status Session::refuse_replicated_database() const {
       base::shell_word("/var/tmp/" + base::split_path(named_database_).name + ".converted");
   return {
       Code::kPoisoned,
-      "the cluster already replicates " + named_database_ +
-          ", which this program cannot use; to store it page by page instead, start this command on all machines, and "
-          "run on the one that ran the program last: dqlite-ctl backup " +
-          copy + " --database " + file + " && dqlite-ctl drop " + base::shell_word(named_database_) +
-          " --database " + file + " && mv " + copy + " " + target + " && " + choose_command()};
+      formatted("the cluster already replicates {}, which this program cannot use; to store it page by page "
+                "instead, start this command on all machines, and run on the one that ran the program last: "
+                "dqlite-ctl backup {} --database {} && dqlite-ctl drop {} --database {} && mv {} {} && {}",
+                named_database_, copy, file, base::shell_word(named_database_), file, copy, target,
+                choose_command())};
 }
 
 Status Session::check_conversion() const {

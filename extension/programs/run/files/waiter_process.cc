@@ -195,14 +195,14 @@ class Waiter {
       if (std::ranges::any_of(task_.accepted_losses, std::bind_front(is_at_or_below, path))) continue;
 
       const bool is_root = prefix == task_.selection.root_of(prefix)->prefix;
-      report(
-          {.obstacle =
-               "cannot replicate " + path + ": this machine shares that storage with another one; " +
-               (is_root ? "remove it from --files"
-                        : "add " + exclusion_option(session_->tree(), prefix.substr(0, prefix.size() - 1))) +
-               " on all machines, start them, and run 'dqlite-ctl files choose' on the one that ran the program",
-           .is_fatal = true},
-          Severity::kBlocksProgram);
+      report({.obstacle = formatted(
+                  "cannot replicate {}: this machine shares that storage with another one; {} on all "
+                  "machines, start them, and run 'dqlite-ctl files choose' on the one that ran the program",
+                  path,
+                  is_root ? "remove it from --files"
+                          : "add " + exclusion_option(session_->tree(), prefix.substr(0, prefix.size() - 1))),
+              .is_fatal = true},
+             Severity::kBlocksProgram);
       return false;
     }
     return true;

@@ -73,9 +73,10 @@ bool LateImport::stays_in_use() const {
 
 Status LateImport::advance() {
   if (state_ == State::kInUse) {
-    return {Code::kRefused, "stopping the program to import " + path_ +
-                                ": it uses that file without the library, and keeps it locked. " +
-                                paged_advice() + "; add --paged if a script starts the program"};
+    return {Code::kRefused,
+            formatted("stopping the program to import {}: it uses that file without the library, and keeps "
+                      "it locked. {}; add --paged if a script starts the program",
+                      path_, paged_advice())};
   }
 
   if (state_ == State::kReplicated || pid_ != 0 || Clock::now() < next_attempt_at_) return Status::ok();

@@ -215,10 +215,11 @@ Status check_forward_permission(const std::vector<ForwardRule>& rules) {
     if (error != EACCES && error != EPERM && error != EAFNOSUPPORT) continue;
 
     return {Code::kRefused,
-            "cannot listen on " + rule.listen.text() + " for --forward: " + std::strerror(error) +
-                (error == EACCES
-                     ? "; use a port above 1023, or give the service AmbientCapabilities=CAP_NET_BIND_SERVICE"
-                     : "; allow that in the service's RestrictAddressFamilies= and SocketBindDeny=")};
+            formatted(
+                "cannot listen on {} for --forward: {}{}", rule.listen.text(), std::strerror(error),
+                error == EACCES
+                    ? "; use a port above 1023, or give the service AmbientCapabilities=CAP_NET_BIND_SERVICE"
+                    : "; allow that in the service's RestrictAddressFamilies= and SocketBindDeny=")};
   }
   return Status::ok();
 }

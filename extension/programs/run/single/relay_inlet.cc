@@ -26,8 +26,10 @@ void RelayInlet::open(const std::string& path) {
       ::listen(socket.get(), SOMAXCONN) != 0) {
     const std::string cause = std::strerror(errno);
     const bool is_new = problem_.empty();
-    problem_ = "cannot listen on " + path + " for the other machines' forwarders: " + cause +
-               "; let dqlite-run create files in that directory";
+    problem_ = formatted(
+        "cannot listen on {} for the other machines' forwarders: {}; let dqlite-run create files in that "
+        "directory",
+        path, cause);
     if (is_new) print_warning(problem_);
     return;
   }

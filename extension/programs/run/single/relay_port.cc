@@ -44,7 +44,7 @@ class LongWaits {
   [[nodiscard]] std::string text(const std::string& noun) const {
     const std::string seconds = std::to_string(longest_ / std::chrono::seconds(1)) + " s";
     if (count_ == 1) return "1 " + noun + " has waited for " + seconds;
-    return std::to_string(count_) + " " + noun + "s have waited for up to " + seconds;
+    return formatted("{} {}s have waited for up to {}", count_, noun, seconds);
   }
 
  private:
@@ -297,10 +297,10 @@ std::string RelayPort::backlog_wait() {
   if (context_.now < *backlog_since_ + kLongWait) return "";
 
   std::string text = is_full
-                         ? "new connections wait, because the forwarder's limit of " +
-                               std::to_string(context_.descriptor_limit) + " descriptors allows only " +
-                               std::to_string(context_.max_connections) +
-                               " connections; raise LimitNOFILE= of the service, or ulimit -Hn"
+                         ? formatted(
+                               "new connections wait, because the forwarder's limit of {} descriptors allows "
+                               "only {} connections; raise LimitNOFILE= of the service, or ulimit -Hn",
+                               context_.descriptor_limit, context_.max_connections)
                          : std::string("new connections wait, because the forwarder cannot accept them: ") +
                                std::strerror(accept_error_);
   if (!std::exchange(has_warned_of_backlog_, true)) print_warning(text);

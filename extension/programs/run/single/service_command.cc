@@ -112,12 +112,12 @@ Status ServiceCommand::refusal(const std::string& cause, const std::string& reme
   command += " --";
   for (const std::string& word : options_.program) command += " " + shown_word(word);
 
-  return {Code::kInvalid,
-          "the command was not started: " + cause +
-              ", so this one would wait, and replace the service at a later move; if it is the "
-              "service's new command, " +
-              remedy + "; to run it once" +
-              (is_container_ ? ", give this to docker exec or docker compose run: " : ", use: ") + command};
+  return {
+      Code::kInvalid,
+      formatted("the command was not started: {}, so this one would wait, and replace the service at a later "
+                "move; if it is the service's new command, {}; to run it once{}{}",
+                cause, remedy,
+                is_container_ ? ", give this to docker exec or docker compose run: " : ", use: ", command)};
 }
 
 }  // namespace dqlite::launcher

@@ -84,8 +84,8 @@ bool ServiceRecord::fails_check(Deadline now) const {
 std::string ServiceRecord::check_problem() const {
   std::string text =
       check_.has_occurred ? "its health check fails" : "its health check has not passed since its start";
-  text += " (" + (failure_.empty() ? "no answer" : failure_) + "); it is moved or restarted after " +
-          seconds_text(allowed_time()) + " without a success";
+  text += formatted(" ({}); it is moved or restarted after {} without a success",
+                    failure_.empty() ? "no answer" : failure_, seconds_text(allowed_time()));
   if (report_.failed_runs < 1) return text + "; see its log";
 
   const std::string runs =

@@ -20,9 +20,9 @@ Result<uint32_t> read_duration(const CommandLine& line, const char* option, int 
   const std::optional<int> milliseconds = codec::amount_with_unit(
       typed, codec::kMinTakeoverMs, max_hours * kHourMs, codec::Measure::kMilliseconds);
   if (milliseconds) return static_cast<uint32_t>(*milliseconds);
-  return Status(Code::kInvalid, "invalid " + option_text(option) + " '" + typed +
-                                    "': expected a whole number with a unit from 1s to " +
-                                    std::to_string(max_hours) + "h, as in " + option_text(option) + " 10s");
+  return Status(Code::kInvalid,
+                formatted("invalid {} '{}': expected a whole number with a unit from 1s to {}h, as in {} 10s",
+                          option_text(option), typed, max_hours, option_text(option)));
 }
 
 // Returns the options that `typed` may mean: "--forward 80:8000" for "80:localhost:8000" or "80->8000/tcp".
@@ -78,13 +78,11 @@ Result<ForwardRule> read_forward_rule(const CommandLine& line, const std::string
 
   if (takes_program_port(*rule, *rule)) {
     const std::string port = std::to_string(rule->program.port);
-    return Status(
-        Code::kInvalid,
-        invalid +
-            "dqlite-run and the program cannot both listen on that port; use two ports, as in --forward " +
-            (port == "8080" ? "8000:" : "8080:") + port +
-            "; to keep your clients' port, move the program to another one, or without --files DIR give --forward " +
-            port);
+    return Status(Code::kInvalid,
+                  formatted("{}dqlite-run and the program cannot both listen on that port; use two ports, as "
+                            "in --forward {}{}; to keep your clients' port, move the program to another one, "
+                            "or without --files DIR give --forward {}",
+                            invalid, port == "8080" ? "8000:" : "8080:", port, port));
   }
   for (const ForwardRule& other : earlier) {
     if (rule->listen.overlaps(other.listen) || takes_program_port(*rule, other) ||
@@ -244,9 +242,9 @@ Status check_single_program(const CommandLine& line) {
                                  codec::is_lock_name(line.words[0]) && line.last_option == "single" &&
                                  std::ranges::contains(line.words, "--") && line.words[1].starts_with("--");
   if (!has_separate_name) return Status::ok();
-  return {Code::kInvalid, "'" + line.words[0] +
-                              "' follows --single; if it is the lock's name, write --single=" +
-                              line.words[0] + "; if it is the program, put -- before it"};
+  return {Code::kInvalid, formatted("'{}' follows --single; if it is the lock's name, write --single={}; if "
+                                    "it is the program, put -- before it",
+                                    line.words[0], line.words[0])};
 }
 
 }  // namespace
@@ -266,8 +264,8 @@ Result<std::optional<SingleOptions>> read_single_options(const CommandLine& line
 
   SingleOptions options{has_name ? line.values.at("single") : codec::kDefaultLockName};
   if (!codec::is_lock_name(options.name)) {
-    return Status(Code::kInvalid, "invalid --single '" + options.name + "': " + codec::kLockNameRule +
-                                      ", as in --single=scheduler");
+    return Status(Code::kInvalid, formatted("invalid --single '{}': {}, as in --single=scheduler",
+                                            options.name, codec::kLockNameRule));
   }
   if (line.values.contains("takeover")) {
     DQLITE_TRY_VALUE(options.takeover_ms, read_duration(line, "takeover", codec::kMaxTakeoverMs / kHourMs));
@@ -298,9 +296,9 @@ std::string describe(const SingleOptions& options) {
     text += " The files in " + directory + " would be replicated.";
   if (options.is_files_off) text += " No files would be replicated besides the database.";
   if (options.health_check) {
-    text += " It would be moved or restarted if its port " +
-            std::to_string(options.health_check->address.port) + " fails the health check for " +
-            std::to_string(options.health_limits.timeout / std::chrono::seconds(1)) + " s.";
+    text += formatted(" It would be moved or restarted if its port {} fails the health check for {} s.",
+                      options.health_check->address.port,
+                      options.health_limits.timeout / std::chrono::seconds(1));
   }
   return text;
 }

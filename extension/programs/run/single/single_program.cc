@@ -358,10 +358,10 @@ std::string SingleProgram::long_waits() const {
   if (stopping < kLongWait) return forwarder_.waits();
 
   std::string text =
-      std::string(claimant_->state() == Claimant::State::kSwitching ? "the switchover" : "the stop") +
-      " waits, because the program has not exited for " + std::to_string(stopping / std::chrono::seconds(1)) +
-      " s; " + (options_.stop_timeout ? "it is killed after --stop-timeout, or by" : "to kill it, run") +
-      " 'dqlite-ctl switchover --force'";
+      formatted("{} waits, because the program has not exited for {} s; {} 'dqlite-ctl switchover --force'",
+                claimant_->state() == Claimant::State::kSwitching ? "the switchover" : "the stop",
+                stopping / std::chrono::seconds(1),
+                options_.stop_timeout ? "it is killed after --stop-timeout, or by" : "to kill it, run");
   if (!forwarder_.waits().empty()) text += "; " + forwarder_.waits();
   return text;
 }

@@ -33,7 +33,7 @@ void WaitReport::report_wait(const codec::LockAnswer& answer, uint64_t claim,
 
   const std::string holder = view.address == answer.own_address
                                  ? "another launcher on this machine"
-                                 : "member " + std::to_string(view.member) + " (" + view.address + ")";
+                                 : formatted("member {} ({})", view.member, view.address);
   print(LOG_INFO, "waiting for " + lock() + ": the program runs under " + holder);
 }
 

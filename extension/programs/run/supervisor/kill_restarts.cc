@@ -29,10 +29,10 @@ bool KillRestarts::admit(int status) {
     return true;
   }
 
-  print_problem(LOG_ERR, "the program is not restarted: it was killed after a failed commit " +
-                             std::to_string(KillLimit::kMaxRestarts + 1) + " times within " +
-                             std::to_string(KillLimit::kPeriod.count()) +
-                             " minutes; put its writes with RETURNING between BEGIN and COMMIT");
+  print_problem(LOG_ERR,
+                formatted("the program is not restarted: it was killed after a failed commit {} times within "
+                          "{} minutes; put its writes with RETURNING between BEGIN and COMMIT",
+                          KillLimit::kMaxRestarts + 1, KillLimit::kPeriod.count()));
   return false;
 }
 

@@ -16,10 +16,10 @@ namespace {
 constexpr std::chrono::seconds kKilledExitTimeout{1};
 
 void warn_of_leftover(pid_t process, bool is_killed) {
-  print_warning("process " + std::to_string(std::abs(process)) + " is still running " +
-                std::to_string(kLeftoverTimeout.count()) + " s after the program has exited: " +
-                (is_killed ? "it is killed" : "the node stops without it") +
-                "; if a script starts the server, use exec there");
+  print_warning(formatted(
+      "process {} is still running {} s after the program has exited: {}; if a script starts the server, use "
+      "exec there",
+      std::abs(process), kLeftoverTimeout.count(), is_killed ? "it is killed" : "the node stops without it"));
 }
 
 }  // namespace

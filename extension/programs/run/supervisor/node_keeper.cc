@@ -22,7 +22,7 @@ std::string describe_node_exit(pid_t node, int status) {
   if (!WIFSIGNALED(status)) return process + " has failed";
 
   const int signal = WTERMSIG(status);
-  return process + " was killed by signal " + std::to_string(signal) + " (" + ::strsignal(signal) + ")";
+  return formatted("{} was killed by signal {} ({})", process, signal, ::strsignal(signal));
 }
 
 }  // namespace

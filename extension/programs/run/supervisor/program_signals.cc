@@ -17,10 +17,9 @@ bool is_signal_refused(pid_t target, int signal) {
 }
 
 Status signal_refusal(pid_t target, int signal) {
-  return {
-      Code::kRefused,
-      "cannot send signal " + std::to_string(signal) + " to process " + std::to_string(std::abs(target)) +
-          " of the program: the kernel refuses it; give dqlite-run CAP_KILL, or run it as the user of that process"};
+  return {Code::kRefused, formatted("cannot send signal {} to process {} of the program: the kernel refuses "
+                                    "it; give dqlite-run CAP_KILL, or run it as the user of that process",
+                                    signal, std::abs(target))};
 }
 
 }  // namespace

@@ -20,8 +20,8 @@ std::string obstacle_in_commands(const Service& service) {
   for (const auto& [setting, commands] : service.commands) {
     for (const UnitCommand& command : commands) {
       if (command.has_prefix('@') || command.has_prefix('|'))
-        return "dqlite-run cannot keep the prefix " + command.prefixes + " in " + setting +
-               "=; remove it with 'systemctl edit'";
+        return formatted("dqlite-run cannot keep the prefix {} in {}=; remove it with 'systemctl edit'",
+                         command.prefixes, setting);
       if (command.is_launcher())
         return "its " + setting +
                "= has dqlite-run without '--' and a program; if the unit only runs a node, name the application's unit, and otherwise correct that command";

@@ -116,11 +116,11 @@ Status add_run_option(const std::string& name, const std::string& typed, RunOpti
   const bool is_switch = codec::is_switch_word(codec::lower_case(typed));
   if (may_be_off && is_switch)
     return {Code::kInvalid,
-            invalid + " '" + typed + "'; to do without it, write " + option_text(name) + " off"};
+            formatted("{} '{}'; to do without it, write {} off", invalid, typed, option_text(name))};
   const bool takes_switch = name == "single" || name == "files_exclude" || name == "forward_as_remote";
   if (belongs_to_single(name) && !takes_switch && is_switch)
-    return {Code::kInvalid,
-            invalid + " '" + typed + "'; to remove the option, write --unset " + option_text(name).substr(2)};
+    return {Code::kInvalid, formatted("{} '{}'; to remove the option, write --unset {}", invalid, typed,
+                                      option_text(name).substr(2))};
 
   const Result<std::string> value = with_absolute_path(name, typed);
   if (!value.is_ok() && name == "node_directory") return value.status();
