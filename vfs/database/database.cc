@@ -319,7 +319,8 @@ bool Database::commit_if_oldest(const ProposalKey& key, uint64_t index, uint64_t
 
 // The waiter is woken last, so that its next read, in any process, finds the commit.
 bool Database::commit_oldest(uint64_t index, uint64_t term) {
-  if (!DQLITE_CHECK(checks_, proposals_.all().size() == wal_.proposed_count())) return false;
+  if (!DQLITE_CHECK(checks_, wal_.has_proposed() && proposals_.all().size() == wal_.proposed_count()))
+    return false;
   if (!DQLITE_CHECK(checks_, proposals_.all().front().id == wal_.oldest_proposed().proposal)) return false;
   if (!wal_.commit_oldest(index, term)) return false;
   changed();
