@@ -153,12 +153,13 @@ class Session {
 
   Result<std::vector<std::string>> list_databases();
   Status classify_reserved_names();
-  // Any failure is kBusy, because the node's process may be restarting.
+  // A failed call is kBusy, because the node's process may be restarting.
   template <typename Answer>
   Result<Answer> ask_node(const library::FilesFunction<Answer>& function) {
-    Result<Answer> answer = call_library(database_, function(task_.directory, task_.lock));
-    if (!answer.is_ok()) return Status(Code::kBusy, answer.status().message());
-    return answer;
+    const admin::Request<Answer> request = function(task_.directory, task_.lock);
+    const Result<admin::SqlRows> rows = run_call(database_, request);
+    if (!rows.is_ok()) return Status(Code::kBusy, rows.status().message());
+    return request.read_answer(rows);
   }
   [[nodiscard]] std::string paths_text(const std::vector<std::string>& keys) const;
   void announce(const Plan& plan) const;

@@ -41,11 +41,12 @@ ClaimRelay::ClaimRelay(std::string directory, const std::string& database)
 Result<codec::LockAnswer> ClaimRelay::call_node(const ClaimPacket& claim) {
   if (!memory_.is_connected()) DQLITE_TRY(memory_.connect(":memory:"));
 
-  auto answer = call_library(memory_, library::kClaim(directory_, name_, claim.timeout_ms, claim.request,
-                                                      claim.files, claim.request.details));
-  if (!answer.is_ok())
+  const auto request =
+      library::kClaim(directory_, name_, claim.timeout_ms, claim.request, claim.files, claim.request.details);
+  const Result<admin::SqlRows> rows = run_call(memory_, request);
+  if (!rows.is_ok())
     return Status(Code::kFull, "cannot ask the node: its process lacks memory, or has an older dqlite.so");
-  return answer;
+  return request.read_answer(rows);
 }
 
 // Fails only while no key is known, because the launcher would then take the cluster for one without TLS.
