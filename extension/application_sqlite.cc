@@ -1,6 +1,6 @@
 #include "extension/application_sqlite.h"
 
-#include "codec/base/text/formatted.h"
+#include "codec/base/formatted.h"
 
 namespace dqlite::extension {
 namespace {

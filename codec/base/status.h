@@ -11,7 +11,7 @@
 #include <string>
 #include <utility>
 
-#include "codec/base/text/formatted.h"
+#include "codec/base/formatted.h"
 
 namespace dqlite {
 

@@ -4,7 +4,7 @@
 #include <cstdint>
 #include <string>
 
-#include "codec/base/text/formatted.h"
+#include "codec/base/formatted.h"
 #include "vfs/os/sqlite_api.h"
 
 namespace dqlite::extension {

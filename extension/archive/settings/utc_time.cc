@@ -2,7 +2,7 @@
 
 #include <limits>
 
-#include "codec/base/text/formatted.h"
+#include "codec/base/formatted.h"
 #include "codec/options/amounts.h"
 
 namespace dqlite::extension::archive {

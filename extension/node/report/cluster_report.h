@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-#include "codec/base/text/formatted.h"
+#include "codec/base/formatted.h"
 #include "extension/node/advice/advice.h"
 #include "extension/node/report/report_words.h"
 

@@ -1,4 +1,4 @@
-#include "codec/base/text/formatted.h"
+#include "codec/base/formatted.h"
 
 namespace dqlite {
 
