@@ -17,7 +17,7 @@ struct SetupFixture : Utest {
 
   void check_refusal(const std::string& line, Code code, const char* phrase) {
     const Status refusal = machine.plan(line).status();
-    STRCMP_CONTAINS(phrase, refusal.message().c_str());
+    STRCMP_CONTAINS(phrase, base::one_line(refusal.message()).c_str());
     CHECK(refusal.code() == code);
   }
   std::string steps(const std::string& line) {

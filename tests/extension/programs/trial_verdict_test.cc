@@ -6,6 +6,7 @@
 #include <csignal>
 
 #include "codec/base/text/lists.h"
+#include "codec/base/text/utf8.h"
 #include "extension/open_plan.h"
 
 namespace dqlite::ctl {
@@ -16,7 +17,7 @@ TEST_GROUP(TrialVerdict) {
 
   static std::string explain(const char* result, int status, const char* output) {
     const Service unit{"trial.service", {{"Result", result}, {"ExecMainStatus", std::to_string(status)}}};
-    return explain_trial_failure(unit, output, "[journal]");
+    return base::one_line(explain_trial_failure(unit, output, "[journal]"));
   }
   static void check_health(Cause cause, const std::vector<std::string>& ports, bool is_hopeless,
                            const char* phrase) {

@@ -14,7 +14,7 @@ TEST_GROUP(SetupUndo) {
   }
   void check_refusal(const std::string& line, Code code, const char* phrase) {
     const Status refusal = machine.plan_to_undo(line).status();
-    STRCMP_CONTAINS(phrase, refusal.message().c_str());
+    STRCMP_CONTAINS(phrase, base::one_line(refusal.message()).c_str());
     CHECK(refusal.code() == code);
   }
   void join_with_token() {
