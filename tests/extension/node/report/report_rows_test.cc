@@ -19,8 +19,8 @@ TEST_GROUP(ReportRows) {
       "it is late",
       R"(["a.db","say \"b\"\u000a.db"])",
       0,
-      R"([{"text":"plain"},{"text":"run","command":"files choose","directory":"/n2","is_failure":true,)"
-      R"("left_by_lock":"app","is_stored_at_exit":true}])",
+      (R"([{"text":"plain"},{"text":"run","command":"files choose","directory":"/n2","is_failure":true,)"
+       R"("left_by_lock":"app","is_stored_at_exit":true}])"),
       1,
       "copying, 6 of 39 MB",
       "no space",

@@ -77,12 +77,12 @@ struct Operand {
   bool operator&(const auto& right) && { return noted(left & right, " & ", right); }
 };
 
-// In `observer <= a == b`, the first operator binds to `a` alone, because no comparison has a higher precedence.
+// In `observer << a == b`, the first operator binds to `a` alone, because comparisons have a lower precedence.
 struct Observer {
   std::string seen;
 
   template <typename Left>
-  Operand<Left> operator<=(const Left& left) {
+  Operand<Left> operator<<(const Left& left) {
     return {left, seen};
   }
 
@@ -102,7 +102,7 @@ struct Observer {
   do {                                                                                            \
     _Pragma("GCC diagnostic push") _Pragma("GCC diagnostic ignored \"-Wparentheses\"")            \
     ::dqlite::checked::Observer observer_;                                                        \
-    observer_.check(static_cast<bool>(observer_ <= __VA_ARGS__), #__VA_ARGS__, __FILE__, __LINE__); \
+    observer_.check(static_cast<bool>(observer_ << __VA_ARGS__), #__VA_ARGS__, __FILE__, __LINE__); \
     _Pragma("GCC diagnostic pop")                                                                 \
   } while (false)
 // clang-format on
