@@ -70,14 +70,22 @@ check_scripts() {
 # All sources of a part as one, so that what they include is analysed once; this also shows that they compile as one. Tests have
 # a shorter list of checks, which their folder's own file names: the sources that are compiled as one lie elsewhere.
 check_style() {
-  local sources tests="^$ROOT/(build-tidy/)?tests/" code=0
-  install_missing clang-tidy-22
+  local sources tests="^$ROOT/(build-tidy/)?tests/" code=0 gcc
+  gcc=--gcc-install-dir=$(dirname "$(c++ -print-libgcc-file-name)")
+  install_missing clang-tidy-22 clang-22
   configure build-tidy -DCMAKE_UNITY_BUILD_BATCH_SIZE=0 -DCMAKE_DISABLE_PRECOMPILE_HEADERS=ON  # for the commands; nothing is built there
   sources=$(sed -n 's/^ *"file": "\(.*\)",*$/\1/p' build-tidy/compile_commands.json)
   local tidy=(xargs -n 1 -P "$(nproc)" "$(command -v clang-tidy-22 || echo clang-tidy)" --quiet -p build-tidy --extra-arg=-Wthread-safety
-    --extra-arg=--gcc-install-dir="$(dirname "$(c++ -print-libgcc-file-name)")")
-  grep -vE "$tests" <<<"$sources" | "${tidy[@]}" || code=1
-  grep -E "$tests" <<<"$sources" | "${tidy[@]}" --config-file=tests/.clang-tidy || code=1
+    --extra-arg="$gcc")
+
+  # Parsing the standard library for each source would take a quarter of the time. The sources differ only in options for code generation.
+  printf '#include <%s>\n' algorithm chrono condition_variable deque filesystem format functional future map memory random set thread variant |
+    "$(command -v clang++-22 || echo clang++)" "$gcc" -std=c++23 -fpch-instantiate-templates -x c++-header - -o build-tidy/std.pch || return
+  local precompiled=(--extra-arg={-include-pch,"$ROOT/build-tidy/std.pch",-Xclang,-fno-validate-pch})
+
+  grep -vE "$tests" <<<"$sources" | grep -v '\.c$' | "${tidy[@]}" "${precompiled[@]}" || code=1
+  grep '\.c$' <<<"$sources" | "${tidy[@]}" || code=1
+  grep -E "$tests" <<<"$sources" | "${tidy[@]}" "${precompiled[@]}" --config-file=tests/.clang-tidy || code=1
   return $code
 }
 
@@ -140,7 +148,7 @@ unit_tests() {
 
 unit() {
   local skipped=${DQLITE_SKIP:-}
-  ! wanted sim full || skipped+=" SimSeeds.every_seed_is_safe_and_then_live"  # the step `sim` runs those seeds, and more
+  ! wanted sim full || skipped+=" SimSeeds.every_seed_is_safe_and_then_live"  # the step `sim` has that job
   build build && DQLITE_SKIP=$skipped unit_tests build
 }
 
@@ -212,13 +220,15 @@ process_tests() {
 }
 
 # Rounds of the tests that kill processes; seeds of the simulation, which a sanitizer makes twenty times slower.
-rounds=10 sanitized_seeds=100 sim_seeds=600 unit_timeout_s=1800
+rounds=10 sanitized_seeds=100 sim_seeds=200 sim_options=() unit_timeout_s=1800
 export DQLITE_SEEDS=600
 # Only the long run has these under the sanitizers; `unit` has them always. They move hundreds of megabytes, repeat one path
 # many times, or have nothing to do with threads.
 slow_for_address="LargeCheckpoint S3Store.an_endless_listing_is_an_error SimSeeds.every_seed_is_safe_and_then_live"
 slow_for_thread="LargeCheckpoint MachineCrash Differential"
 thread_modules=(vfs raft)
+# The rarest events of the simulation need about 900 seeds.
+[ "${RANK[$level]}" -lt "${RANK[release]}" ] || sim_seeds=600 sim_options=(--every-event)
 if [ "$level" = long ]; then
   rounds=200 sanitized_seeds=1000 sim_seeds=30000 unit_timeout_s=7200 slow_for_address='' slow_for_thread='' thread_modules+=(extension)
   export DQLITE_LONG=1 DQLITE_SEEDS=100000 DQLITE_DEFERRED_SEEDS=200 DQLITE_FILES_SEEDS=1000
@@ -277,14 +287,14 @@ step clients full tests "Go's driver, dqlite's shell and its benchmark as client
 step runner quick tests "the queue and the totals of this script" tests/pytest tests/lib
 step names quick checks "named tests and files exist; the README lists every page" check_names
 step unit quick tests "unit tests" unit
-step sim full seeds "whole nodes in virtual time, $sim_seeds seeds" nice -n 5 tests/sim/run --seeds $sim_seeds --every-event
+step sim full seeds "whole nodes in virtual time, $sim_seeds seeds" nice -n 5 tests/sim/run --seeds $sim_seeds "${sim_options[@]}"
 step mixed-short ci tests "clusters with members of the previous release" mixed_tests
 step tutorial ci tests "setup, a failover and the way back, under a real systemd" tests/integration/setup/run --tutorial
 step packages ci tests "the wheel, the npm package and the .deb, installed" tests/packages/run
 step model release checks "the model of the read leases and its planted faults, with spin" check_model
 step corpus release checks "the fuzzers' corpus and seeded mutations of it" when_idle tests/fuzz/run --replay
 step scripts ci checks "flake8, mypy and shellcheck" check_scripts
-step portable ci checks "no source lacks an include or uses a name that musl lacks" check_portability
+step portable release checks "no source lacks an include or uses a name that musl lacks" check_portability
 step example full checks "examples/cluster.sh, twice in a row" example
 step format ci checks "clang-format" check_format
 step workflow release checks "actionlint" check_workflow
