@@ -2,6 +2,7 @@
 #include <cstdlib>
 #include <cstring>
 
+#include "codec/base/check.h"
 #include "tests/sim/simulation.h"
 
 using namespace dqlite::raft;
@@ -32,6 +33,9 @@ std::string command_for(const SimulationOptions& options) {
 std::string run_once(const SimulationOptions& options, Counters* counters = nullptr) {
   Simulation simulation(options);
   std::string violation = simulation.run();
+  // A check that fails while a node stops reaches nobody else.
+  if (const char* check = dqlite::Checks::take_process_failure(); check != nullptr && violation.empty())
+    violation = std::string("internal check failed: ") + check;
   if (counters != nullptr) counters->add(simulation.counters());
   return violation;
 }
