@@ -18,10 +18,6 @@ constexpr size_t kDigits = 16;
 constexpr uint64_t kIndexLimit = uint64_t{1} << 62;
 constexpr uint64_t kTimeLimitMs = uint64_t{1} << 47;
 
-std::string hexadecimal(uint64_t number) {
-  return formatted("{:016x}", number);
-}
-
 // Returns 0 where the name has no number.
 uint64_t number_at(std::string_view name, size_t offset) {
   uint64_t number = 0;
@@ -40,13 +36,12 @@ std::string folder_of(const raft::ClusterId& cluster, ObjectKind kind) {
 }
 
 std::string name_of(const raft::ClusterId& cluster, const Object& object) {
-  std::string name = folder_of(cluster, object.kind);
-  for (const uint64_t number :
-       {object.last.index, object.last.term, object.previous.index, object.previous.term})
-    name.append(hexadecimal(number)).append("-");
-  name += hexadecimal(static_cast<uint64_t>(object.time.time_since_epoch().count()));
+  const auto time_ms = static_cast<uint64_t>(object.time.time_since_epoch().count());
+  std::string name =
+      formatted("{}{:016x}-{:016x}-{:016x}-{:016x}-{:016x}", folder_of(cluster, object.kind),
+                object.last.index, object.last.term, object.previous.index, object.previous.term, time_ms);
   if (object.is_link()) return name + "-" + object.other.text();
-  return object.kind == ObjectKind::kPart ? name + "-" + hexadecimal(object.part) : name;
+  return object.kind == ObjectKind::kPart ? formatted("{}-{:016x}", name, object.part) : name;
 }
 
 std::optional<ListedObject> parse_name(std::string_view name) {

@@ -12,8 +12,7 @@ namespace {
 Status write_scratch(const Scratch& scratch, std::shared_ptr<vfs::DataFile>& file, uint64_t offset,
                      ByteView bytes) {
   if (file == nullptr) {
-    DQLITE_TRY_VALUE(std::shared_ptr<vfs::DataFile> created, scratch.create_file());
-    file = std::move(created);
+    DQLITE_TRY_VALUE(file, scratch.create_file());
   }
   return file->write(offset, bytes);
 }
