@@ -114,12 +114,7 @@ std::set<std::string> ChangeWatch::find_other_names() {
   // A link causes no event for the names that the file has had before. A directory that cannot be listed has moved, or is held back.
   std::set<std::string> keys;
   for (const auto& [prefix, watch] : watches_) {
-    const Result<Descriptor> directory = tree_.open_directory(prefix);
-    const Result<std::vector<ListedName>> names =
-        directory.is_ok() ? list_directory(*directory, prefix) : directory.status();
-    if (!names.is_ok()) continue;
-
-    for (const ListedName& each : *names) {
+    for (const ListedName& each : names_within(tree_.open_directory(prefix))) {
       if (each.is_directory || !inodes.contains(each.inode)) continue;
 
       const std::string key = prefix + each.name;

@@ -350,7 +350,7 @@ Result<bool> DatabaseReader::read_page(uint32_t number) {
   // The event of a concurrent write may come late, but not after the writer has released its lock.
   has_event_ = true;
   is_main_examined_ = false;
-  DQLITE_TRY(read_main_page(main_, place_.path, number, page_));
+  DQLITE_TRY(read_padded(main_, place_.path, uint64_t{number - 1} * page_.size(), page_));
   return true;
 }
 

@@ -1,6 +1,5 @@
 #include "extension/programs/files/holder/recorder.h"
 
-#include <fcntl.h>
 #include <poll.h>
 #include <sys/inotify.h>
 

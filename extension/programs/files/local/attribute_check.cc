@@ -8,7 +8,7 @@ namespace dqlite::launcher::files {
 
 MountSupports::MountSupports(const Tree& tree) {
   for (const Mount& mount : mounts_of(tree)) {
-    const std::string prefix = mount.is_selected_directory() ? mount.key : mount.key + "/";
+    const std::string prefix = mount.prefix();
     if (mount.is_network() && !mount.is_selected_directory())
       continue;  // it may hang, and waiters leave it alone
 

@@ -18,7 +18,7 @@ std::string row_of(const RunId& run) {
 std::set<std::string> own_candidates(const Tree& tree) {
   std::set<std::string> prefixes;
   for (const Mount& mount : mounts_of(tree)) {
-    if (mount.may_be_shared()) prefixes.insert(mount.is_selected_directory() ? mount.key : mount.key + "/");
+    if (mount.may_be_shared()) prefixes.insert(mount.prefix());
   }
   return prefixes;
 }

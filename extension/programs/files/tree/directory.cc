@@ -247,6 +247,13 @@ Result<std::vector<ListedName>> list_directory(const Descriptor& directory, cons
   }
 }
 
+std::vector<ListedName> names_within(const Result<Descriptor>& directory) {
+  Result<std::vector<ListedName>> names =
+      directory.is_ok() ? list_directory(*directory, "") : directory.status();
+  if (!names.is_ok()) return {};
+  return std::move(*names);
+}
+
 Status list_tree(const Directory& top, const std::string& prefix,
                  const std::function<Status(const std::string&, const FileInfo&)>& take) {
   for (std::vector<std::string> pending{""}; !pending.empty();) {
@@ -268,6 +275,16 @@ Status list_tree(const Directory& top, const std::string& prefix,
       if (S_ISDIR(info.st_mode)) pending.push_back(current + each.name + "/");
     }
   }
+  return Status::ok();
+}
+
+Status read_padded(const Descriptor& file, const std::string& path, uint64_t offset, std::span<uint8_t> out) {
+  begin_step();
+  const base::Transferred got = base::read_at(file.get(), offset, out);
+  errno = got.error;
+  if (got.error != 0) return failed_to("read", path);
+
+  std::ranges::fill(out.subspan(got.bytes), 0);
   return Status::ok();
 }
 

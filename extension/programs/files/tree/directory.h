@@ -6,6 +6,7 @@
 
 #include <functional>
 #include <optional>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
@@ -102,10 +103,14 @@ struct ListedName {
   ino_t inode = 0;
 };
 Result<std::vector<ListedName>> list_directory(const Descriptor& directory, const std::string& path);
+// Returns no names if the directory could not be opened, or cannot be listed.
+std::vector<ListedName> names_within(const Result<Descriptor>& directory);
 // Passes all that is below `prefix` to `take`, with its path relative to `prefix`. Skips what is missing, or is removed meanwhile.
 Status list_tree(const Directory& top, const std::string& prefix,
                  const std::function<Status(const std::string&, const FileInfo&)>& take);
 
+// Fills `out` with zeros beyond the end of the file.
+Status read_padded(const Descriptor& file, const std::string& path, uint64_t offset, std::span<uint8_t> out);
 // Passes each chunk of the first `size` bytes to `take`, and returns how many bytes there were.
 Result<uint64_t> read_chunks(const Descriptor& file, const std::string& path, uint64_t offset, uint64_t size,
                              const std::function<Status(ByteView)>& take);

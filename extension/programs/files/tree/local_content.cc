@@ -75,7 +75,7 @@ std::optional<uint64_t> read_paged_digest(const Place& main, uint64_t max_bytes)
     if (const auto frame = frame_of.find(number); frame != frame_of.end())
       return wal.read_page(frame->second, page);
     if (journal && journal->has_page(number)) return journal->read_page(number, page);
-    return read_main_page(*file, main.path, number, page).is_ok();
+    return read_padded(*file, main.path, uint64_t{number - 1} * page.size(), page).is_ok();
   };
   for (uint64_t number = 1; number <= size.pages; number++) {
     if (!read_page(static_cast<uint32_t>(number))) return std::nullopt;

@@ -75,8 +75,7 @@ Status sync_file_systems(const Tree& tree) {
   for (const Mount& mount : mounts_of(tree)) {
     if (mount.is_network()) continue;
 
-    const Result<Descriptor> opened =
-        tree.open_directory(mount.is_selected_directory() ? mount.key : mount.key + "/");
+    const Result<Descriptor> opened = tree.open_directory(mount.prefix());
     if (opened.status().code() == Code::kFull) return opened.status();
 
     begin_step();

@@ -17,6 +17,7 @@ struct Mount {
   std::string type;
 
   [[nodiscard]] bool is_selected_directory() const { return key.ends_with('/'); }
+  [[nodiscard]] std::string prefix() const { return is_selected_directory() ? key : key + "/"; }
   [[nodiscard]] bool is_network() const;
   [[nodiscard]] bool is_local_disk() const;
   // False for a selected directory on a local disk, which Directory::reserve protects.

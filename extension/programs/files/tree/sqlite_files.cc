@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <array>
 #include <bit>
-#include <cerrno>
 #include <cstring>
 
 #include "codec/base/io/posix_io.h"
@@ -162,17 +161,6 @@ std::optional<MainHeader> read_main_header(const Descriptor& main) {
                     bytes[19] == 2,
                     pages * page_size <= file_bytes,
                     pages * page_size < file_bytes};
-}
-
-Status read_main_page(const Descriptor& main, const std::string& path, uint64_t number,
-                      std::span<uint8_t> page) {
-  begin_step();
-  const base::Transferred got = base::read_at(main.get(), (number - 1) * page.size(), page);
-  errno = got.error;
-  if (got.error != 0) return failed_to("read", path);
-
-  std::ranges::fill(page.subspan(got.bytes), 0);
-  return Status::ok();
 }
 
 MainLock main_lock_of(const Descriptor& main) {

@@ -28,9 +28,6 @@ struct MainHeader {
 
 // Returns nothing if the file is no database.
 std::optional<MainHeader> read_main_header(const Descriptor& main);
-// Fills `page` with zeros beyond the end of the file.
-Status read_main_page(const Descriptor& main, const std::string& path, uint64_t number,
-                      std::span<uint8_t> page);
 
 // The strongest lock that any connection has on the main file.
 enum class MainLock : uint8_t { kNone, kShared, kReserved, kExclusive };

@@ -250,8 +250,7 @@ Result<Place> Tree::locate(const std::string& key) const {
   return directory_of(root).locate(key.substr(root.prefix.size()));
 }
 
-Result<std::optional<Tree::Found>> Tree::examine(const std::string& key) const {
-  Result<Place> place = locate(key);
+Result<std::optional<Tree::Found>> Tree::Found::at(Result<Place> place) {
   if (place.status().code() == Code::kNotFound) return std::optional<Found>();
   DQLITE_TRY(place);
 

@@ -33,6 +33,9 @@ class Tree {
   struct Found {
     Place place;
     FileInfo info;
+
+    // Returns nothing if `place` is kNotFound, or has no file.
+    static Result<std::optional<Found>> at(Result<Place> place);
   };
   // A mount whose content belongs to this machine, and is neither stored nor touched.
   struct UnstoredMount {
@@ -106,7 +109,9 @@ class Tree {
   // These five take a key that is in a selected directory.
   [[nodiscard]] Result<Place> locate(const std::string& key) const;
   // Returns nothing if the key does not exist.
-  [[nodiscard]] Result<std::optional<Found>> examine(const std::string& key) const;
+  [[nodiscard]] Result<std::optional<Found>> examine(const std::string& key) const {
+    return Found::at(locate(key));
+  }
   // Like `examine`, but also returns nothing after a failure.
   [[nodiscard]] std::optional<Found> find(const std::string& key) const;
   [[nodiscard]] Result<Descriptor> open_directory(const std::string& prefix) const;

@@ -40,13 +40,7 @@ Result<uint64_t> digest_of_found(const std::optional<Tree::Found>& found) {
 
 Result<std::optional<Tree::Found>> find_aside(const std::string& aside_directory, const std::string& source) {
   const Result<Directory> aside = Directory::open(aside_directory);
-  Result<Place> place = aside.is_ok() ? aside->locate(source) : aside.status();
-  if (place.status().code() == Code::kNotFound) return std::optional<Tree::Found>();
-  DQLITE_TRY(place);
-
-  DQLITE_TRY_VALUE(const std::optional<FileInfo> info, place->info());
-  if (!info) return std::optional<Tree::Found>();
-  return std::optional(Tree::Found{std::move(*place), *info});
+  return Tree::Found::at(aside.is_ok() ? aside->locate(source) : aside.status());
 }
 
 StoredDigest digests_in(Store& store) {

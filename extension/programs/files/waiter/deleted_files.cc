@@ -42,13 +42,7 @@ bool is_space_short(const Directory& directory, uint64_t needed_bytes) {
 // Deletes the directory `relative` and its content for as long as `may_delete` holds.
 void delete_kept_tree(const Directory& top, const std::string& relative,
                       const std::function<bool()>& may_delete) {
-  std::vector<ListedName> names;
-  if (const Result<Descriptor> directory = top.open_directory(relative + "/"); directory.is_ok()) {
-    if (Result<std::vector<ListedName>> listed = list_directory(*directory, relative); listed.is_ok())
-      names = std::move(*listed);
-  }
-
-  for (const ListedName& each : names) {
+  for (const ListedName& each : names_within(top.open_directory(relative + "/"))) {
     if (!may_delete()) return;
 
     if (each.is_directory) {
@@ -114,13 +108,12 @@ Status DeletedFiles::keep_stored(const std::map<std::string, Entry>& entries, St
 
 void DeletedFiles::expire(time_t now, Deadline deadline, uint64_t needed_bytes) const {
   const Result<Directory> top = Directory::open(path_);
-  const Result<Descriptor> opened = top.is_ok() ? top->open_directory("") : top.status();
-  Result<std::vector<ListedName>> hours = opened.is_ok() ? list_directory(*opened, path_) : opened.status();
-  if (!hours.is_ok()) return;
+  if (!top.is_ok()) return;
 
-  std::ranges::sort(*hours, {}, &ListedName::name);
+  std::vector<ListedName> hours = names_within(top->open_directory(""));
+  std::ranges::sort(hours, {}, &ListedName::name);
   const std::string oldest_kept = time_name(now - kRetentionSeconds, kHourFormat);
-  for (const ListedName& hour : *hours) {
+  for (const ListedName& hour : hours) {
     // The operator may have saved something here under another name.
     const std::string time = hour.name.substr(0, hour.name.find('~'));
     if (::fnmatch("[0-9]???????T[0-9][0-9]Z", time.c_str(), 0) != 0) continue;

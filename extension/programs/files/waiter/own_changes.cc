@@ -198,12 +198,9 @@ bool has_mounted_file(const Tree& tree, const std::string& key, const codec::Unp
 }
 
 bool is_empty(const Tree& tree, const Root& root) {
-  const Result<Descriptor> directory = tree.open_directory(root.prefix);
-  const Result<std::vector<ListedName>> names =
-      directory.is_ok() ? list_directory(*directory, root.path) : directory.status();
-  return !names.is_ok() || std::ranges::none_of(*names, [&](const ListedName& each) {
-    return tree.is_tracked(root.prefix + each.name);
-  });
+  const std::vector<ListedName> names = names_within(tree.open_directory(root.prefix));
+  return std::ranges::none_of(
+      names, [&](const ListedName& each) { return tree.is_tracked(root.prefix + each.name); });
 }
 
 }  // namespace

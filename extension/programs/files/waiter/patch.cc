@@ -85,14 +85,8 @@ class Patch {
 
   // The file reads as zeros beyond its end, as it does after it has been extended.
   Status read_local(uint64_t offset, size_t size) {
-    begin_step();
     local_.resize(size);
-    const base::Transferred got = base::read_at(file_.get(), offset, local_);
-    errno = got.error;
-    if (got.error != 0) return failed_to("read", path_);
-
-    std::ranges::fill(std::span(local_).subspan(got.bytes), 0);
-    return Status::ok();
+    return read_padded(file_, path_, offset, local_);
   }
 
   // Returns its checksum.
