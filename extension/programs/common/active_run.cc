@@ -20,27 +20,9 @@
 namespace dqlite::launcher {
 namespace {
 
-constexpr off_t kRunByte = 0;
-constexpr off_t kFollowerByte = 1;
-constexpr off_t kExpiryByte = 2;
-
-struct flock byte_lock(int16_t type, off_t byte) {
-  struct flock lock {};
-  lock.l_type = type;
-  lock.l_start = byte;
-  lock.l_len = 1;
-  return lock;
-}
-
-bool set_byte_lock(const Descriptor& file, int16_t type, off_t byte) {
-  struct flock lock = byte_lock(type, byte);
-  return ::fcntl(file.get(), F_OFD_SETLK, &lock) == 0;
-}
-
-bool is_byte_locked(const Descriptor& file, off_t byte) {
-  struct flock lock = byte_lock(F_WRLCK, byte);
-  return ::fcntl(file.get(), F_OFD_GETLK, &lock) == 0 && lock.l_type != F_UNLCK;
-}
+constexpr uint64_t kRunByte = 0;
+constexpr uint64_t kFollowerByte = 1;
+constexpr uint64_t kExpiryByte = 2;
 
 }  // namespace
 
@@ -66,8 +48,8 @@ Result<ActiveRun> ActiveRun::announce(const RunDetails& details) {
                            (details.has_files ? " 1\n" : " 0\n");
   int error =
       run.file_.is_open() ? base::write_at(run.file_.get(), 0, Bytes(text.begin(), text.end())).error : errno;
-  if (error == 0 &&
-      !(set_byte_lock(run.file_, F_WRLCK, kExpiryByte) && set_byte_lock(run.file_, F_WRLCK, kRunByte)))
+  if (error == 0 && !(set_range_lock(run.file_.get(), F_WRLCK, kExpiryByte, 1) &&
+                      set_range_lock(run.file_.get(), F_WRLCK, kRunByte, 1)))
     error = errno;
   if (error == 0) return run;
   return base::file_failure("write", path, error);
@@ -86,11 +68,11 @@ std::optional<ActiveRun> ActiveRun::find(const std::string& directory, const std
 }
 
 void ActiveRun::end() const {
-  set_byte_lock(file_, F_UNLCK, kRunByte);
+  set_range_lock(file_.get(), F_UNLCK, kRunByte, 1);
 }
 
 void ActiveRun::expire() const {
-  set_byte_lock(file_, F_UNLCK, kExpiryByte);
+  set_range_lock(file_.get(), F_UNLCK, kExpiryByte, 1);
 }
 
 void ActiveRun::remove() const {
@@ -100,19 +82,19 @@ void ActiveRun::remove() const {
 }
 
 bool ActiveRun::has_expired() const {
-  return !is_byte_locked(file_, kExpiryByte);
+  return !is_range_locked(file_.get(), kExpiryByte, 1);
 }
 
 bool ActiveRun::has_followers() const {
-  return is_byte_locked(file_, kFollowerByte);
+  return is_range_locked(file_.get(), kFollowerByte, 1);
 }
 
 void ActiveRun::follow() const {
-  set_byte_lock(file_, F_RDLCK, kFollowerByte);
+  set_range_lock(file_.get(), F_RDLCK, kFollowerByte, 1);
 }
 
 bool ActiveRun::is_active() const {
-  return is_byte_locked(file_, kRunByte);
+  return is_range_locked(file_.get(), kRunByte, 1);
 }
 
 }  // namespace dqlite::launcher

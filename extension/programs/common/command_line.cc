@@ -18,10 +18,6 @@ std::string name_of(std::string option) {
   return option;
 }
 
-bool contains(const std::vector<std::string_view>& names, std::string_view name) {
-  return std::ranges::contains(names, name);
-}
-
 Status unknown_option(const std::string& option, const CommandSyntax& syntax) {
   DQLITE_TRY(codec::check_stray_characters(option).in("unknown option " + option));
 
@@ -42,7 +38,7 @@ Status add_value(const std::string& option, const std::string& value, const Comm
   DQLITE_TRY(codec::check_stray_characters(value).in("invalid " + option));
 
   const auto [known, is_new] = line.values.emplace(name_of(option), value);
-  if (contains(syntax.repeatable, known->first)) {
+  if (std::ranges::contains(syntax.repeatable, known->first)) {
     std::vector<std::string>& list = line.lists[known->first];
     if (!std::ranges::contains(list, value)) list.push_back(value);
     return Status::ok();
@@ -100,13 +96,13 @@ Result<CommandLine> read_command_line(const std::vector<std::string>& arguments,
     const std::string option = argument.substr(0, equals);
     const bool is_switched =
         has_value || (next != arguments.end() && (codec::means_on(*next) || codec::means_off(*next)));
-    if (contains(syntax.flags, name_of(option)) &&
-        !(is_switched && contains(syntax.options, name_of(option)))) {
+    const bool takes_value = std::ranges::contains(syntax.options, name_of(option));
+    if (std::ranges::contains(syntax.flags, name_of(option)) && !(is_switched && takes_value)) {
       if (has_value) return Status(Code::kInvalid, option + " takes no value");
       line.flags.insert(name_of(option));
       continue;
     }
-    if (!contains(syntax.options, name_of(option))) return unknown_option(option, syntax);
+    if (!takes_value) return unknown_option(option, syntax);
     if (!has_value && (next == arguments.end() || next->starts_with("--")))
       return Status(Code::kInvalid, option + " requires a value");
     const std::string value = has_value ? argument.substr(equals + 1) : *next++;

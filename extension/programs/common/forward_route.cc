@@ -6,6 +6,7 @@
 #include <limits>
 
 #include "codec/base/net/socket_address.h"
+#include "codec/base/text/lists.h"
 #include "codec/checksum.h"
 #include "codec/fields.h"
 
@@ -45,10 +46,8 @@ std::string host_of_member(const std::string& address) {
 
 std::vector<ForwardRule> parse_advertised_rules(std::string_view text) {
   std::vector<ForwardRule> rules;
-  while (!text.empty()) {
-    const std::string_view item = text.substr(0, text.find(','));
+  for (const std::string& item : base::parts_of(text, ",")) {
     if (const std::optional<ForwardRule> rule = parse_forward_rule(item)) rules.push_back(*rule);
-    text.remove_prefix(std::min(item.size() + 1, text.size()));
   }
   return rules;
 }

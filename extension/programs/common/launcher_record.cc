@@ -36,20 +36,6 @@ Descriptor open_to_read(const std::string& path) {
   return Descriptor(::open(path.c_str(), O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
 }
 
-// A length of 0 stands for all later bytes.
-struct flock range_lock(int16_t type, uint64_t start, uint64_t length) {
-  struct flock lock {};
-  lock.l_type = type;
-  lock.l_start = static_cast<off_t>(start);
-  lock.l_len = static_cast<off_t>(length);
-  return lock;
-}
-
-bool is_range_locked(const Descriptor& file, uint64_t start, uint64_t length) {
-  struct flock lock = range_lock(F_WRLCK, start, length);
-  return ::fcntl(file.get(), F_OFD_GETLK, &lock) == 0 && lock.l_type != F_UNLCK;
-}
-
 }  // namespace
 
 // The result is reduced to a valid offset above 0.
@@ -112,17 +98,17 @@ Descriptor announce_launcher(const std::string& directory, const std::string& lo
   if (const int created = base::create_node_file(path, O_RDONLY); created >= 0) base::close_file(created);
 
   Descriptor file = open_to_read(path);
-  struct flock byte = range_lock(F_RDLCK, command, 1);
-  ::fcntl(file.get(), F_OFD_SETLK, &byte);
+  set_range_lock(file.get(), F_RDLCK, command, 1);
   return file;
 }
 
 bool has_running_launcher(const std::string& directory, const std::string& lock) {
-  return is_range_locked(open_to_read(launchers_path(directory, lock)), 0, 0);
+  return is_range_locked(open_to_read(launchers_path(directory, lock)).get(), 0, 0);
 }
 
 bool has_other_command(const Descriptor& announcement, uint64_t command) {
-  return is_range_locked(announcement, 0, command) || is_range_locked(announcement, command + 1, 0);
+  return is_range_locked(announcement.get(), 0, command) ||
+         is_range_locked(announcement.get(), command + 1, 0);
 }
 
 }  // namespace dqlite::launcher

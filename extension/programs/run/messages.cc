@@ -35,6 +35,11 @@ void print_warning(const std::string& message) {
   print_problem(LOG_WARNING, "warning: " + message);
 }
 
+void exit_with_failure(const Status& failure) {
+  print_problem(LOG_ERR, failure.message());
+  ::_exit(1);
+}
+
 void print_progress(const std::string& message) {
   if (prints_progress) std::cerr << "dqlite-run: " + base::one_line(message) + "\n";
 }

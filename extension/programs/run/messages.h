@@ -11,6 +11,8 @@ namespace dqlite::launcher {
 // Prints one line, whatever `message` contains. `priority` is LOG_ERR or another level of syslog.
 void print_problem(int priority, const std::string& message);
 void print_warning(const std::string& message);
+// Prints the failure, and exits with 1 without running exit handlers.
+[[noreturn]] void exit_with_failure(const Status& failure);
 // Prints a line that says only that all is well. `omit_progress` is for a tool, whose output cron would mail.
 void print_progress(const std::string& message);
 void omit_progress();

@@ -38,12 +38,6 @@ bool has_node_file(const std::filesystem::path& directory, std::string_view pref
       [prefix](const auto& entry) { return entry.path().filename().string().starts_with(prefix); });
 }
 
-Status start_briefly(const std::string& directory, const std::string& extension, const std::string& action,
-                     std::initializer_list<std::string_view> kept) {
-  DQLITE_TRY(load_with_only(extension, kept));
-  return start_directory(directory, action);
-}
-
 Status load_with_only(const std::string& extension, std::initializer_list<std::string_view> kept) {
   base::save_key_in_variable();
   for (const parameter::Declaration* declared : parameter::kAll) {

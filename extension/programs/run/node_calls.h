@@ -12,11 +12,8 @@ namespace dqlite::launcher {
 
 // Calls dqlite_start() in the loaded extension. `action` may be empty.
 Status start_directory(const std::string& directory, const std::string& action);
-// Calls dqlite_start() with only the parameters `kept`, because the program's URI may override the others, and the node
+// Loads the extension with only the parameters `kept`, because the program's URI may override the others, and the node
 // remembers those. It does not remember clients=0. Changes the environment, so it needs a process of its own.
-Status start_briefly(const std::string& directory, const std::string& extension, const std::string& action,
-                     std::initializer_list<std::string_view> kept);
-// The part of `start_briefly` that precedes `start_directory`.
 Status load_with_only(const std::string& extension, std::initializer_list<std::string_view> kept);
 // Prepares a child process of a launcher to load the extension without the program's settings, and with the functions of
 // extension/sql/program_functions.h.

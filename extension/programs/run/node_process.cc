@@ -11,7 +11,6 @@
 #include <cstdlib>
 #include <cstring>
 #include <filesystem>
-#include <iostream>
 #include <memory>
 #include <thread>
 
@@ -223,7 +222,8 @@ void flush_archive(const std::string& directory, const std::string& extension) {
       has_node_file(directory, base::kRestoringFile))
     return;
 
-  const Status flushed = start_briefly(directory, extension, "flush", {"plaintext", "log"});
+  Status flushed = load_with_only(extension, {"plaintext", "log"});
+  if (flushed.is_ok()) flushed = start_directory(directory, "flush");
   if (flushed.is_ok()) return;
 
   print_problem(LOG_ERR, formatted("the archive may lack the last transactions of {}: {}; keep that "

@@ -45,9 +45,7 @@ Status FilesKeeper::lock_directory() {
   if (!file.is_open() && errno == EEXIST) file = Descriptor(base::open_file(path, O_RDWR | O_NOFOLLOW));
   if (!file.is_open()) return failed_to("open", path);
 
-  struct flock whole {};
-  whole.l_type = F_WRLCK;
-  if (::fcntl(file.get(), F_OFD_SETLK, &whole) != 0)
+  if (!set_range_lock(file.get(), F_WRLCK, 0, 0))
     return {Code::kBusy, "another launcher on this machine keeps the files"};
 
   lock_ = std::move(file);

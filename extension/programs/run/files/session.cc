@@ -12,7 +12,6 @@
 #include "codec/base/io/trusted_path.h"
 #include "codec/base/text/lists.h"
 #include "codec/base/text/quoting.h"
-#include "codec/fields.h"
 #include "codec/options/path_values.h"
 #include "extension/programs/common/installed_files.h"
 #include "extension/programs/run/messages.h"

@@ -112,7 +112,7 @@ class Session {
   Status check_replacement(const Head& head);
   // Returns the options with which dqlite-ctl finds this lock and this node.
   [[nodiscard]] std::string command_options() const;
-  [[nodiscard]] std::string choose_command() const { return "dqlite-ctl files choose" + command_options(); }
+  [[nodiscard]] std::string choose_command(const std::vector<std::string>& paths = {}) const;
   // Returns the value for Head::selection.
   [[nodiscard]] std::string selection_text() const;
 
@@ -163,7 +163,6 @@ class Session {
   }
   [[nodiscard]] std::string paths_text(const std::vector<std::string>& keys) const;
   void announce(const Plan& plan) const;
-  [[nodiscard]] std::string choose_command(const std::vector<std::string>& paths) const;
   [[nodiscard]] std::string repeat_remedy(const std::vector<std::string>& keys) const;
 
   Status list_as_paged(std::set<std::string> names);

@@ -7,7 +7,6 @@
 #include "codec/base/io/database_path.h"
 #include "codec/base/io/node_names.h"
 #include "codec/base/text/quoting.h"
-#include "codec/fields.h"
 #include "codec/node/paged_databases.h"
 #include "codec/options/path_values.h"
 #include "extension/programs/files/local/state_file.h"

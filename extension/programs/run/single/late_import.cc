@@ -196,9 +196,7 @@ void LateImport::lock_replaced_file() const {
   struct stat file {};
   if (::fstat(file_.get(), &file) != 0 || file.st_ino == base::inode_at(path_)) return;
 
-  struct flock whole {};
-  whole.l_type = F_WRLCK;
-  ::fcntl(file_.get(), F_OFD_SETLK, &whole);
+  set_range_lock(file_.get(), F_WRLCK, 0, 0);
 }
 
 }  // namespace dqlite::launcher

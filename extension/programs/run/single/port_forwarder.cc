@@ -36,10 +36,8 @@ bool is_port_taken(const base::Address& address) {
   base::SocketAddresses addresses = numeric_tcp_addresses(address);
   if (addresses.empty()) addresses = numeric_tcp_addresses({.port = address.port});
 
-  const int probe = bind_tcp_socket(addresses);
-  if (probe < 0) return errno == EADDRINUSE;
-  ::close(probe);
-  return false;
+  const Descriptor probe(bind_tcp_socket(addresses));
+  return !probe.is_open() && errno == EADDRINUSE;
 }
 
 }  // namespace
@@ -154,7 +152,6 @@ bool PortForwarder::read_reports(Deadline deadline) {
 
 bool PortForwarder::handle_exit(pid_t child, int status) {
   if (pid_ == 0 || child != pid_) return false;
-  if (WIFSTOPPED(status)) return true;
 
   std::string end = "has failed";
   if (WIFSIGNALED(status)) end = "was killed by signal " + std::to_string(WTERMSIG(status));

@@ -4,6 +4,7 @@
 #include <cstdlib>
 
 #include "codec/base/net/address.h"
+#include "codec/base/text/lists.h"
 #include "codec/cluster_lock.h"
 #include "codec/options/amounts.h"
 #include "codec/options/settings.h"
@@ -28,10 +29,8 @@ Result<uint32_t> read_duration(const CommandLine& line, const char* option, int 
 // Returns the options that `typed` may mean: "--forward 80:8000" for "80:localhost:8000" or "80->8000/tcp".
 std::string suggest_forward(std::string_view typed) {
   std::vector<std::string> ports;
-  while (!typed.empty()) {
-    const std::string_view word = typed.substr(0, typed.find_first_of(":,;=->/ "));
-    if (base::parse_host_and_port(word)) ports.emplace_back(word);
-    typed.remove_prefix(std::min(word.size() + 1, typed.size()));
+  for (const std::string& word : base::parts_of(typed, ":,;=->/ ")) {
+    if (base::parse_host_and_port(word)) ports.push_back(word);
   }
   if (ports.empty() || ports.size() % 2 != 0 || ports[0] == ports[1]) ports = {"8080", "8000"};
 

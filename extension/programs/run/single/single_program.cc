@@ -432,22 +432,15 @@ void SingleProgram::start_program() {
   runtime_directories_.begin_run();
   tool_began_ns_ = files::file_clock_ns();
 
-  const pid_t supervisor = ::getpid();
   const std::vector<ProcessInfo> lineage = own_lineage();
   std::vector<ProcessInfo> inherited = own_children().value_or(std::vector<ProcessInfo>());
 
   // This process may have been paused since the renewal.
   const bool has_lock = claimant_->advance(boot_time()) == Claimant::Action::kNone;
-  const pid_t child = has_lock ? ::fork() : -1;
+  const pid_t child = has_lock ? fork_program([this] { return execute_(claimant_->fence()); }) : -1;
   if (child < 0) {
     if (has_lock) fail(cannot_supervise().message());
     return handle(Event::kProgramEnded);
-  }
-
-  ::setpgid(child, child);  // in both processes, because either may run first
-  if (child == 0) {
-    begin_as_child_program(supervisor);
-    ::_exit(execute_(claimant_->fence()));
   }
 
   child_.emplace(child, lineage, std::move(inherited), true, may_be_script_);

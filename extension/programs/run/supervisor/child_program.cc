@@ -28,9 +28,7 @@ Sender sender_of(const signalfd_siginfo& signal) {
 bool shares_terminal_with(pid_t sender) {
   if (sender <= 1 || ::getsid(sender) != ::getsid(0)) return false;
 
-  const int terminal = ::open("/dev/tty", O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-  if (terminal >= 0) ::close(terminal);
-  return terminal >= 0;
+  return Descriptor(::open("/dev/tty", O_RDONLY | O_NONBLOCK | O_CLOEXEC)).is_open();
 }
 
 bool is_continued() {
@@ -55,6 +53,17 @@ void begin_as_child_program(pid_t supervisor) {
   // Socket activation names the process that may use the sockets.
   if (variable_names_process("LISTEN_PID", supervisor))
     ::setenv("LISTEN_PID", std::to_string(::getpid()).c_str(), 1);
+}
+
+pid_t fork_program(const std::function<int()>& execute) {
+  const pid_t supervisor = ::getpid();
+  const pid_t child = ::fork();
+  if (child < 0) return child;
+
+  ::setpgid(child, child);  // in both processes, because either may run first
+  if (child > 0) return child;
+  begin_as_child_program(supervisor);
+  ::_exit(execute());
 }
 
 ChildProgram::ChildProgram(pid_t pid, std::span<const ProcessInfo> lineage,

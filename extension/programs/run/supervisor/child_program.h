@@ -3,6 +3,7 @@
 #pragma once
 
 #include <deque>
+#include <functional>
 #include <map>
 #include <optional>
 #include <span>
@@ -21,6 +22,8 @@ namespace dqlite::launcher {
 bool asks_launcher_to_stop(const signalfd_siginfo& signal);
 // Called in the process that is to become the program.
 void begin_as_child_program(pid_t supervisor);
+// Forks a program that leads a process group, and exits with the result of `execute`. Returns its ID, or -1 with errno.
+pid_t fork_program(const std::function<int()>& execute);
 // Ends this process as a child with this result of waitpid() has ended.
 [[noreturn]] void exit_like(int status);
 

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "codec/fields.h"
+#include "extension/programs/common/descriptor.h"
 #include "extension/programs/run/first_import.h"
 #include "extension/programs/run/first_restore.h"
 #include "extension/programs/run/messages.h"
@@ -135,12 +136,8 @@ void NodeKeeper::flush_if_needed() {
 
 // Each launcher on a machine locks its own byte. After a failure, writes keep their timeouts.
 void NodeKeeper::take_start_lock() {
-  struct flock lock {};
-  lock.l_type = F_RDLCK;
-  lock.l_start = program_.pid;
-  lock.l_len = 1;
   start_lock_ = ::open(task_.directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  if (start_lock_ >= 0) ::fcntl(start_lock_, F_OFD_SETLK, &lock);
+  if (start_lock_ >= 0) set_range_lock(start_lock_, F_RDLCK, static_cast<uint64_t>(program_.pid), 1);
 }
 
 void NodeKeeper::release_start_lock() {

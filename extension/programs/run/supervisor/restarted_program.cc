@@ -1,7 +1,6 @@
 #include "extension/programs/run/supervisor/restarted_program.h"
 
 #include <sys/wait.h>
-#include <unistd.h>
 
 #include <csignal>
 #include <utility>
@@ -56,17 +55,10 @@ bool RestartedProgram::has_ended(pid_t node) {
 // Returns false if no process can be started.
 bool RestartedProgram::restart() {
   restarts_.begin_run();
-  const pid_t supervisor = ::getpid();
-  const pid_t child = ::fork();
+  const pid_t child = fork_program(execute_);
   if (child < 0) {
     print_problem(LOG_ERR, cannot_supervise().message());
     return false;
-  }
-
-  ::setpgid(child, child);  // in both processes, because either may run first
-  if (child == 0) {
-    begin_as_child_program(supervisor);
-    ::_exit(execute_());
   }
 
   watch(child);

@@ -22,11 +22,6 @@ constexpr int kToolPollMs = 100;
 // The holder fails a request itself if it makes no progress, so this limit is only for one that hangs.
 constexpr std::chrono::hours kToolFlushTimeout{1};
 
-[[noreturn]] void exit_with_failure(const Status& failure) {
-  print_problem(LOG_ERR, failure.message());
-  ::_exit(1);
-}
-
 void supervise_tool(ChildProgram& tool, int signals, const std::optional<ActiveRun>& run) {
   for (bool has_succeeded = false; !tool.has_ended(/*node=*/0);) {
     if (has_succeeded) warn_of_tool_leftovers();
@@ -71,19 +66,15 @@ void follow_with_tool(const FollowedTool& tool, const std::optional<ActiveRun>& 
   if (run) run->follow();
 
   const int64_t began_ns = files::file_clock_ns();
-  const pid_t supervisor = ::getpid();
   const std::vector<ProcessInfo> lineage = own_lineage();
   std::vector<ProcessInfo> inherited = own_children().value_or(std::vector<ProcessInfo>());
-  const pid_t child = signals.descriptor() < 0 ? -1 : ::fork();
-  if (child < 0) exit_with_failure(cannot_supervise());
-
-  ::setpgid(child, child);  // in both processes, because either may run first
-  if (child == 0) {
-    begin_as_child_program(supervisor);
+  if (signals.descriptor() < 0) exit_with_failure(cannot_supervise());
+  const pid_t child = fork_program([&] {
     signals.restore();
     if (run) export_run(run->details());
-    ::_exit(tool.execute());
-  }
+    return tool.execute();
+  });
+  if (child < 0) exit_with_failure(cannot_supervise());
 
   // A process that outlived the tool could change the files after they were stored.
   ChildProgram program(child, lineage, std::move(inherited), /*ends_all_processes=*/true, tool.may_be_script);

@@ -26,15 +26,10 @@ namespace {
 // The longest delay with which the start or the end of a run is noticed.
 constexpr int kRunPollMs = 100;
 
-[[noreturn]] void exit_without_process() {
-  print_problem(LOG_ERR, cannot_supervise().message());
-  ::_exit(1);
-}
-
 class RunFollower {
  public:
   explicit RunFollower(const FollowerTask& task) : task_(task) {
-    if (signals_.descriptor() < 0) exit_without_process();
+    if (signals_.descriptor() < 0) exit_with_failure(cannot_supervise());
     ::prctl(PR_SET_CHILD_SUBREAPER, 1);
   }
 
@@ -62,19 +57,14 @@ class RunFollower {
 };
 
 void RunFollower::start(const ActiveRun& run, bool ends_all_processes) {
-  const pid_t parent = ::getpid();
   const std::vector<ProcessInfo> lineage = own_lineage();
   std::vector<ProcessInfo> inherited = own_children().value_or(std::vector<ProcessInfo>());
-  const pid_t child = ::fork();
-  if (child < 0) exit_without_process();
-
-  ::setpgid(child, child);  // in both processes, because either may run first
-  if (child == 0) {
-    begin_as_child_program(parent);
+  const pid_t child = fork_program([&] {
     signals_.restore();
     export_run(run.details());
-    ::_exit(task_.execute());
-  }
+    return task_.execute();
+  });
+  if (child < 0) exit_with_failure(cannot_supervise());
   child_.emplace(child, lineage, std::move(inherited), ends_all_processes, /*may_be_script=*/false);
 }
 
@@ -124,7 +114,7 @@ pid_t reloaded_launcher() {
 int fork_keeper(pid_t launcher) {
   take_reload_role(ReloadRole::kCommand, launcher);
   const Result<Forked> forked = fork_with_socket();
-  if (!forked.is_ok()) exit_without_process();
+  if (!forked.is_ok()) exit_with_failure(cannot_supervise());
 
   if (forked->child == 0) {
     take_reload_role(ReloadRole::kKeeper, launcher);

@@ -41,10 +41,7 @@ class UnitProgram {
 void UnitProgram::run(const std::string& directory, const std::optional<RunDetails>& announced) {
   remove_pid_file();
   ::lseek(STDIN_FILENO, 0, SEEK_SET);  // an earlier run may have read a file of StandardInput=
-  if (const Status spawned = processes_.start_main(directory); !spawned.is_ok()) {
-    print_problem(LOG_ERR, spawned.message());
-    ::_exit(1);
-  }
+  if (const Status spawned = processes_.start_main(directory); !spawned.is_ok()) exit_with_failure(spawned);
 
   const Status started = start();
   if (!started.is_ok()) print_problem(LOG_ERR, started.in("the service has failed to start").message());
