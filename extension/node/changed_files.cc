@@ -90,9 +90,8 @@ Result<std::string> take_changed_files(vfs::DatabaseDirectory& databases, const 
   DQLITE_TRY(raft::decide_new_cluster(identity));
   std::string names;
   for (const vfs::KnownFile& file : changed) {
-    Status taken = vfs::take_changed_file(databases.files(), paths.directory, paths.node_directory, file,
-                                          log->last.index + 1, std::max<raft::Term>(log->last.term, 1));
-    if (!taken) return taken;
+    DQLITE_TRY(vfs::take_changed_file(databases.files(), paths.directory, paths.node_directory, file,
+                                      log->last.index + 1, std::max<raft::Term>(log->last.term, 1)));
     base::append_item(names, file.path);
   }
   return "plain SQLite wrote to " + names +

@@ -232,14 +232,11 @@ std::vector<Result<Bytes>> NodeReplicator::ask_each(const Bytes& question, Deadl
 }
 
 Result<Bytes> NodeReplicator::ask_leader(const Bytes& question, Deadline deadline) {
-  raft::Node* opened = node();
-  if (opened == nullptr) return not_open_yet();
-  const raft::NodeStatus status = opened->status();
-  if (status.leader == 0 || status.leader == status.identity.node_id)
-    return Status(Code::kNoQuorum, vfs::kNoLeader);
-  return opened->inquire(status.leader, std::make_shared<const Bytes>(question), kMemberSilence)
-      ->wait(deadline)
-      .value_or(Status(Code::kTimeout, "timed out waiting for the leader to respond"));
+  DQLITE_TRY_VALUE(const std::vector<uint64_t> leader, members_to_ask(/*only_leader=*/true));
+  const auto pending =
+      node()->inquire(leader.front(), std::make_shared<const Bytes>(question), kMemberSilence);
+  return pending->wait(deadline).value_or(
+      Status(Code::kTimeout, "timed out waiting for the leader to respond"));
 }
 
 Result<std::vector<uint64_t>> NodeReplicator::members_to_ask(bool only_leader) {

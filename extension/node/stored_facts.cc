@@ -1,6 +1,7 @@
 #include "extension/node/stored_facts.h"
 
 #include <cstdlib>
+#include <string>
 
 #include "codec/base/log/log_queue.h"
 
@@ -18,8 +19,8 @@ Status StoredFacts::load(RememberedParameters& remembered, bool is_archive_given
   lock_history_.load(remembered);
   DQLITE_TRY(descent_.load());
 
-  const MutexLock lock(mutex_);
-  brought_data_ = remembered.value(kBroughtDataParameter);
+  const std::string brought_data = remembered.value(kBroughtDataParameter);
+  if (!brought_data.empty()) has_brought_data_.store(brought_data == "1");
   return Status::ok();
 }
 
@@ -41,19 +42,11 @@ void StoredFacts::save_archiving_member(raft::Node& consensus) {
   if (writer_.store(kArchivingMember, id == 0 ? "" : std::to_string(id)).is_ok()) archiving_member_ = id;
 }
 
-std::optional<bool> StoredFacts::has_brought_data() {
-  const MutexLock lock(mutex_);
-  if (brought_data_.empty()) return std::nullopt;
-  return brought_data_ == "1";
-}
-
 void StoredFacts::save_brought_data(bool has_data) {
-  const std::string value = has_data ? "1" : "0";
-  const Status stored = writer_.store(kBroughtDataParameter, value);
+  const Status stored = writer_.store(kBroughtDataParameter, has_data ? "1" : "0");
   if (!stored.is_ok()) base::queue_log(stored.message());
 
-  const MutexLock lock(mutex_);
-  brought_data_ = value;
+  has_brought_data_.store(has_data);
 }
 
 }  // namespace dqlite::extension

@@ -6,9 +6,7 @@
 
 #include <atomic>
 #include <optional>
-#include <string>
 
-#include "codec/base/threads/mutex.h"
 #include "extension/node/node_location.h"
 #include "extension/node/start/descent_file.h"
 #include "extension/node/start/remembered_parameters.h"
@@ -38,7 +36,7 @@ class StoredFacts {
 
   // True if this machine had a database of its own when it became a member. Unset if it has founded the cluster without a
   // list of machines, or became a member before 0.25.
-  [[nodiscard]] std::optional<bool> has_brought_data();
+  [[nodiscard]] std::optional<bool> has_brought_data() const { return has_brought_data_.load(); }
   void save_brought_data(bool has_data);
 
  private:
@@ -47,8 +45,7 @@ class StoredFacts {
   DescentFile descent_{location_.node_directory()};
   StoredLockHistory lock_history_;
   std::atomic<raft::NodeId> archiving_member_{0};
-  Mutex mutex_;
-  std::string brought_data_ DQLITE_GUARDED_BY(mutex_);  // as it is remembered
+  std::atomic<std::optional<bool>> has_brought_data_{std::optional<bool>()};
 };
 
 }  // namespace dqlite::extension

@@ -81,7 +81,7 @@ void warn_of_watch_limit(const std::string& directory, const std::string& lock,
                          std::vector<Advice>& warnings) {
   const std::string note = base::read_note(codec::files_state_path(directory, lock, base::kWatchesEnding));
   codec::FilesWatches watches;
-  if (!read_fields(Bytes(note.begin(), note.end()), watches)) return;
+  if (!read_fields(as_bytes(note), watches)) return;
   if (watches.limit == 0 || 4 * watches.needed < 3 * watches.limit) return;
 
   warnings.push_back(
@@ -126,8 +126,7 @@ std::vector<codec::FilesStatus> read_files_status(const std::string& directory) 
 
     // The rest of a longer status may follow.
     const std::string note = base::read_note(state + name);
-    const Bytes bytes(note.begin(), note.end());
-    FieldReader reader(bytes);
+    FieldReader reader(as_bytes(note));
     codec::FilesStatus status;
     reader(status);
     if (reader.is_valid() && codec::is_lock_name(status.lock) && has_files_launcher(directory, status.lock))
@@ -162,7 +161,7 @@ uint64_t files_aside_stamp(const std::string& directory) {
 std::optional<codec::FilesAside> read_files_aside(const std::string& directory) {
   const std::string note = base::read_note(directory + base::kFilesAsideSummary);
   codec::FilesAside summary;
-  if (!read_fields(Bytes(note.begin(), note.end()), summary) || summary.stamp != files_aside_stamp(directory))
+  if (!read_fields(as_bytes(note), summary) || summary.stamp != files_aside_stamp(directory))
     return std::nullopt;
   return summary;
 }

@@ -1,6 +1,5 @@
 #include "extension/node/formation/formation_driver.h"
 
-#include <algorithm>
 #include <exception>
 
 #include "codec/base/threads/thread.h"

@@ -39,8 +39,7 @@ const char* state_name(raft::NodeState node_state) {
 }
 
 const raft::MemberStatus* own_member(const raft::NodeStatus& status) {
-  const auto self = std::find_if(status.members.begin(), status.members.end(),
-                                 [](const raft::MemberStatus& member) { return member.is_self; });
+  const auto self = std::ranges::find_if(status.members, &raft::MemberStatus::is_self);
   return self == status.members.end() ? nullptr : &*self;
 }
 

@@ -30,8 +30,7 @@ class FileSurvey {
   [[nodiscard]] std::string mount_warning();
 
   // Returns the selected files that are not replicated.
-  std::vector<vfs::UnreplicatedFile> search(const vfs::Selection& selection,
-                                            Deadline deadline = Deadline::max(),
+  std::vector<vfs::UnreplicatedFile> search(const vfs::Selection& selection, Deadline deadline,
                                             std::vector<Status>* failures = nullptr);
   // Returns the advice to import them, if a short search finds any. It is no warning, because a file may be meant to stay plain.
   std::optional<Advice> advice() { return search_briefly(""); }

@@ -92,9 +92,7 @@ void FirstFiles::offer_for(const vfs::OpenRequest& request) {
   const std::string& directory = databases_.paths().directory;
   const std::string& name = request.path.name;
   const bool is_joining = request.parameters.join || formation_.get(&Formation::is_join_pending);
-  mutex_.lock();
-  const bool offers_all = std::exchange(must_offer_all_, false);
-  mutex_.unlock();
+  const bool offers_all = must_offer_all_.exchange(false);
 
   std::optional<FirstAdoption::Step> step;
   if (offers_all) step.emplace(adoption_);

@@ -100,9 +100,9 @@ class FirstFiles : public raft::FirstState {
   ImportProgress progress_;
   FirstAdoption adoption_{databases_};
   std::atomic<bool> is_cancelled_{false};
+  std::atomic<bool> must_offer_all_;
   Mutex working_;  // held while files are checked or adopted; taken before DatabaseDirectory::applying
   Mutex mutex_;
-  bool must_offer_all_ DQLITE_GUARDED_BY(mutex_);
   std::string warning_ DQLITE_GUARDED_BY(mutex_);
   std::map<std::string, Offer> offers_ DQLITE_GUARDED_BY(mutex_);
   std::vector<std::string> chosen_

@@ -57,8 +57,7 @@ class Reservations {
   // Called when that machine has no such file. `machine` must have been looked up before the file.
   void release(const std::string& name, const Machine& machine);
   // `applied` must have been read before the call.
-  void release_names(const std::function<bool(const std::string& name)>& is_replicated,
-                     raft::Index applied = UINT64_MAX);
+  void release_names(const std::function<bool(const std::string& name)>& is_replicated, raft::Index applied);
   void release_dropped(const std::string& name, raft::Index drop);
   // Releases the names of machines that were removed or replaced.
   void follow_members(const raft::NodeStatus& status);

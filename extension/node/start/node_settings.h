@@ -4,7 +4,6 @@
 #pragma once
 
 #include <chrono>
-#include <string>
 
 #include "codec/base/clock.h"
 #include "extension/node/start/parameter_changes.h"

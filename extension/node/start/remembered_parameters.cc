@@ -4,7 +4,6 @@
 #include <ctime>
 #include <filesystem>
 #include <string_view>
-#include <utility>
 #include <vector>
 
 #include "codec/base/io/database_path.h"
@@ -257,17 +256,14 @@ Result<NodeAddresses> choose_addresses(const vfs::OpenParameters& parameters, co
                           .http_port = http == "off" ? "" : http,
                           .http_at_listen = http.empty()};
   if (!addresses.advertise.empty() || listen.empty() || !raft::net::is_wildcard(listen)) return addresses;
-  DQLITE_TRY_VALUE(const std::string guessed, guess(listen, parameters, remembered));
-  addresses.advertise = guessed;
+  DQLITE_TRY_VALUE(addresses.advertise, guess(listen, parameters, remembered));
   addresses.is_guessed = true;
   return addresses;
 }
 
 Status NodeSecurity::open_keyring(const std::string& path) {
-  Result<std::shared_ptr<raft::tls::Keyring>> keyring =
-      raft::tls::Keyring::open(path, raft::tls::Credentials::Use::kNode);
-  if (keyring) security_.keyring = std::move(*keyring);
-  return keyring.status();
+  DQLITE_TRY_VALUE(security_.keyring, raft::tls::Keyring::open(path, raft::tls::Credentials::Use::kNode));
+  return Status::ok();
 }
 
 Status NodeSecurity::take_from_uri(const vfs::OpenParameters& parameters) {

@@ -45,8 +45,7 @@ Result<RestoreRequest> read_unfinished_restore(const std::string& node_directory
 
 Status remember_restore(const std::string& node_directory, const RestoreRequest& request) {
   const std::string text = request.from.empty() ? request.at : request.at + "\n" + request.from;
-  return base::replace_file(raft::posix_disk(), node_directory, base::kRestoringFile,
-                            Bytes(text.begin(), text.end()));
+  return base::replace_file(raft::posix_disk(), node_directory, base::kRestoringFile, as_bytes(text));
 }
 
 bool is_file_of_restore(const std::string& name) {
@@ -69,22 +68,18 @@ Result<std::vector<uint64_t>> hash_restored_pages(vfs::DataFile& file, const vfs
 }
 
 RestoredFiles::RestoredFiles(vfs::DatabaseSet& set, vfs::LogApplier& applier, vfs::Repairer& repairer)
-    : set_(set), databases_(set.directory()), applier_(applier), repairer_(repairer) {}
-
-const std::string& RestoredFiles::node_directory() const {
-  return databases_.paths().node_directory;
-}
-
-std::string RestoredFiles::path_of(uint64_t id) const {
-  return restored_path(node_directory(), id);
-}
+    : set_(set),
+      databases_(set.directory()),
+      node_directory_(databases_.paths().node_directory),
+      applier_(applier),
+      repairer_(repairer) {}
 
 Status RestoredFiles::recover(const raft::ClusterId& cluster) {
   if (!cluster.is_set()) return discard();
 
   raft::Disk& disk = raft::posix_disk();
   const Result<Bytes> listed =
-      base::read_whole_file(disk, node_directory() + "/" + kRestoredPrefix + cluster.text());
+      base::read_whole_file(disk, node_directory_ + "/" + kRestoredPrefix + cluster.text());
   if (listed.status().code() != Code::kNotFound) {
     Result<vfs::SnapshotHeader> header = listed ? vfs::decode_snapshot_header(*listed) : listed.status();
     if (!header) return header.status().in("cannot read the list of the restored databases");
@@ -123,7 +118,7 @@ Status RestoredFiles::replay_all(archive::ObjectStore& objects, const archive::S
   std::map<std::string, std::string> paths;
   const archive::OpenImage open = [&](const std::string& name) -> Result<std::shared_ptr<vfs::DataFile>> {
     const auto [known, is_new] = paths.try_emplace(
-        name, node_directory() + "/" + kRestoredPrefix + "new-" + std::to_string(paths.size()));
+        name, node_directory_ + "/" + kRestoredPrefix + "new-" + std::to_string(paths.size()));
     const std::string path = databases_.paths().directory + "/" + name;
     DQLITE_TRY(databases_.check_name(name));
     if (vfs::is_occupied(files, path)) {
@@ -133,7 +128,7 @@ Status RestoredFiles::replay_all(archive::ObjectStore& objects, const archive::S
     return files.open(known->second, is_new);
   };
   options.open_image = open;
-  options.scratch_directory = node_directory();
+  options.scratch_directory = node_directory_;
   DQLITE_TRY_VALUE(const archive::Start start,
                    archive::start_from_archive(objects, request, std::move(options)));
   descent_ = start.descent;
@@ -147,7 +142,7 @@ Status RestoredFiles::replay_all(archive::ObjectStore& objects, const archive::S
     const uint64_t id = id_of(image->name());
     const Result<std::shared_ptr<vfs::DataFile>> file = open(image->name());
     DQLITE_TRY(file ? (*file)->sync() : file.status());
-    DQLITE_TRY(files.rename_new(paths[image->name()], path_of(id)));
+    DQLITE_TRY(files.rename_new(paths[image->name()], restored_path(node_directory_, id)));
     header_.databases.push_back({id, image->name(), image->page_size(), image->page_count(), first.index,
                                  first.term, image->checksum()});
   }
@@ -155,7 +150,7 @@ Status RestoredFiles::replay_all(archive::ObjectStore& objects, const archive::S
     header_.missing.push_back(vfs::stub_record(id_of(name), name, vfs::kAnyPageSize));
   std::ranges::sort(header_.databases, {}, &vfs::CheckpointRecord::database);
   std::ranges::sort(header_.missing, {}, &vfs::CheckpointRecord::database);
-  return files.sync_directory(node_directory());
+  return files.sync_directory(node_directory_);
 }
 
 uint32_t RestoredFiles::feature_level() const {
@@ -168,7 +163,7 @@ uint32_t RestoredFiles::feature_level() const {
 }
 
 Status RestoredFiles::prepare(const raft::ClusterId& cluster) {
-  return base::replace_file(raft::posix_disk(), node_directory(), kRestoredPrefix + cluster.text(),
+  return base::replace_file(raft::posix_disk(), node_directory_, kRestoredPrefix + cluster.text(),
                             vfs::encode(header_));
 }
 
@@ -194,14 +189,14 @@ Status RestoredFiles::install() {
   if (!header_.databases.empty()) applier_.installed(header_.last);
   header_ = {};
   DQLITE_TRY(discard());
-  return raft::remove_file(raft::posix_disk(), node_directory(), base::kRestoringFile);
+  return raft::remove_file(raft::posix_disk(), node_directory_, base::kRestoringFile);
 }
 
 // Renames the file if it can, and copies it if another process has the empty database open.
 Status RestoredFiles::install(const vfs::CheckpointRecord& record) {
   const vfs::SharedDatabase known = databases_.find_id(record.database);
   if (known != nullptr && known->committed().mark.index >= record.index) return Status::ok();
-  const std::string path = path_of(record.database);
+  const std::string path = restored_path(node_directory_, record.database);
   if (record.page_count != 0) {
     DQLITE_TRY_VALUE(std::shared_ptr<vfs::DataFile> file, databases_.files().open(path, false));
     DQLITE_TRY_VALUE(std::vector<uint64_t> hashes, hash_restored_pages(*file, record));
@@ -218,10 +213,10 @@ Status RestoredFiles::install(const vfs::CheckpointRecord& record) {
 }
 
 Status RestoredFiles::discard() {
-  DQLITE_TRY_VALUE(const std::vector<std::string> names, databases_.files().list(node_directory()));
+  DQLITE_TRY_VALUE(const std::vector<std::string> names, databases_.files().list(node_directory_));
   for (const std::string& name : names) {
     if (!name.starts_with(kRestoredPrefix)) continue;
-    DQLITE_TRY(databases_.files().remove(node_directory() + "/" + name));
+    DQLITE_TRY(databases_.files().remove(node_directory_ + "/" + name));
   }
   return Status::ok();
 }

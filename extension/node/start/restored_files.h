@@ -67,11 +67,10 @@ class RestoredFiles {
   Status replay_all(archive::ObjectStore& objects, const archive::StartRequest& request,
                     archive::ReplayOptions options);
   Status install(const vfs::CheckpointRecord& record);
-  [[nodiscard]] const std::string& node_directory() const;
-  [[nodiscard]] std::string path_of(uint64_t id) const;
 
   vfs::DatabaseSet& set_;
   vfs::DatabaseDirectory& databases_;
+  const std::string& node_directory_;
   vfs::LogApplier& applier_;
   vfs::Repairer& repairer_;
   vfs::SnapshotHeader header_;
