@@ -376,6 +376,10 @@ void Invocation::report(const Table& result, const std::string& sentence) const 
   std::cout << (wants_json() ? json_object(result, 0) : one_line(sentence)) << "\n";
 }
 
+void Invocation::list(const Table& result, const Table& shown, const std::string& warnings) const {
+  std::cout << (wants_json() ? json_array(result) + "\n" : aligned_text(shown) + warnings);
+}
+
 Status Invocation::confirm(const std::string& question) const {
   return ctl::confirm(line.flags.contains("yes"), question);
 }

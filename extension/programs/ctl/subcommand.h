@@ -7,6 +7,7 @@
 #include <string_view>
 #include <vector>
 
+#include "extension/node/advice/advice.h"
 #include "extension/programs/ctl/contact/target.h"
 #include "extension/programs/ctl/terminal/spool_file.h"
 
@@ -24,6 +25,8 @@ struct Invocation {
   }
   // Prints the only row of `result` with `--json`, and otherwise `sentence`.
   void report(const Table& result, const std::string& sentence) const;
+  // Prints all rows of `result` with `--json`, and otherwise `shown` and then `warnings`.
+  void list(const Table& result, const Table& shown, const std::string& warnings = "") const;
   // Asks unless `--yes` was given.
   [[nodiscard]] Status confirm(const std::string& question) const;
 };
@@ -120,7 +123,7 @@ void warn_of_unreplicated(Target& target);
 // sql_command.cc
 Status run_sql(const Invocation& invocation);
 
-// Returns the options that choose the node as the operator has chosen it.
-std::string own_options(const Invocation& invocation);
+// Returns the context for a command that names this program and the node as the operator has named them.
+extension::CommandContext own_context(const Invocation& invocation);
 
 }  // namespace dqlite::ctl

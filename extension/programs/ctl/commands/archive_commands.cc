@@ -104,7 +104,7 @@ Status list_archive(const Invocation& invocation) {
                           {Cell::Type::kText, size_text(std::stoull(value("bytes").text))},
                           drill});
   }
-  std::cout << (invocation.wants_json() ? json_array(spans) + "\n" : aligned_text(shown) + warnings);
+  invocation.list(spans, shown, warnings);
   return has_problem ? Status::unexplained(Code::kRefused) : Status::ok();  // the reason was printed above
 }
 
@@ -216,7 +216,7 @@ Status show_history(const Invocation& invocation) {
   }
   if (shown.rows.empty() && !invocation.wants_json())
     std::cerr << "no such changes since " << one_line(since) << "\n";
-  std::cout << (invocation.wants_json() ? json_array(changes) + "\n" : aligned_text(shown));
+  invocation.list(changes, shown);
   return Status::ok();
 }
 

@@ -7,7 +7,6 @@
 #include "codec/options/path_values.h"
 #include "extension/node/advice/files_status.h"
 #include "extension/programs/ctl/commands/local_files.h"
-#include "extension/programs/ctl/terminal/terminal.h"
 #include "extension/programs/files/local/aside_files.h"
 #include "extension/programs/files/store/marks.h"
 
@@ -73,14 +72,10 @@ Status list_aside_files(const Invocation& invocation) {
                           {Cell::Type::kText, file.former_path()},
                           {Cell::Type::kText, aside_directory(location) + "/" + file.relative}});
   }
-  if (invocation.wants_json()) {
-    std::cout << json_array(table) << "\n";
-    return Status::ok();
-  }
 
-  table.columns = {"MOVED (UTC)", "BYTES", "PATH", "KEPT AT"};
-  std::cout << aligned_text(table);
-  if (files.empty()) std::cerr << "this machine has no files that were moved aside\n";
+  invocation.list(table, {{"MOVED (UTC)", "BYTES", "PATH", "KEPT AT"}, table.rows});
+  if (files.empty() && !invocation.wants_json())
+    std::cerr << "this machine has no files that were moved aside\n";
   return Status::ok();
 }
 

@@ -34,8 +34,7 @@ void note_omitted_files(const Invocation& invocation) {
   }
 
   const Result<std::vector<std::string>> names = target.database_names();
-  if (names.is_ok() && std::ranges::any_of(*names, codec::is_file_store) &&
-      !codec::is_file_store(target.location().database))
+  if (names.is_ok() && std::ranges::any_of(*names, codec::is_file_store) && !codec::is_file_store(name))
     std::cerr << "note: this backup lacks the files of --files; 'backup --all' has them\n";
 }
 

@@ -105,9 +105,7 @@ void warn_of_only_vote(const Invocation& invocation, const std::string& address)
   }
   if (!advice.command.empty()) advice.text += "; to move the vote too, run";
 
-  const extension::CommandContext context{.options = own_options(invocation),
-                                          .program = base::shell_word(program_invocation_name)};
-  std::cerr << "warning: " << one_line(extension::advice_text(advice, context)) << "\n";
+  std::cerr << "warning: " << one_line(extension::advice_text(advice, own_context(invocation))) << "\n";
 }
 
 // The warnings of a lock's holder about the paths that a switchover leaves behind.

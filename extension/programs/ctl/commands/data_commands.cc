@@ -29,7 +29,7 @@ Status list_databases(const Invocation& invocation) {
     if (value("problem").type != Cell::Type::kNull)
       warnings += "warning: " + one_line(value("name").text + ": " + value("problem").text) + "\n";
   }
-  std::cout << (invocation.wants_json() ? json_array(*result) + "\n" : aligned_text(shown) + warnings);
+  invocation.list(*result, shown, warnings);
   return are_all_ok ? Status::ok() : Status::unexplained(Code::kRefused);  // the rows have said why
 }
 
@@ -83,7 +83,7 @@ Status verify(const Invocation& invocation) {
       warnings +=
           "warning: " + one_line((address.empty() ? "" : address + ": ") + value("problem").text) + "\n";
   }
-  std::cout << (invocation.wants_json() ? json_array(*result) + "\n" : aligned_text(shown) + warnings);
+  invocation.list(*result, shown, warnings);
   return warnings.empty() ? Status::ok() : Status::unexplained(Code::kRefused);  // the rows have said why
 }
 

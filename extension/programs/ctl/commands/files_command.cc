@@ -1,5 +1,4 @@
 // The subcommand for the files of `dqlite-run --files`: it lists and extracts them, and passes on the other actions.
-#include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -119,13 +118,8 @@ void print_entries(const Invocation& invocation, const StoredEntries& entries) {
          text(key.starts_with("./") ? key.substr(2) : key),
          text(entry.target)});
   }
-  if (invocation.wants_json()) {
-    std::cout << json_array(table) << "\n";
-    return;
-  }
 
-  table.columns = {"MODE", "OWNER", "BYTES", "MODIFIED (UTC)", "PATH", "LINK TO"};
-  std::cout << aligned_text(table);
+  invocation.list(table, {{"MODE", "OWNER", "BYTES", "MODIFIED (UTC)", "PATH", "LINK TO"}, table.rows});
 }
 
 // The directory is private, because the files keep their modes, and the originals may be protected by their directory alone.

@@ -1,7 +1,5 @@
 #include "extension/programs/ctl/commands/files_orders.h"
 
-#include <unistd.h>
-
 #include <filesystem>
 #include <set>
 
@@ -39,7 +37,7 @@ Status choose_despite_marks(const Invocation& invocation, const std::string& loc
   DQLITE_TRY(write_order(invocation.target.location().directory, lock, files::kForcedEnding,
                          files::forced_choice_text(head.value_or(files::Head()))));
   invocation.report(
-      {{"lock"}, {{{Cell::Type::kText, lock}}}},
+      one_cell("lock", lock),
       "chose the files of this machine; this counts if its launcher gets the lock within 15 minutes, and before "
       "another machine stores anything");
   return Status::ok();
@@ -101,7 +99,7 @@ Status choose_files(const Invocation& invocation, const std::string& lock) {
       "machine. Other machines then move their differing files aside. Continue?"));
   DQLITE_TRY(write_order(directory, lock, base::kChosenEnding, ""));
   invocation.report(
-      {{"lock"}, {{{Cell::Type::kText, lock}}}},
+      one_cell("lock", lock),
       "chose the files of this machine; this has no effect if the cluster already stores files with the same options");
   return Status::ok();
 }
@@ -127,9 +125,8 @@ Status accept_losses(const Invocation& invocation, const std::string& lock) {
       invocation.confirm("From now on, other machines will start the program without those changes of " +
                          names + " that could not be stored, and with an old copy or none. Continue?"));
   for (const std::string& key : keys) DQLITE_TRY(files::accept_loss(store, key));
-  invocation.report({{"paths"}, {{{Cell::Type::kText, names}}}},
-                    "accepted the loss of the changes of " + names +
-                        " that cannot be stored; they only cause a warning now");
+  invocation.report(one_cell("paths", names), "accepted the loss of the changes of " + names +
+                                                  " that cannot be stored; they only cause a warning now");
   return Status::ok();
 }
 

@@ -48,10 +48,8 @@ Result<std::vector<KeptFile>> find_kept_files(const Location& location) {
 
 void print_note_with_command(const Invocation& invocation, const std::string& text,
                              const std::string& command) {
-  const extension::CommandContext context{.options = own_options(invocation),
-                                          .program = base::shell_word(program_invocation_name)};
-  std::cerr << "note: " << one_line(extension::advice_text({text + "; for details, run", command}, context))
-            << "\n";
+  const extension::Advice advice{text + "; for details, run", command};
+  std::cerr << "note: " << one_line(extension::advice_text(advice, own_context(invocation))) << "\n";
 }
 
 }  // namespace
@@ -73,14 +71,9 @@ Status list_deleted_files(const Invocation& invocation) {
          {Cell::Type::kText, file.path},
          {Cell::Type::kText, deleted_directory(invocation) + "/" + file.hour + "/" + file.path}});
   }
-  if (invocation.wants_json()) {
-    std::cout << json_array(table) << "\n";
-    return Status::ok();
-  }
 
-  table.columns = {"DELETED", "BYTES", "PATH", "KEPT AT"};
-  std::cout << aligned_text(table);
-  if (kept.empty())
+  invocation.list(table, {{"DELETED", "BYTES", "PATH", "KEPT AT"}, table.rows});
+  if (kept.empty() && !invocation.wants_json())
     std::cerr << "this machine keeps no deleted files; look on the machines that were waiting at the time\n";
   return Status::ok();
 }

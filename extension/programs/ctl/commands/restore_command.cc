@@ -11,6 +11,7 @@
 #include "codec/base/io/file_access.h"
 #include "codec/base/io/node_names.h"
 #include "codec/base/io/trusted_path.h"
+#include "codec/base/text/conversions.h"
 #include "codec/base/text/quoting.h"
 #include "extension/programs/ctl/subcommand.h"
 #include "extension/programs/ctl/terminal/spool_file.h"
@@ -43,10 +44,7 @@ std::string origin_of(const std::string& path, const std::string& directory) {
     return found.directory == directory ? base::name_before_move(found.name) : "";
   }
 
-  std::string name = stem_of_copy(path);
-  constexpr std::string_view kSlash = "%2F";
-  for (size_t at = 0; (at = name.find(kSlash, at)) != std::string::npos;)
-    name.replace(at, kSlash.size(), "/");
+  const std::string name = base::with_replaced(stem_of_copy(path), "%2F", "/");
   return name.starts_with('/') || ("/" + name).find("/../") != std::string::npos ? "" : name;
 }
 

@@ -86,15 +86,13 @@ void print_locks(const Invocation& invocation, const std::vector<LockReport>& lo
                           report_cell(lock.holder ? lock.since : "-"), report_cell(waiters_text(lock))});
   std::cout << "\n" << aligned_text(table);
 
-  const extension::CommandContext context{.options = own_options(invocation),
-                                          .program = shell_word(program_invocation_name)};
   for (const LockReport& lock : locks) {
     const std::string prefix = "lock " + lock.name + ": ";
     if (!lock.forward_problem.empty()) std::cout << one_line(prefix + lock.forward_problem) << "\n";
     if (lock.service == ServiceState::kStopped) {
       const std::string forget = "forget --single=" + shell_word(lock.name);
       std::cout << prefix << "the service is stopped on all machines; start it or, to retire it, run: "
-                << one_line(extension::command_line(forget, context)) << "\n";
+                << one_line(extension::command_line(forget, own_context(invocation))) << "\n";
     }
 
     if (lock.service == ServiceState::kServing && lock.failed_runs > 0U)
@@ -141,7 +139,7 @@ struct Warning {
 };
 
 Warning warning_of(const Invocation& invocation, const MemberReport& member, const MemberAdvice& advice) {
-  extension::CommandContext context{own_options(invocation)};
+  extension::CommandContext context = own_context(invocation);
   if (advice.is_local) context = extension::context_on_machine(member.address, advice.directory);
   context.program = shell_word(program_invocation_name);
   return {extension::advice_text(advice, context), advice.is_local && !advice.command.empty()};
@@ -232,14 +230,14 @@ std::string problems_json(const ServiceReport& report) {
 
 }  // namespace
 
-std::string own_options(const Invocation& invocation) {
+extension::CommandContext own_context(const Invocation& invocation) {
   std::string options;
   for (const char* name : {"database", "node_directory", "node", "tls"}) {
     if (invocation.line.values.contains(name))
       base::append_item(options, launcher::option_text(name) + " " + shell_word(invocation.option(name)),
                         " ");
   }
-  return options;
+  return {.options = options, .program = shell_word(program_invocation_name)};
 }
 
 Status show_status(const Invocation& invocation) {

@@ -5,7 +5,6 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <filesystem>
 
 #include "codec/base/io/acting_user.h"
 #include "codec/base/io/database_path.h"
@@ -63,9 +62,7 @@ Result<ToolService> service_of_setup(const Setup& setup) {
   if (!setup.options.is_on("files") || ::geteuid() != 0) return service;
 
   DQLITE_TRY_VALUE(const Service unit, load_service(setup.service));
-  const auto is_privileged = [](const UnitCommand& each) {
-    return each.has_prefix('+') || each.has_prefix('!');
-  };
+  const auto is_privileged = [](const UnitCommand& each) { return !each.privileges().empty(); };
   if (!has_own_user(unit) || std::ranges::any_of(unit.commands.at("ExecStart"), is_privileged))
     service.launcher_user = {};
   return service;

@@ -4,6 +4,7 @@
 
 #include "codec/base/io/database_path.h"
 #include "codec/base/io/node_names.h"
+#include "codec/base/io/posix_io.h"
 #include "codec/base/io/trusted_path.h"
 #include "codec/base/text/key_text.h"
 #include "codec/base/text/lists.h"
@@ -141,12 +142,8 @@ Result<std::string> database_of_setup() {
 
 // Returns the names of the directories in `parent` that have a node.
 std::vector<std::string> nodes_in(const std::filesystem::path& parent) {
-  std::vector<std::string> names;
-  std::error_code failure;
-  for (std::filesystem::directory_iterator each(parent, failure), end; !failure && each != end;
-       each.increment(failure)) {
-    if (base::has_node(each->path())) names.push_back(each->path().filename());
-  }
+  std::vector<std::string> names = base::names_in(parent);
+  std::erase_if(names, [&parent](const std::string& name) { return !base::has_node(parent / name); });
   std::ranges::sort(names);
   return names;
 }

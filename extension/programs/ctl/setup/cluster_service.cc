@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <iostream>
 
-#include "codec/base/text/quoting.h"
-
 namespace dqlite::ctl {
 
 void ServiceObserver::note(const Result<std::vector<LockReport>>& answer, Deadline now) {

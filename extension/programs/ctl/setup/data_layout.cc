@@ -6,7 +6,6 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <ranges>
 #include <sstream>
 
 #include "codec/base/io/file_error.h"

@@ -1,7 +1,6 @@
 #include "extension/programs/ctl/setup/service_data.h"
 
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>

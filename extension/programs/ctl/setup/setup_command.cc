@@ -18,7 +18,6 @@
 #include "extension/programs/ctl/setup/systemd.h"
 #include "extension/programs/ctl/setup/token_input.h"
 #include "extension/programs/ctl/subcommand.h"
-#include "extension/programs/ctl/terminal/terminal.h"
 #include "extension/programs/ctl/terminal/wording.h"
 
 namespace dqlite::ctl {

@@ -19,7 +19,6 @@
 #include "extension/programs/ctl/setup/record/setup_files.h"
 #include "extension/programs/ctl/setup/systemd.h"
 #include "extension/programs/ctl/setup/trial_verdict.h"
-#include "extension/programs/ctl/terminal/table.h"
 #include "extension/programs/ctl/terminal/terminal.h"
 #include "extension/programs/run/single/single_options.h"
 
@@ -246,8 +245,7 @@ Result<std::string> check_launcher(const Service& service, const Machine& machin
                                    const UnitSettings& added) {
   std::vector<std::string> words = launcher_words(machine, options);
   words.insert(words.end(), {"--check", "--unit", "--", "ExecStart=", machine.ctl_path()});
-  std::string privileges = service.commands.at("ExecStart").front().prefixes;
-  std::erase_if(privileges, [](char prefix) { return prefix != '+' && prefix != '!'; });
+  const std::string privileges = service.commands.at("ExecStart").front().privileges();
   return run_as_service(service, {privileges + command_value(words)}, added, kDataTrialTime);
 }
 

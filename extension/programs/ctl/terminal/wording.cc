@@ -6,6 +6,7 @@
 #include <span>
 #include <utility>
 
+#include "codec/base/text/conversions.h"
 #include "codec/base/text/quoting.h"
 #include "codec/options/settings.h"
 #include "codec/options/similar_names.h"
@@ -53,10 +54,8 @@ constexpr Phrase kSqlPhrases[] = {
 constexpr std::string_view kCallable[] = {"recover", "remove", "role", "drop"};
 
 void replace_phrases(std::string& text, std::span<const Phrase> phrases) {
-  for (const auto& [old_words, new_words] : phrases) {
-    for (size_t at = 0; (at = text.find(old_words, at)) != std::string::npos; at += new_words.size())
-      text.replace(at, old_words.size(), new_words);
-  }
+  for (const auto& [old_words, new_words] : phrases)
+    text = base::with_replaced(std::move(text), old_words, new_words);
 }
 
 // Returns the arguments of a call as the words of a command, each after a space. Returns nothing if one of them would need

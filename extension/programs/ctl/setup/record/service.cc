@@ -147,15 +147,10 @@ int Service::kill_signal() const {
 }
 
 bool Service::shares_privileges(const std::string& command_setting) const {
-  const auto privileges_of = [](const UnitCommand& command) {
-    std::string prefixes = command.prefixes;
-    std::erase_if(prefixes, [](char prefix) { return prefix != '+' && prefix != '!'; });
-    return prefixes;
-  };
-  const std::string own = privileges_of(commands.at("ExecStart").front());
+  const std::string own = commands.at("ExecStart").front().privileges();
   const bool is_start_only = is_enabled_setting("PermissionsStartOnly") && !setting("User").empty();
   return std::ranges::all_of(commands.at(command_setting), [&](const UnitCommand& command) {
-    return (is_start_only ? "+" : privileges_of(command)) == own;
+    return (is_start_only ? "+" : command.privileges()) == own;
   });
 }
 

@@ -302,10 +302,8 @@ std::vector<base::Address> RunOptions::machines() const {
 
 std::vector<launcher::ForwardRule> RunOptions::forward_rules() const {
   std::vector<launcher::ForwardRule> rules;
-  for (const auto& [name, value] : values_) {
-    const std::optional<launcher::ForwardRule> rule =
-        name == "forward" ? launcher::parse_forward_rule(value) : std::nullopt;
-    if (rule) rules.push_back(*rule);
+  for (const std::string& typed : values("forward")) {
+    if (const auto rule = launcher::parse_forward_rule(typed)) rules.push_back(*rule);
   }
   return rules;
 }

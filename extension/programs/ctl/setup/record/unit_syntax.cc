@@ -153,6 +153,12 @@ std::string with_doubled(std::string_view text, char special) {
   return doubled;
 }
 
+std::string UnitCommand::privileges() const {
+  std::string kept = prefixes;
+  std::erase_if(kept, [](char prefix) { return prefix != '+' && prefix != '!'; });
+  return kept;
+}
+
 // systemd expands no variable in the program, but does in an argument, which the program becomes here.
 std::string UnitCommand::wrapped_in(const std::vector<std::string>& wrapper) const {
   const bool expands_variables = !has_prefix(':');

@@ -34,6 +34,8 @@ struct UnitCommand {
   std::string arguments;  // as written
 
   [[nodiscard]] bool has_prefix(char prefix) const { return prefixes.contains(prefix); }
+  // Returns the prefixes that give the command more privileges than its unit has.
+  [[nodiscard]] std::string privileges() const;
   [[nodiscard]] bool is_launcher() const { return program.ends_with("dqlite-run"); }
   // Splits a command of dqlite-run at `--`. Returns its options as written, and the command that it runs. Unset without those.
   [[nodiscard]] std::optional<std::pair<std::string, UnitCommand>> split_launcher() const;
