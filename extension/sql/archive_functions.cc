@@ -256,11 +256,9 @@ struct ArchiveTable : ReadOnlyTable {
   ArchiveTable(sqlite3* connection, void*) : ReadOnlyTable(connection) {}
 
   int declare() const {
-    const int rc = sqlite3_declare_vtab(
-        handle,
+    return declare_direct_only(
         "CREATE TABLE dqlite_archive(cluster_id TEXT, first_time TEXT, last_time TEXT, position TEXT, "
         "bytes INTEGER, drill_time TEXT, drill_problem TEXT, archive HIDDEN)");
-    return rc == SQLITE_OK ? sqlite3_vtab_config(handle, SQLITE_VTAB_DIRECTONLY) : rc;
   }
 
   static int best_index(sqlite3_index_info* info) { return plan_with_argument(info, kArchiveColumn); }
@@ -271,9 +269,8 @@ struct ArchiveCursor : RowCursor {
     auto& table = *static_cast<ArchiveTable*>(pVtab);
     vfs::pass_on_log_lines();
     InterruptProbe probe(table.handle);
-    Result<SqlRows> rows =
-        rows_of_spans(table.handle, archive_argument({values, static_cast<size_t>(count)}, 0),
-                      [&probe] { return probe.is_interrupted(); });
+    Result<SqlRows> rows = rows_of_spans(
+        table.handle, archive_argument({values, static_cast<size_t>(count)}, 0), probe.cancel());
     if (rows) return start_with(std::move(*rows));
     return probe.is_interrupted() ? table.fail(SQLITE_INTERRUPT, "interrupted")
                                   : table.fail(SQLITE_ERROR, rows.status().message());
@@ -303,10 +300,7 @@ std::string history_scratch_directory(sqlite3* handle) {
 struct HistoryTable : ReadOnlyTable {
   HistoryTable(sqlite3* connection, void*) : ReadOnlyTable(connection) {}
 
-  int declare() const {
-    if (int rc = sqlite3_declare_vtab(handle, kHistoryDeclaration); rc != SQLITE_OK) return rc;
-    return sqlite3_vtab_config(handle, SQLITE_VTAB_DIRECTONLY);
-  }
+  int declare() const { return declare_direct_only(kHistoryDeclaration); }
 
   // Arguments arrive as conditions on the hidden columns. None may be left out before the last.
   int best_index(sqlite3_index_info* info) {
@@ -392,7 +386,7 @@ class HistoryCursor : public sqlite3_vtab_cursor {
     DQLITE_TRY(archive::Planner::check_moment(*from));
     if (to) DQLITE_TRY(archive::Planner::check_moment(*to));
     sqlite3* handle = table().handle;
-    const Cancel is_cancelled = [this] { return probe_->is_interrupted(); };
+    const Cancel is_cancelled = probe_->cancel();
     DQLITE_TRY_VALUE(OpenedArchive opened, open_archive(handle, location, is_cancelled));
     objects_ = std::move(opened.objects);
     DQLITE_TRY_VALUE(
@@ -518,13 +512,11 @@ Result<std::string> prune_archive(sqlite3* handle, std::span<sqlite3_value*> arg
 }
 
 int register_archive_table(sqlite3* handle) {
-  static const sqlite3_module module = ReadOnlyModule<ArchiveTable, ArchiveCursor>::make();
-  return sqlite3_create_module_v2(handle, "dqlite_archive", &module, nullptr, nullptr);
+  return ReadOnlyModule<ArchiveTable, ArchiveCursor>::register_as(handle, "dqlite_archive");
 }
 
 int register_history_table(sqlite3* handle) {
-  static const sqlite3_module module = ReadOnlyModule<HistoryTable, HistoryCursor>::make();
-  return sqlite3_create_module_v2(handle, "dqlite_history", &module, nullptr, nullptr);
+  return ReadOnlyModule<HistoryTable, HistoryCursor>::register_as(handle, "dqlite_history");
 }
 
 }  // namespace dqlite::extension

@@ -56,6 +56,21 @@ Result<LeaderConnection> ask_others(const std::vector<std::string>& members,
   return failure;
 }
 
+// Finds the leader of the cluster to which `node` belongs.
+Result<LeaderConnection> connect_by_route(const ConnectionNode& node, const admin::Route& route,
+                                          Clock::time_point deadline, const Cancel& is_cancelled) {
+  using Way = admin::Route::Way;
+  if (route.way == Way::kHere) return connect_here(node, deadline, is_cancelled);
+  DQLITE_TRY_VALUE(const raft::tls::Security security, security_of(node));
+  if (route.way == Way::kLeader && !route.addresses.empty())
+    return connected(
+        RemoteNode::connect(route.addresses.front(), security, deadline - Clock::now(), is_cancelled));
+  if (route.way == Way::kMembers) return ask_others(route.addresses, security, deadline, is_cancelled);
+  return Status(Code::kRefused,
+                "cannot find the leader: this node does not belong to a cluster yet; create a cluster by "
+                "writing to the database, or join one with dqlite_join('host:port')");
+}
+
 using codec::ClientRequest;
 using codec::RequestType;
 using codec::ResponseType;
@@ -142,20 +157,6 @@ Result<LeaderConnection> connect_to_leader_of(const std::string& member, const r
   return connected(RemoteNode::connect(leader->address, security, deadline - Clock::now(), is_cancelled));
 }
 
-Result<LeaderConnection> connect_to_leader_of(const ConnectionNode& node, const admin::Route& route,
-                                              Clock::time_point deadline, const Cancel& is_cancelled) {
-  using Way = admin::Route::Way;
-  if (route.way == Way::kHere) return connect_here(node, deadline, is_cancelled);
-  DQLITE_TRY_VALUE(const raft::tls::Security security, security_of(node));
-  if (route.way == Way::kLeader && !route.addresses.empty())
-    return connected(
-        RemoteNode::connect(route.addresses.front(), security, deadline - Clock::now(), is_cancelled));
-  if (route.way == Way::kMembers) return ask_others(route.addresses, security, deadline, is_cancelled);
-  return Status(Code::kRefused,
-                "cannot find the leader: this node does not belong to a cluster yet; create a cluster by "
-                "writing to the database, or join one with dqlite_join('host:port')");
-}
-
 bool LeaderDatabase::is_interrupted() {
   was_interrupted_ = was_interrupted_ || probe_.is_interrupted();
   return was_interrupted_;
@@ -233,7 +234,7 @@ Status LeaderDatabase::connect(Clock::time_point deadline) {
   const Clock::time_point half = now + std::max<Clock::duration>((deadline - now) / 2, kShortestAttempt);
   DQLITE_TRY_VALUE(LeaderConnection leader,
                    target_.address.empty()
-                       ? connect_to_leader_of(*own_, route, half, is_cancelled)
+                       ? connect_by_route(*own_, route, half, is_cancelled)
                        : connect_to_leader_of(target_.address, target_.security, half, is_cancelled));
   is_here_ = leader.is_here;
   node_ = std::make_unique<RemoteNode>(std::move(leader.node));

@@ -37,9 +37,6 @@ struct LeaderConnection {
 // Asks `member`, 'host:port', who leads. It may be the leader itself.
 Result<LeaderConnection> connect_to_leader_of(const std::string& member, const raft::tls::Security& security,
                                               Clock::time_point deadline, const Cancel& is_cancelled);
-// Finds the leader of the cluster to which `node` belongs.
-Result<LeaderConnection> connect_to_leader_of(const ConnectionNode& node, const admin::Route& route,
-                                              Clock::time_point deadline, const Cancel& is_cancelled);
 
 // The failure of SQL that was sent to the leader, with the result code that SQLite returns here.
 struct RemoteFailure {

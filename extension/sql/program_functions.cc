@@ -17,7 +17,6 @@
 #include "extension/sql/connection_node.h"
 #include "extension/sql/import_functions.h"
 #include "extension/sql/interrupt_probe.h"
-#include "extension/sql/key_functions.h"
 #include "extension/sql/restore_file.h"
 #include "extension/sql/script_table.h"
 #include "extension/sql/tables.h"

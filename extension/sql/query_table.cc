@@ -30,8 +30,7 @@ struct QueryTable : ReadOnlyTable {
     std::string declaration = "CREATE TABLE dqlite_query(row TEXT, address HIDDEN, sql HIDDEN";
     for (int i = 1; i <= kMostArguments; i++) declaration += ", argument" + std::to_string(i) + " HIDDEN";
     for (int i = 1; i <= kMostValues; i++) declaration += ", c" + std::to_string(i) + " HIDDEN";
-    if (int rc = sqlite3_declare_vtab(handle, (declaration + ")").c_str()); rc != SQLITE_OK) return rc;
-    return sqlite3_vtab_config(handle, SQLITE_VTAB_DIRECTONLY);
+    return declare_direct_only((declaration + ")").c_str());
   }
 
   int best_index(sqlite3_index_info* info);
@@ -173,8 +172,7 @@ int QueryCursor::column(sqlite3_context* context, int number) const {
 }  // namespace
 
 int register_query_table(sqlite3* handle) {
-  static const sqlite3_module module = ReadOnlyModule<QueryTable, QueryCursor>::make();
-  return sqlite3_create_module_v2(handle, "dqlite_query", &module, nullptr, nullptr);
+  return ReadOnlyModule<QueryTable, QueryCursor>::register_as(handle, "dqlite_query");
 }
 
 }  // namespace dqlite::extension

@@ -9,7 +9,7 @@
 
 namespace dqlite::extension {
 
-// Also registers its counterparts for dqlite-ctl (program_functions.h).
+// Returns an SQLite result code.
 int register_query_table(sqlite3* handle);
 
 }  // namespace dqlite::extension

@@ -37,6 +37,12 @@ struct ReadOnlyTable : sqlite3_vtab {
     return code;
   }
 
+  // A `declare` for a table that views and triggers must not use.
+  int declare_direct_only(const char* declaration) const {
+    if (int rc = sqlite3_declare_vtab(handle, declaration); rc != SQLITE_OK) return rc;
+    return sqlite3_vtab_config(handle, SQLITE_VTAB_DIRECTONLY);
+  }
+
   // A `best_index` for a table with one optional argument, which arrives as a condition on the hidden `column`.
   static int plan_with_argument(sqlite3_index_info* info, int column) {
     info->estimatedCost = 1e12;  // high, so that SQLite reads this table only once in a join
@@ -56,6 +62,12 @@ struct ReadOnlyTable : sqlite3_vtab {
 template <typename Table, typename Cursor>
 class ReadOnlyModule {
  public:
+  static int register_as(sqlite3* handle, const char* name, void* definition = nullptr) {
+    static const sqlite3_module module = make();
+    return sqlite3_create_module_v2(handle, name, &module, definition, nullptr);
+  }
+
+ private:
   static sqlite3_module make() {
     sqlite3_module module{};
     module.xConnect = connect;  // no xCreate: eponymous-only
@@ -90,7 +102,6 @@ class ReadOnlyModule {
     return module;
   }
 
- private:
   template <typename Function>
   static int guard(Function&& function) noexcept {
     try {

@@ -1,6 +1,5 @@
 #include "extension/sql/script_table.h"
 
-#include <algorithm>
 #include <memory>
 #include <optional>
 #include <string>
@@ -24,9 +23,8 @@ struct ScriptTable : ReadOnlyTable {
   ScriptTable(sqlite3* connection, void*) : ReadOnlyTable(connection) {}
 
   int declare() const {
-    const int rc = sqlite3_declare_vtab(
-        handle, "CREATE TABLE x(number, name, value, address HIDDEN, sql HIDDEN, timeout_ms HIDDEN)");
-    return rc == SQLITE_OK ? sqlite3_vtab_config(handle, SQLITE_VTAB_DIRECTONLY) : rc;
+    return declare_direct_only(
+        "CREATE TABLE x(number, name, value, address HIDDEN, sql HIDDEN, timeout_ms HIDDEN)");
   }
 
   static int best_index(sqlite3_index_info* info) {
@@ -40,7 +38,43 @@ struct ScriptTable : ReadOnlyTable {
   }
 };
 
-class ScriptCursor : public sqlite3_vtab_cursor {
+// The base of both cursors. It has a row for each value in a message of the leader.
+class ValueCursor : public sqlite3_vtab_cursor {
+ public:
+  [[nodiscard]] static sqlite3_int64 row_id() { return 0; }
+
+  int column(sqlite3_context* context, int number) const {
+    if (is_after_values()) return SQLITE_OK;
+    if (number == 0) sqlite3_result_int64(context, static_cast<sqlite3_int64>(column_));
+    if (number == 1) set_result(context, codec::text_value(rows_.names[column_]));
+    if (number == 2) set_result(context, rows_.rows[row_][column_]);
+    return SQLITE_OK;
+  }
+
+ protected:
+  int start_with(ByteView message) {
+    Result<codec::ClientRows> decoded = codec::decode_rows(message);
+    if (!decoded) return static_cast<ScriptTable*>(pVtab)->fail(SQLITE_ERROR, decoded.status().message());
+    rows_ = std::move(*decoded);
+    row_ = column_ = 0;
+    return SQLITE_OK;
+  }
+
+  // Returns false if the message has no further value.
+  bool advance() {
+    if (++column_ < rows_.rows[row_].size()) return true;
+    column_ = 0;
+    return ++row_ < rows_.rows.size();
+  }
+
+  [[nodiscard]] bool is_after_values() const { return row_ >= rows_.rows.size(); }
+
+  codec::ClientRows rows_;  // those of the newest message
+  size_t row_ = 0;
+  size_t column_ = 0;
+};
+
+class ScriptCursor : public ValueCursor {
  public:
   int filter(int, sqlite3_value** values) {
     if (is_client_connection(table().handle)) return table().fail(SQLITE_AUTH, "not authorized");
@@ -59,29 +93,17 @@ class ScriptCursor : public sqlite3_vtab_cursor {
   }
 
   int next() {
-    if (is_after_statement()) return run_statement();
-    if (++column_ < rows_.rows[row_].size()) return SQLITE_OK;
-    column_ = 0;
-    if (++row_ < rows_.rows.size() || rows_.is_last) return SQLITE_OK;
+    if (is_after_values()) return run_statement();
+    if (advance() || rows_.is_last) return SQLITE_OK;
     ByteView answer;
     const std::optional<RemoteFailure> failure = leader_->next(codec::ResponseType::kRows, answer);
     return take_rows(failure, answer);
   }
 
   [[nodiscard]] bool is_at_end() const { return is_at_end_; }
-  [[nodiscard]] static sqlite3_int64 row_id() { return 0; }
-
-  int column(sqlite3_context* context, int number) const {
-    if (is_after_statement()) return SQLITE_OK;
-    if (number == 0) sqlite3_result_int64(context, static_cast<sqlite3_int64>(column_));
-    if (number == 1) set_result(context, codec::text_value(rows_.names[column_]));
-    if (number == 2) set_result(context, rows_.rows[row_][column_]);
-    return SQLITE_OK;
-  }
 
  private:
   ScriptTable& table() { return *static_cast<ScriptTable*>(pVtab); }
-  [[nodiscard]] bool is_after_statement() const { return row_ >= rows_.rows.size(); }
 
   int fail_statement(int code, const std::string& message) {
     return table().fail(code, message + base::statement_location(script_, offset_));
@@ -133,12 +155,7 @@ class ScriptCursor : public sqlite3_vtab_cursor {
   }
 
   int take_rows(const std::optional<RemoteFailure>& failure, ByteView message) {
-    if (failure) return fail_statement(failure->code, failure->message);
-    Result<codec::ClientRows> decoded = codec::decode_rows(message);
-    if (!decoded) return table().fail(SQLITE_ERROR, decoded.status().message());
-    rows_ = std::move(*decoded);
-    row_ = column_ = 0;
-    return SQLITE_OK;
+    return failure ? fail_statement(failure->code, failure->message) : start_with(message);
   }
 
   std::string location_;
@@ -149,9 +166,6 @@ class ScriptCursor : public sqlite3_vtab_cursor {
   bool is_connected_ = false;
   int failure_code_ = SQLITE_ERROR;  // of the last failure of query_flag()
   std::unique_ptr<ScriptForeignKeys> foreign_keys_;
-  codec::ClientRows rows_;  // those of the newest message
-  size_t row_ = 0;
-  size_t column_ = 0;
   bool is_at_end_ = true;
 };
 
@@ -161,7 +175,7 @@ struct ShellTable : ScriptTable {
   ShellConnection leader{[this] { return !report_progress(handle, 0, 0); }};
 };
 
-class ShellCursor : public sqlite3_vtab_cursor {
+class ShellCursor : public ValueCursor {
  public:
   int filter(int, sqlite3_value** values) {
     if (is_client_connection(table().handle)) return table().fail(SQLITE_AUTH, "not authorized");
@@ -177,22 +191,10 @@ class ShellCursor : public sqlite3_vtab_cursor {
     return failure ? table().fail(failure->code, failure->message) : take_message();
   }
 
-  int next() {
-    if (++column_ < rows_.rows[row_].size()) return SQLITE_OK;
-    column_ = 0;
-    return ++row_ < rows_.rows.size() ? SQLITE_OK : take_message();
-  }
+  int next() { return advance() ? SQLITE_OK : take_message(); }
 
   // Only the last message may have no row.
-  [[nodiscard]] bool is_at_end() const { return row_ >= rows_.rows.size(); }
-  [[nodiscard]] static sqlite3_int64 row_id() { return 0; }
-
-  int column(sqlite3_context* context, int number) const {
-    if (number == 0) sqlite3_result_int64(context, static_cast<sqlite3_int64>(column_));
-    if (number == 1) set_result(context, codec::text_value(rows_.names[column_]));
-    if (number == 2) set_result(context, rows_.rows[row_][column_]);
-    return SQLITE_OK;
-  }
+  [[nodiscard]] bool is_at_end() const { return is_after_values(); }
 
  private:
   ShellTable& table() { return *static_cast<ShellTable*>(pVtab); }
@@ -209,31 +211,22 @@ class ShellCursor : public sqlite3_vtab_cursor {
 
   int take_message() {
     rows_ = {};
-    row_ = column_ = 0;
     if (!table().leader.has_more_rows()) return SQLITE_OK;
     if (const std::optional<RemoteFailure> failure = table().leader.receive(message_))
       return table().fail(failure->code, failure->message);
 
-    Result<codec::ClientRows> decoded = codec::decode_rows(message_);
-    if (!decoded.is_ok()) return table().fail(SQLITE_ERROR, decoded.status().message());
-    rows_ = std::move(*decoded);
-    return SQLITE_OK;
+    return start_with(message_);
   }
 
-  Bytes message_;
-  codec::ClientRows rows_;  // points into `message_`
-  size_t row_ = 0;
-  size_t column_ = 0;
+  Bytes message_;  // `rows_` points into it
 };
 
 }  // namespace
 
 int register_script_table(sqlite3* handle) {
-  static const sqlite3_module module = ReadOnlyModule<ScriptTable, ScriptCursor>::make();
-  static const sqlite3_module shell_module = ReadOnlyModule<ShellTable, ShellCursor>::make();
-  const int rc = sqlite3_create_module_v2(handle, "dqlite_ctl_script", &module, nullptr, nullptr);
+  const int rc = ReadOnlyModule<ScriptTable, ScriptCursor>::register_as(handle, "dqlite_ctl_script");
   if (rc != SQLITE_OK) return rc;
-  return sqlite3_create_module_v2(handle, "dqlite_ctl_shell", &shell_module, nullptr, nullptr);
+  return ReadOnlyModule<ShellTable, ShellCursor>::register_as(handle, "dqlite_ctl_shell");
 }
 
 }  // namespace dqlite::extension

@@ -1,7 +1,6 @@
 #include "extension/sql/sql_functions.h"
 
 #include <poll.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <csignal>

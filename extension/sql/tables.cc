@@ -170,9 +170,8 @@ struct Table : ReadOnlyTable {
       : ReadOnlyTable(connection), definition(*static_cast<const RowTable*>(registered)) {}
 
   int declare() const {
-    if (int rc = sqlite3_declare_vtab(handle, definition.declaration); rc != SQLITE_OK) return rc;
-    if (definition.is_costly) sqlite3_vtab_config(handle, SQLITE_VTAB_DIRECTONLY);
-    return SQLITE_OK;
+    if (definition.is_costly) return declare_direct_only(definition.declaration);
+    return sqlite3_declare_vtab(handle, definition.declaration);
   }
 
   // There are few rows and no index, so every query reads all of them.
@@ -224,10 +223,7 @@ Result<SqlRows> find_health(sqlite3* handle, const char* node, const Cancel& is_
 struct HealthTable : ReadOnlyTable {
   HealthTable(sqlite3* connection, void*) : ReadOnlyTable(connection) {}
 
-  int declare() const {
-    if (int rc = sqlite3_declare_vtab(handle, kHealthDeclaration); rc != SQLITE_OK) return rc;
-    return sqlite3_vtab_config(handle, SQLITE_VTAB_DIRECTONLY);
-  }
+  int declare() const { return declare_direct_only(kHealthDeclaration); }
 
   static int best_index(sqlite3_index_info* info) { return plan_with_argument(info, kNodeColumn); }
 };
@@ -297,15 +293,13 @@ void return_column(sqlite3_context* context, const SqlRow& row, size_t column) {
 }
 
 int register_tables(sqlite3* handle) {
-  static const sqlite3_module module = ReadOnlyModule<Table, Cursor>::make();
   for (const RowTable& table : kTables) {
     const int rc =
-        sqlite3_create_module_v2(handle, table.name, &module, const_cast<RowTable*>(&table), nullptr);
+        ReadOnlyModule<Table, Cursor>::register_as(handle, table.name, const_cast<RowTable*>(&table));
     if (rc != SQLITE_OK) return rc;
   }
 
-  static const sqlite3_module health = ReadOnlyModule<HealthTable, HealthCursor>::make();
-  return sqlite3_create_module_v2(handle, "dqlite_health", &health, nullptr, nullptr);
+  return ReadOnlyModule<HealthTable, HealthCursor>::register_as(handle, "dqlite_health");
 }
 
 }  // namespace dqlite::extension
