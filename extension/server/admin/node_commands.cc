@@ -152,9 +152,13 @@ Result<std::string> describe_damage(LocalNode& node, const CommandCall& call) {
          "'dqlite-ctl restore FILE'.";
 }
 
-// Makes the node a cluster of one: see raft::Node::recover.
-Result<std::string> recover_cluster(LocalNode& node, bool force, Deadline deadline,
-                                    const std::string& damage) {
+// Makes the node a cluster of one: see raft::Node::recover. A damaged database does not prevent the recovery, because the other
+// databases need it.
+Result<std::string> recover_node(LocalNode& node, const CommandCall& call, const admin::OptionalText& mode) {
+  DQLITE_TRY_VALUE(const std::string damage, describe_damage(node, call));
+  const bool force = mode == admin::kForce;
+  const Deadline deadline = call.deadline();
+
   raft::Node& consensus = node.consensus();
   // A failed node has what it could read of its damaged log in memory only, and the new log may have to begin
   // after the files.
@@ -170,12 +174,6 @@ Result<std::string> recover_cluster(LocalNode& node, bool force, Deadline deadli
   DQLITE_TRY(node.formation().run({.kind = FormationDriver::Kind::kRelease}, deadline));
   if (node.settings().has_archive) DQLITE_TRY(node.stored_facts().descent().expect_new_cluster(former));
   return text;
-}
-
-// A damaged database does not prevent the recovery, because the other databases need it.
-Result<std::string> recover_node(LocalNode& node, const CommandCall& call, const admin::OptionalText& force) {
-  DQLITE_TRY_VALUE(const std::string damage, describe_damage(node, call));
-  return recover_cluster(node, force == admin::kForce, call.deadline(), damage);
 }
 
 Result<std::string> transfer_leadership(LocalNode& node, const CommandCall& call,
@@ -201,15 +199,13 @@ Result<std::string> set_role(LocalNode& node, const CommandCall& call, const adm
   MemberChange change;
   change.action = MemberAction::kSetRole;
   DQLITE_TRY(name_member(member, "dqlite_role", change));
-  bool is_known = false;
-  for (MemberRole role : {MemberRole::kVoter, MemberRole::kStandby, MemberRole::kSpare}) {
-    if (wanted != raft::role_name(role)) continue;
-    change.role = role;
-    is_known = true;
-  }
-  if (!is_known)
+
+  constexpr MemberRole kRoles[] = {MemberRole::kVoter, MemberRole::kStandby, MemberRole::kSpare};
+  const MemberRole* role = std::ranges::find(kRoles, wanted, raft::role_name);
+  if (role == std::end(kRoles))
     return Status(Code::kInvalid,
                   "invalid argument to dqlite_role(): expected the role 'voter', 'standby' or 'spare'");
+  change.role = *role;
   DQLITE_TRY(node.consensus().change_members(change, call.deadline()));
   return wanted;
 }

@@ -179,10 +179,6 @@ Status wait_for_answers(const CommandCall& call, std::vector<Asked>& all) {
   return Status::ok();
 }
 
-SqlValue checksum_text(uint64_t checksum) {
-  return formatted("{:016x}", checksum);
-}
-
 SqlRow row_of_finding(const raft::Member& member, const vfs::CopyFinding& finding) {
   const char* result = "no answer";
   if (finding.status) result = "ok";
@@ -192,7 +188,7 @@ SqlRow row_of_finding(const raft::Member& member, const vfs::CopyFinding& findin
           finding.name,
           static_cast<int64_t>(finding.index),
           static_cast<int64_t>(finding.pages),
-          checksum_text(finding.expected),
+          formatted("{:016x}", finding.expected),
           std::string(result),
           finding.status ? SqlValue() : finding.status.message()};
 }

@@ -40,16 +40,11 @@ constexpr milliseconds kBusySlice{
 
 // Returns the URI with which an application would open the database.
 std::string uri_of(const std::string& directory, std::string_view name) {
-  constexpr char kDigits[] = "0123456789ABCDEF";
   std::string uri = "file:";
   for (const char c : directory + "/" + std::string(name)) {
     const auto byte = static_cast<unsigned char>(c);
     const bool is_plain = std::isalnum(byte) != 0 || c == '/' || c == '.' || c == '-' || c == '_';
-    if (is_plain) {
-      uri += c;
-    } else {
-      uri += {'%', kDigits[byte >> 4], kDigits[byte & 15]};
-    }
+    uri += is_plain ? std::string(1, c) : formatted("%{:02X}", byte);
   }
   return uri + "?vfs=dqlite";
 }

@@ -3,6 +3,7 @@
 #include <strings.h>
 
 #include <algorithm>
+#include <chrono>
 
 namespace dqlite::extension {
 namespace {
@@ -50,11 +51,6 @@ class TimeReader {
   bool good_ = true;
 };
 
-int days_in(int year, int month) {
-  if (month == 2) return year % 4 == 0 && (year % 100 != 0 || year % 400 == 0) ? 29 : 28;
-  return month == 4 || month == 6 || month == 9 || month == 11 ? 30 : 31;
-}
-
 Value text_of(sqlite3_stmt* statement, int column) {
   const auto* bytes = reinterpret_cast<const uint8_t*>(sqlite3_column_text(statement, column));
   const auto size = static_cast<size_t>(sqlite3_column_bytes(statement, column));
@@ -78,7 +74,8 @@ bool is_time(std::string_view text) {
   reader.expect("-");
   const int month = reader.number(2, 1, 12);
   reader.expect("-");
-  reader.number(2, 1, days_in(year, month));
+  const int day = reader.number(2, 1, 31);
+  if (!(std::chrono::year(year) / month / day).ok()) return false;
   if (reader.at_end()) return reader.is_good();
   reader.expect(" T");
   reader.number(2, 0, 23);

@@ -1,7 +1,6 @@
 #include "extension/server/gateway/failure.h"
 
 #include <algorithm>
-#include <iterator>
 
 #include "vfs/sqlite/error_codes.h"
 #include "vfs/sqlite/sqlite_vfs.h"
@@ -95,7 +94,7 @@ codec::ClientFailure not_leader() {
 bool is_retried(uint64_t code) {
   constexpr uint64_t kCodes[] = {SQLITE_OK,        kNotLeaderFailure, kOutcomeUnknown,
                                  kNotFoundFailure, kOldNotLeader,     kOldOutcomeUnknown};
-  return std::find(std::begin(kCodes), std::end(kCodes), code) != std::end(kCodes);
+  return std::ranges::contains(kCodes, code);
 }
 
 codec::ClientFailure after_effect(const codec::ClientFailure& failure) {

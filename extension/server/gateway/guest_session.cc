@@ -1,6 +1,5 @@
 #include "extension/server/gateway/guest_session.h"
 
-#include <sys/socket.h>
 #include <unistd.h>
 
 #include <exception>

@@ -1,7 +1,5 @@
 #include "extension/server/gateway/sql_text.h"
 
-#include <strings.h>
-
 #include <algorithm>
 #include <initializer_list>
 

@@ -50,7 +50,7 @@ std::string size_text(uint64_t bytes) {
   double size = static_cast<double>(bytes) / 1024;
   size_t unit = 0;
   for (; size >= 1024 && unit + 1 < std::size(kUnits); unit++) size /= 1024;
-  return rounded_text(size, 1) + "&nbsp;" + kUnits[unit];
+  return formatted("{:.1f}&nbsp;{}", size, kUnits[unit]);
 }
 
 // A text of another kind, such as javascript:, is shown and cannot be clicked.
@@ -200,7 +200,7 @@ std::string files_html(const std::string& directory) {
 constexpr double kPlotHeight = 100;
 
 std::string short_text(double value) {
-  return rounded_text(value, value >= 100 || value == 0 ? 0 : 1);
+  return formatted("{:.{}f}", value, value >= 100 || value == 0 ? 0 : 1);
 }
 
 // Draws a series as an SVG. `title` and `unit` are HTML. `values` ends with the present, and has at most `capacity`
@@ -214,8 +214,8 @@ std::string plot(const char* title, const char* unit, const std::vector<std::opt
   for (size_t i = 0; i < values.size(); i++) {
     const double value = values[i].value_or(0);
     if (value == 0) continue;
-    bars += "M" + std::to_string(capacity - values.size() + i) + " 100v-" +
-            rounded_text(std::max(value / highest * kPlotHeight, 1.0), 1) + "h.8V100z";
+    const double height = std::max(value / highest * kPlotHeight, 1.0);
+    bars += formatted("M{} 100v-{:.1f}h.8V100z", capacity - values.size() + i, height);
   }
   const bool has_newest = !values.empty() && values.back().has_value();
   return formatted(

@@ -18,17 +18,10 @@ Response status_json(LocalNode& node, const raft::NodeStatus& status, const Heal
 // Returns the metrics for Prometheus, each with its description.
 Response metrics(LocalNode& node, const raft::NodeStatus& status, const Health& health, bool is_open_metrics);
 
-// These two write a decimal point, whatever the locale of the application is.
-// Returns the shortest text that reads back as `value`.
+// Returns the shortest text that reads back as `value`. It has a decimal point, whatever the locale of the application is.
 inline std::string exact_text(double value) {
   std::array<char, 400> text{};
   return {text.data(), std::to_chars(text.begin(), text.end(), value, std::chars_format::fixed).ptr};
-}
-
-inline std::string rounded_text(double value, int decimals) {
-  std::array<char, 400> text{};
-  return {text.data(),
-          std::to_chars(text.begin(), text.end(), value, std::chars_format::fixed, decimals).ptr};
 }
 
 }  // namespace dqlite::extension::http

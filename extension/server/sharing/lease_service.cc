@@ -12,6 +12,9 @@
 namespace dqlite::extension {
 namespace {
 
+// The first byte of the request (vfs::GuestNode::call).
+constexpr uint8_t kOpenCall = 1;
+
 // The guest itself compares the other parameters with the directory. A list has one item, or none if that is unset.
 struct OpenCall {
   std::string name;
@@ -40,6 +43,37 @@ Result<HostSettings> send_open(vfs::GuestNode& guest, const OpenCall& call, Dead
   return codec::sharing::decode_fields<HostSettings>(answer);
 }
 
+// `rest` is what follows the first byte.
+Result<Bytes> answer_open(LocalNode& node, ByteView rest) {
+  const Result<OpenCall> decoded = codec::sharing::decode_fields<OpenCall>(rest);
+  if (!decoded || (decoded->name != vfs::kNodeOnly && !codec::is_database_name(decoded->name)))
+    return Status(Code::kInvalid, "the request to open a database is malformed");
+  const OpenCall& call = *decoded;
+  vfs::OpenRequest request;
+  request.path = {node.directory(), call.name};
+  request.parameters.parameter_error = call.parameter_error;
+  if (!call.listen.empty()) request.parameters.listen = call.listen.front();
+  if (!call.join.empty()) request.parameters.join = call.join.front();
+  if (!call.timeout_ms.empty()) request.parameters.timeout_ms = static_cast<int>(call.timeout_ms.front());
+  if (!call.tls.empty()) request.parameters.tls = call.tls.front();
+  request.fence = call.fence;
+  request.is_read_only = call.is_read_only != 0;
+  if (call.reads_locally != 0) request.read_mode = vfs::ReadMode::kLocal;
+  if (call.is_standby != 0) request.parameters.values.set(parameter::kRole, "standby");
+  if (!call.remove_after_ms.empty())
+    request.parameters.values.set(parameter::kRemoveAfter, call.remove_after_ms.front());
+  request.may_call_sqlite = Gateway::may_call_sqlite();
+  Status status = node.opener().check_parameters(request.parameters, vfs::Origin::kGuest);
+  if (status && call.only_attaches == 0) status = node.opener().open(request, call.create != 0);
+  if (!status) return status;
+
+  HostSettings answer = settings_of(node.settings());
+  const vfs::SharedDatabase database = node.databases().find_name(call.name);
+  answer.was_never_recreated = database == nullptr || database->file_watcher().notice().empty() ? 1 : 0;
+  answer.warning = node.opener().warning_about(call.name);
+  return write_fields(answer);
+}
+
 }  // namespace
 
 Status NodeLeaseService::admit_member(const codec::sharing::Hello& hello) {
@@ -59,13 +93,11 @@ Status NodeLeaseService::admit_guest(const codec::sharing::Hello& hello) {
 Status check_guest_version(const codec::sharing::Hello& hello, const std::string& directory) {
   if (!raft::net::is_before_previous_release(hello.release)) return Status::ok();
 
-  const std::string oldest = raft::net::kOldestPeerRelease;
   return {
       Code::kRefused,
-      formatted(
-          "dqlite version too old: this program has loaded a dqlite library before {}, and the node of {}{}",
-          oldest, directory,
-          " runs version " DQLITE_VERSION "; upgrade that library, and restart the program")};
+      formatted("dqlite version too old: this program has loaded a dqlite library before {}, and the node "
+                "of {} runs version {}; upgrade that library, and restart the program",
+                raft::net::kOldestPeerRelease, directory, DQLITE_VERSION)};
 }
 
 Result<Bytes> NodeLeaseService::call(ByteView request, const Cancel& is_cancelled) {
@@ -95,36 +127,6 @@ Result<HostSettings> report_to_host(vfs::GuestNode& guest, const std::string& wa
                                     const Cancel& is_cancelled) {
   const OpenCall call{.name = std::string(vfs::kNodeOnly), .parameter_error = warnings, .only_attaches = 1};
   return send_open(guest, call, deadline, is_cancelled);
-}
-
-Result<Bytes> answer_open(LocalNode& node, ByteView rest) {
-  const Result<OpenCall> decoded = codec::sharing::decode_fields<OpenCall>(rest);
-  if (!decoded || (decoded->name != vfs::kNodeOnly && !codec::is_database_name(decoded->name)))
-    return Status(Code::kInvalid, "the request to open a database is malformed");
-  const OpenCall& call = *decoded;
-  vfs::OpenRequest request;
-  request.path = {node.directory(), call.name};
-  request.parameters.parameter_error = call.parameter_error;
-  if (!call.listen.empty()) request.parameters.listen = call.listen.front();
-  if (!call.join.empty()) request.parameters.join = call.join.front();
-  if (!call.timeout_ms.empty()) request.parameters.timeout_ms = static_cast<int>(call.timeout_ms.front());
-  if (!call.tls.empty()) request.parameters.tls = call.tls.front();
-  request.fence = call.fence;
-  request.is_read_only = call.is_read_only != 0;
-  if (call.reads_locally != 0) request.read_mode = vfs::ReadMode::kLocal;
-  if (call.is_standby != 0) request.parameters.values.set(parameter::kRole, "standby");
-  if (!call.remove_after_ms.empty())
-    request.parameters.values.set(parameter::kRemoveAfter, call.remove_after_ms.front());
-  request.may_call_sqlite = Gateway::may_call_sqlite();
-  Status status = node.opener().check_parameters(request.parameters, vfs::Origin::kGuest);
-  if (status && call.only_attaches == 0) status = node.opener().open(request, call.create != 0);
-  if (!status) return status;
-
-  HostSettings answer = settings_of(node.settings());
-  const vfs::SharedDatabase database = node.databases().find_name(call.name);
-  answer.was_never_recreated = database == nullptr || database->file_watcher().notice().empty() ? 1 : 0;
-  answer.warning = node.opener().warning_about(call.name);
-  return write_fields(answer);
 }
 
 HostSettings settings_of(const NodeSettings& settings) {

@@ -29,9 +29,6 @@ Status check_guest_version(const codec::sharing::Hello& hello, const std::string
 
 // A guest's open of a database, which the host judges and carries out like a further one of its own.
 
-// The first byte of the request (vfs::GuestNode::call).
-constexpr uint8_t kOpenCall = 1;
-
 // The host's answer: what holds after a takeover by the guest, where its own URI says nothing.
 struct HostSettings {
   uint32_t timeout_ms = 0;
@@ -55,7 +52,5 @@ Result<HostSettings> open_at_host(vfs::GuestNode& guest, const vfs::OpenRequest&
 // Like `open_at_host`, but opens nothing. Each line of `warnings` becomes a warning of the node.
 Result<HostSettings> report_to_host(vfs::GuestNode& guest, const std::string& warnings, Deadline deadline,
                                     const Cancel& is_cancelled);
-// Called on a link handler's thread with what follows the first byte.
-Result<Bytes> answer_open(LocalNode& node, ByteView rest);
 
 }  // namespace dqlite::extension

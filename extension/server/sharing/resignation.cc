@@ -1,9 +1,5 @@
 #include "extension/server/sharing/resignation.h"
 
-#include <netinet/in.h>
-#include <sys/socket.h>
-#include <unistd.h>
-
 #include <algorithm>
 
 #include "codec/base/fork.h"
