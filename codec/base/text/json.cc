@@ -75,7 +75,6 @@ bool take_json_escape(std::string_view& json, std::string& text) {
 }  // namespace
 
 std::string json_string(std::string_view text) {
-  constexpr std::string_view kDigits = "0123456789abcdef";
   std::string json = "\"";
   while (!text.empty()) {
     const char c = text.front();
@@ -84,7 +83,7 @@ std::string json_string(std::string_view text) {
     if (c == '"' || c == '\\') {
       json += {'\\', c};
     } else if (byte < 0x20) {
-      json += {'\\', 'u', '0', '0', kDigits[byte >> 4], kDigits[byte & 15]};
+      json += "\\u00" + hex_of_bytes({&byte, 1});
     } else {
       json += length == 0 ? kUnknownCharacter : text.substr(0, length);
     }
