@@ -22,6 +22,11 @@ bool is_well_formed(const AppendRequest& request, Term message_term) {
   return true;
 }
 
+// The indexes that follow a higher one could overflow.
+bool is_well_formed(const SnapshotChunk& chunk, Term message_term) {
+  return chunk.last.index <= INT64_MAX && chunk.last.term <= message_term;
+}
+
 Status lost_committed(EntryId leaders, NodeId leader) {
   return {Code::kPoisoned, formatted("conflicting committed entry: the leader, member {}, has entry {} where "
                                      "this node has committed a different entry: {}",
@@ -136,7 +141,7 @@ void Core::State::handle_timeout_now(const Message& message) {
 }
 
 void Core::State::handle_chunk(const Message& message, const SnapshotChunk& chunk) {
-  if (!follow(message.from) || installing) return;
+  if (!follow(message.from) || installing || !is_well_formed(chunk, message.term)) return;
   if (replaces_committed(chunk.last)) return poison(lost_committed(chunk.last, message.from));
   if (chunk.last.index <= commit || log.holds(chunk.last)) {
     // The log already reaches the snapshot: everything up to there is committed and equal, so replication can

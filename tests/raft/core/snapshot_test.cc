@@ -130,6 +130,15 @@ TEST(Snapshot, S6_one_at_or_below_the_commit_index_is_ignored) {
   STRCMP_EQUAL("1 1 1 1", cluster.log_of(2).c_str());
 }
 
+TEST(Snapshot, one_with_an_impossible_index_or_term_is_ignored) {
+  for (const EntryId last : {EntryId{UINT64_MAX, 1}, EntryId{5, 2}}) {
+    Cluster cluster(3);
+    cluster.deliver(chunk(cluster, 1, 2, 1, last));
+    CHECK_FALSE(cluster.member(2).install.has_value());
+    CHECK_EQUAL(0, cluster.core(2).last().index);
+  }
+}
+
 TEST(Snapshot, S6_one_below_the_logs_own_start_is_ignored) {
   Cluster cluster(3, 100);
   cluster.deliver(chunk(cluster, 1, 2, 1, {50, 1}));
