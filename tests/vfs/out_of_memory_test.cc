@@ -192,6 +192,30 @@ TEST(OutOfMemory, a_first_read_fails_or_succeeds) {
   }
 }
 
+TEST(OutOfMemory, the_file_can_be_sent_after_a_checkpoint_that_fails_anywhere) {
+  Sql sql(*node);
+  Database& database = node->database();
+  for (int granted = 0;; granted++) {
+    sql.run("INSERT INTO t(x) VALUES(1)");
+    uint64_t index = node->cluster().durable_index();
+    fail_new_after(granted);
+    try {
+      (void)database.checkpoint(index, Deadline::max());
+    } catch (const std::bad_alloc&) {
+      // The checkpointer catches it, too.
+    }
+    const bool failed = new_has_failed();
+    fail_new_after(-1);
+
+    ReadSnapshot reader;
+    uint64_t term = 1;
+    database.begin_file_read(reader, index, term);  // waits while a checkpoint counts as running
+    database.remove_reader(reader);
+    if (!failed) break;
+  }
+  STRCMP_EQUAL("ok", sql.value("PRAGMA integrity_check").c_str());
+}
+
 TEST(OutOfMemory, an_open_fails_or_succeeds) {
   std::string uri = "file:" + directory.path() + "/app.db?vfs=dqlite&timeout=1000&page_size=4096";
   for (int granted = 0;; granted++) {

@@ -84,14 +84,14 @@ Result<DatabaseCheckpoint> Database::try_checkpoint(uint64_t durable_index, Dead
     excerpt.emplace(wal_, plan.target);
     readers_.set_checkpoint_target(plan.target.sequence);
   }
-  Result<CheckpointCost> cost = CheckpointCost{};
+  Result<CheckpointCost> cost = Status(Code::kFull, "out of memory");  // needs no allocation itself
   try {
     cost = carry_out(plan, record, *excerpt, deadline);
+    // The file must have its name before the log may drop what is in it.
+    if (cost) (void)file_watcher_.check_now();
   } catch (const std::bad_alloc&) {
-    cost = Status(Code::kFull, "out of memory");  // needs no allocation itself
+    // Readers of the file wait until the target is reset below.
   }
-  // The file must have its name before the log may drop what is in it.
-  if (cost) (void)file_watcher_.check_now();
   {
     MutexLock lock(mutex_);
     readers_.set_checkpoint_target(0);
