@@ -5,6 +5,7 @@
 #include <string>
 #include <string_view>
 #include <type_traits>
+#include <utility>
 
 // It comes last, because it can redefine `new`.
 #include_next <CppUTest/TestHarness.h>
@@ -12,6 +13,9 @@
 namespace dqlite::checked {
 
 constexpr size_t kMostElements = 32;
+
+// The values that the current CHECK has seen. A local string would add a destructor to each of thousands of checks, and slow their build.
+inline thread_local std::string seen;
 
 template <typename T>
 std::string text_of(const T& value) {
@@ -53,7 +57,6 @@ std::string text_of(const T& value) {
 template <typename Left>
 struct Operand {
   const Left& left;
-  std::string& seen;
 
   explicit operator bool() const {
     if (left) return true;
@@ -77,20 +80,19 @@ struct Operand {
   bool operator&(const auto& right) && { return noted(left & right, " & ", right); }
 };
 
-// In `observer << a == b`, the first operator binds to `a` alone, because comparisons have a lower precedence.
+// In `Observer() << a == b`, the first operator binds to `a` alone, because comparisons have a lower precedence.
 struct Observer {
-  std::string seen;
-
   template <typename Left>
-  Operand<Left> operator<<(const Left& left) {
-    return {left, seen};
-  }
-
-  void check(bool holds, const char* condition, const char* file, size_t line) const {
-    UtestShell::getCurrent()->assertTrue(holds, "CHECK", condition, seen.empty() ? nullptr : seen.c_str(),
-                                         file, line);
+  Operand<Left> operator<<(const Left& left) const {
+    return {left};
   }
 };
+
+inline void check(bool holds, const char* condition, const char* file, size_t line) {
+  const std::string values = std::exchange(seen, {});
+  UtestShell::getCurrent()->assertTrue(holds, "CHECK", condition, values.empty() ? nullptr : values.c_str(),
+                                       file, line);
+}
 
 }  // namespace dqlite::checked
 
@@ -101,8 +103,8 @@ struct Observer {
 #define CHECK(...)                                                                                \
   do {                                                                                            \
     _Pragma("GCC diagnostic push") _Pragma("GCC diagnostic ignored \"-Wparentheses\"")            \
-    ::dqlite::checked::Observer observer_;                                                        \
-    observer_.check(static_cast<bool>(observer_ << __VA_ARGS__), #__VA_ARGS__, __FILE__, __LINE__); \
+    ::dqlite::checked::check(static_cast<bool>(::dqlite::checked::Observer() << __VA_ARGS__),     \
+                             #__VA_ARGS__, __FILE__, __LINE__);                                   \
     _Pragma("GCC diagnostic pop")                                                                 \
   } while (false)
 // clang-format on
