@@ -66,8 +66,10 @@ Status DatabaseSet::prepare_creation(const std::string& name, Deadline deadline)
   DQLITE_TRY(replication_.replicator().check_creation(name, deadline));
   if (codec::is_in_subdirectory(name)) DQLITE_TRY(replication_.replicator().allow_subdirectories(deadline));
   if (const SharedDatabase known = catalog_.find_name(name);
-      known != nullptr && known->versions().file().state() == FileState::kNoFile)
+      known != nullptr && known->versions().file().state() == FileState::kNoFile) {
+    const MutexLock claiming(claiming_);
     DQLITE_TRY(claim_for_commit(name));
+  }
   copy_modes_.apply_announced(name);
   return Status::ok();
 }
@@ -78,10 +80,15 @@ Result<SharedDatabase> DatabaseSet::claim_for_commit(const std::string& name) {
   if (const SharedDatabase known = catalog_.find_name(name);
       known != nullptr && known->versions().file().state() == FileState::kNoFile)
     known->set_expects_first_commit(true);
-  return claim_name(name);
+  return claim(name);
 }
 
 Result<SharedDatabase> DatabaseSet::claim_name(const std::string& name) {
+  const MutexLock claiming(claiming_);
+  return claim(name);
+}
+
+Result<SharedDatabase> DatabaseSet::claim(const std::string& name) {
   // Without the marker, an open of the file would create a node of its own there.
   if (codec::is_in_subdirectory(name)) DQLITE_TRY(mark_subdirectories(files_, paths_.directory, true));
   DQLITE_TRY(databases_.check_name(name));
@@ -96,7 +103,7 @@ Result<SharedDatabase> DatabaseSet::claim_name(const std::string& name) {
 
 // Does nothing to a database that has a record.
 Result<SharedDatabase> DatabaseSet::move_file_away(const std::string& name) {
-  const SharedDatabase database = without_foreign_file(name);
+  const SharedDatabase database = close_unrecorded(name);
   Status moved;
   {
     MutexLock opening(opening_);
@@ -107,6 +114,11 @@ Result<SharedDatabase> DatabaseSet::move_file_away(const std::string& name) {
 }
 
 SharedDatabase DatabaseSet::without_foreign_file(const std::string& name) {
+  const MutexLock claiming(claiming_);
+  return close_unrecorded(name);
+}
+
+SharedDatabase DatabaseSet::close_unrecorded(const std::string& name) {
   MutexLock opening(opening_);
   SharedDatabase known = catalog_.find_name(name);
   if (known == nullptr)
@@ -191,15 +203,16 @@ Status DatabaseSet::create(uint64_t id, const codec::CreateDatabase& command, Lo
   Replicator* const replicator = replication_.is_attached() ? &replication_.replicator() : nullptr;
   const bool is_own_proposal = content.term != 0 && content.term == replication_.leadership().write_term();
   if (!is_own_proposal) copy_modes_.expect_subdirectories(command.name, replicator);
-  Result<SharedDatabase> database =
-      content.term != 0 ? claim_for_commit(command.name) : claim_name(command.name);
+
+  const MutexLock claiming(claiming_);
+  Result<SharedDatabase> database = content.term != 0 ? claim_for_commit(command.name) : claim(command.name);
   // A file that cannot be moved keeps only this database from being written here.
   const bool is_blocked = !database && database.status().code() != Code::kFull &&
                           databases_.check_name(command.name) &&
                           is_occupied(files_, paths_.directory + "/" + command.name);
   if (is_blocked) {
     base::queue_log(database.status().message());
-    database = without_foreign_file(command.name);
+    database = close_unrecorded(command.name);
     MutexLock opening(opening_);
     DQLITE_TRY((*database)->versions().file().open_nameless());
   }

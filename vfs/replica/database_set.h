@@ -103,8 +103,10 @@ class DatabaseSet {
   Status remove(Database& database, Removal removal);
 
  private:
-  Result<SharedDatabase> claim_for_commit(const std::string& name);
-  Result<SharedDatabase> move_file_away(const std::string& name);
+  Result<SharedDatabase> claim(const std::string& name) DQLITE_REQUIRES(claiming_);
+  Result<SharedDatabase> claim_for_commit(const std::string& name) DQLITE_REQUIRES(claiming_);
+  Result<SharedDatabase> move_file_away(const std::string& name) DQLITE_REQUIRES(claiming_);
+  SharedDatabase close_unrecorded(const std::string& name) DQLITE_REQUIRES(claiming_);
   Result<std::unique_ptr<DatabaseFile>> inspect(const CheckpointRecord& listed);
   SharedDatabase add_inspected(std::unique_ptr<DatabaseFile> file, std::string quarantine_reason = "");
   void watch(Database& database);
@@ -123,6 +125,9 @@ class DatabaseSet {
   StrayFiles strays_{files_, paths_.directory, paths_.node_directory, catalog_};
   WithheldDatabases withheld_;
   std::atomic<OnDelete> on_delete_{OnDelete::kRestore};
+  // Held while a name is claimed, and by `create` until the record exists. Otherwise another thread could close the node's new
+  // file in between, or take it for a foreign one, and it would be moved aside. Taken before `opening_`.
+  Mutex claiming_;
   Mutex opening_;  // held while a database enters or leaves the catalog
 };
 

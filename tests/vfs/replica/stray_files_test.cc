@@ -4,6 +4,7 @@
 
 #include <filesystem>
 #include <future>
+#include <thread>
 
 #include "tests/vfs/forwarding_files.h"
 #include "tests/vfs/sharing/machines.h"
@@ -199,4 +200,31 @@ TEST(UnfinishedCandidate, a_copy_that_differs_only_in_its_wal_is_moved_aside_wit
 
   STRCMP_EQUAL("app.db.aside-1", names_after_adoption().c_str());
   STRCMP_EQUAL("7", Sql(path + ".aside-1").value("SELECT k FROM t").c_str());
+}
+
+TEST_GROUP(ClaimedName){};
+
+TEST(ClaimedName, an_open_during_the_creation_of_a_database_does_not_move_its_new_file_aside) {
+  const TemporaryDirectory directory;
+  std::filesystem::create_directory(directory.path() + "/dqlite-node");
+  const auto storage = NodeStorage::open(posix_files(), {directory.path(), directory.path() + "/dqlite-node"},
+                                         {}, kLockTimings, {});
+  DatabaseSet& set = (*storage)->database_set();
+
+  for (uint64_t id = 1; id <= 50; id++) {
+    const std::string name = std::to_string(id) + ".db";
+    std::atomic<bool> has_opened{false};
+    std::atomic<bool> has_ended{false};
+    std::thread adoptions([&] {
+      while (!has_ended) has_opened = set.without_foreign_file(name) != nullptr;
+    });
+    while (!has_opened) std::this_thread::yield();
+
+    const MutexLock applying(set.directory().applying());
+    const Status created = set.create(id, {name, 4096}, {id - 1, 0});
+    has_ended = true;
+    adoptions.join();
+    CHECK(created.is_ok());
+  }
+  CHECK(set.strays().warnings().empty());
 }
