@@ -39,10 +39,16 @@ std::string size_text(uint64_t bytes) {
 
 std::string error_text(std::string_view message) {
   std::string text;
-  for (size_t end = 0; (end = message.find(kNextLine)) != std::string_view::npos;
-       message.remove_prefix(end + 1))
-    text += one_line(message.substr(0, end)) + "\n";
-  return text + one_line(message);
+  std::string line;
+  for (const char c : message) {
+    if (c == kNextLine) {
+      text += one_line(line) + "\n";
+      line.clear();
+    } else {
+      line += c;
+    }
+  }
+  return text + one_line(line);
 }
 
 std::string aligned_text(const Table& table) {
