@@ -942,6 +942,9 @@ mutation("checks: the shared memory frees frames that are not in the file", "vfs
          by_check=True, unit_test="Publisher.a_checkpoint_frees_the_ring_of_an_idle_database")
 mutation("checks: a writer loses the lock when its former reservation expires", LOCK, "  expires_at_ = Deadline::max();\n", "",
          by_check=True, unit_test="WriteLock.random_events_leave_one_holder_at_most_and_no_waiter_beside_a_free_lock")
+mutation("an open closes the file of a database that is being created", SET,
+         "  const MutexLock claiming(claiming_);\n  return close_unrecorded", "  return close_unrecorded",
+         unit_test="ClaimedName.an_open_during_the_creation_of_a_database_does_not_move_its_new_file_aside")
 
 # --- access to the store of files ---
 mutation("an existing store stays readable", "vfs/replica/node_permissions.cc", "give_writers(path, writers, 0);", "give_writers(path, writers, S_IROTH);",
