@@ -3,8 +3,8 @@
 #
 #   tests/run.sh [--full]       unit tests, SQL scripts, real processes, the simulator and the released formats
 #   tests/run.sh --quick        only the build, the unit tests and the SQL scripts
-#   tests/run.sh --ci           also the linters, the tutorial under systemd, the packages and clusters with the previous release
-#   tests/run.sh --release      also the sanitizers, other languages, servers, real systems and all releases
+#   tests/run.sh --ci           also the linters, the tutorial under systemd and clusters with the previous release
+#   tests/run.sh --release      also the sanitizers, the packages, other languages, servers, real systems and all releases
 #   tests/run.sh --long         all steps, one after the other, with many more seeds and crashes; takes hours
 #
 #   --list         prints the steps of the run
@@ -67,6 +67,18 @@ check_scripts() {
     files_with '^#!(/usr)?/bin/(env )?(ba)?sh' | xargs shellcheck -S warning -x
 }
 
+# The previous release has passed the linter. Without its commit, all sources stay.
+omit_released_sources() {
+  local unit changed
+  has_commit "$PREVIOUS_RELEASE" || return 0
+  changed=$(git diff --name-only "$PREVIOUS_RELEASE")
+  git ls-files '*.cc' | grep -vxF "$changed" | sed "s|.*|#include \"$ROOT/&\"|" >build-tidy/released-includes
+  find build-tidy -name 'unity_*.cxx' | while read -r unit; do
+    grep -vxFf build-tidy/released-includes "$unit" >"$unit.new"
+    mv "$unit.new" "$unit"
+  done
+}
+
 # All sources of a part as one, so that what they include is analysed once; this also shows that they compile as one. Tests have
 # a shorter list of checks, which their folder's own file names: the sources that are compiled as one lie elsewhere.
 check_style() {
@@ -74,6 +86,7 @@ check_style() {
   gcc=--gcc-install-dir=$(dirname "$(c++ -print-libgcc-file-name)")
   install_missing clang-tidy-22 clang-22
   configure build-tidy -DCMAKE_UNITY_BUILD_BATCH_SIZE=0 -DCMAKE_DISABLE_PRECOMPILE_HEADERS=ON  # for the commands; nothing is built there
+  [ -n "${DQLITE_RELEASE:-}" ] || omit_released_sources
   sources=$(sed -n 's/^ *"file": "\(.*\)",*$/\1/p' build-tidy/compile_commands.json)
   local tidy=(xargs -n 1 -P "$(nproc)" "$(command -v clang-tidy-22 || echo clang-tidy)" --quiet -p build-tidy --extra-arg=-Wthread-safety
     --extra-arg="$gcc")
@@ -216,7 +229,9 @@ example() {
 
 # The tests mostly wait, so there are more workers than processors. Tests that share a server or a program form a group.
 process_tests() {
-  tests/pytest "$1" --rounds "$rounds" -n 8 --dist loadgroup
+  local marks="not release"
+  [ -z "${DQLITE_RELEASE:-}" ] || marks=
+  tests/pytest "$1" --rounds "$rounds" -n 8 --dist loadgroup -m "$marks"
 }
 
 # Rounds of the tests that kill processes; seeds of the simulation, which a sanitizer makes twenty times slower.
@@ -283,14 +298,14 @@ step released full tests "what released nodes stored, say and offer to programs"
 step sql quick tests "scripts for the sqlite3 shell" tests/pytest sql-tests/scripts_test.py::test_script -n 3
 step sql-settings quick repeats "those scripts in guests and on followers" tests/pytest sql-tests/scripts_test.py::test_other_setting -n 3
 step conditions full tests "the consistency conditions of the benchmarks notice planted errors" tests/pytest tests/bench
-step clients full tests "Go's driver, dqlite's shell and its benchmark as clients" tests/integration/clients/run --rounds $rounds
+step clients release tests "Go's driver, dqlite's shell and its benchmark as clients" tests/integration/clients/run --rounds $rounds
 step runner quick tests "the queue and the totals of this script" tests/pytest tests/lib
 step names quick checks "named tests and files exist; the README lists every page" check_names
 step unit quick tests "unit tests" unit
 step sim full seeds "whole nodes in virtual time, $sim_seeds seeds" nice -n 5 tests/sim/run --seeds $sim_seeds "${sim_options[@]}"
 step mixed-short ci tests "clusters with members of the previous release" mixed_tests
 step tutorial ci tests "setup, a failover and the way back, under a real systemd" tests/integration/setup/run --tutorial
-step packages ci tests "the wheel, the npm package and the .deb, installed" tests/packages/run
+step packages release tests "the wheel, the npm package and the .deb, installed" tests/packages/run
 step model release checks "the model of the read leases and its planted faults, with spin" check_model
 step corpus release checks "the fuzzers' corpus and seeded mutations of it" when_idle tests/fuzz/run --replay
 step scripts ci checks "flake8, mypy and shellcheck" check_scripts

@@ -27,7 +27,7 @@ jobs:
           - --full
           - --only tutorial
           - --only tidy --only format --only scripts
-          - --only packages --only mixed-short
+          - --only mixed-short
     runs-on: ubuntu-24.04
     container: {image: 'debian:12', options: --init --privileged --shm-size 4g --cgroupns host}
     timeout-minutes: 60
@@ -46,7 +46,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [address, apps-files, apps-single, bare-12, bare-13, corpus, docker, kubernetes, languages, model, older, packages, portable, reality, servers, setup, sim, thread, toolchain, versions, vm-power, vm-systemd, workflow]
+        step: [address, apps-files, apps-single, bare-12, bare-13, clients, corpus, docker, kubernetes, languages, model, older, packages, portable, process, reality, servers, setup, sim, thread, tidy, toolchain, versions, vm-power, vm-systemd, workflow]
     runs-on: ubuntu-24.04
     container: {image: 'debian:12', options: '--init --privileged --shm-size 4g --cgroupns host --volume /lib/modules:/lib/modules:ro'}
     timeout-minutes: 90

@@ -67,7 +67,7 @@ def workflow_job(name):
 
 
 @pytest.mark.parametrize("level, repeated", [
-    ("release", ["packages", "sim"]),  # .ci/run packages only the quick build, and runs fewer seeds
+    ("release", ["process", "sim", "tidy"]),  # .ci/run has fewer tests, seeds and sources
     ("long", ["sim", "thread", "unit"])])  # with more seeds and more groups
 def test_the_workflow_has_a_job_for_each_step(level, repeated):
     jobs = re.search(r"step: \[(.*)\]", workflow_job(level))[1].split(", ")

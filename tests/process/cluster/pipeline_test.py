@@ -3,6 +3,8 @@
 import itertools
 import os
 
+import pytest
+
 from application_database import application_script
 from campaign import SCHEMA
 from processes import wait_until
@@ -17,6 +19,7 @@ class PipelineTest(Troubles):
     def test_every_reported_outcome_is_true_whatever_happens_to_the_leader(self):
         self.campaign()
 
+    @pytest.mark.release
     def test_the_same_with_tls_while_the_keys_are_replaced(self):
         self.use_changing_keys()
         self.campaign()
@@ -40,6 +43,7 @@ class GuestsTest(GuestTroubles):
         wait_until(lambda: any(proxy.pipelined for proxy in self.proxies.values()), "two proposals under one lease")
         self.endure(self.troubles(self.kill_follower, self.kill_machine))
 
+    @pytest.mark.release
     def test_the_same_with_tls_while_the_keys_are_replaced(self):
         self.use_changing_keys()
         self.form()

@@ -12,6 +12,8 @@ import signal
 import subprocess
 import threading
 
+import pytest
+
 from controlling import CTL
 from existing_data import ExistingDataTest
 from launching import RUN
@@ -110,6 +112,7 @@ class CtlTimeoutTest(ExistingDataTest):
         self.assertRegex(with_default.communicate()[0], cause)
         self.check_as_host(program, "n1", self.addresses["n2"])
 
+    @pytest.mark.release
     def test_waiting_for_voters_and_copying(self):
         self.stock("n1/app.db", "CREATE TABLE t AS SELECT randomblob(4000) FROM generate_series(1, 8000)")
         self.mount_all([f"mount -t tmpfs -o size=30m none '{self.directory}/n2'"], "no tmpfs can be mounted", as_user=True)

@@ -3,6 +3,8 @@
 import os
 import sqlite3
 
+import pytest
+
 import child
 from existing_data import ExistingDataTest, application
 from nodes import NODES
@@ -31,6 +33,7 @@ class LateReservationsTest(ExistingDataTest):
         self.expect_rows(["app"], ["n1"])
         self.assertEqual(["t"], self.programs["n3"].run(table_names, "n3/users.db"))
 
+    @pytest.mark.release
     def test_a_machine_with_too_many_files_releases_the_other_names_when_few_remain(self):
         self.make("n1/last.db", "last")
         self.make("tenant.db", "tenant")

@@ -3,6 +3,8 @@
 import itertools
 import signal
 
+import pytest
+
 from manual import blocks
 from processes import IS_LONG, wait_until
 from slow_copies import SlowCopyTest
@@ -82,6 +84,7 @@ class FirstStartTest(SlowCopyTest):
         self.shape(self.third, "delete")
         self.expect_service()
 
+    @pytest.mark.release
     def test_replaced_machine_with_a_slow_copy(self):
         self.start(*self.machines)
         self.expect_service()

@@ -3,6 +3,8 @@
 import shutil
 import unittest
 
+import pytest
+
 from manual import blocks
 from network_machines import NetworkMachinesTest
 from s3_servers import PROGRAMS
@@ -56,6 +58,7 @@ class MigrateTest(NetworkMachinesTest):
         plain = f"sqlite3 /var/lib/app/app.db 'PRAGMA journal_mode=WAL' \"INSERT INTO note(text) VALUES('plain')\" 'PRAGMA integrity_check' '{NOTES}'"
         self.assertEqual(["wal", "ok", "old", "new", "plain"], first.run(plain).split())
 
+    @pytest.mark.release
     @unittest.skipUnless((PROGRAMS / "litestream").exists(), f"Litestream is not in {PROGRAMS}; .ci/run installs it")
     def test_from_litestream(self):
         _, convert, serve = blocks("migrate.md", "From Litestream")

@@ -8,6 +8,8 @@ import subprocess
 import sysconfig
 import threading
 
+import pytest
+
 from child import connect, last_error
 from build_settings import require_static, runs_on_old_glibc
 from cluster import REPOSITORY
@@ -83,6 +85,7 @@ class LibraryTest(ScratchTest):
                       env=dict(os.environ, LD_LIBRARY_PATH=str(installed[0].parent)))
         self.assertRegex(said, r"^\d+\.\d+\.\d+\n$")
 
+    @pytest.mark.release
     def test_it_is_not_built_with_a_library_whose_checksums_are_others(self):
         """XXH3 gave other values before xxHash 0.8, and checks everything on disks and in logs."""
         (self.directory / "libxxhash.pc").write_text("Name: xxhash\nDescription: an old one\nVersion: 0.7.4\n")

@@ -7,6 +7,8 @@ import shutil
 import subprocess
 import unittest
 
+import pytest
+
 from processes import REPOSITORY, SUPPORT, ScratchTest
 
 PROJECT = SUPPORT / "linking"
@@ -37,6 +39,7 @@ class LinkingTest(ScratchTest):
         self.assertEqual("4\n", self.program(lambda: print(ctypes.CDLL(str(module)).count_libraries())))
         return causes, set(re.findall(r"\[lib(\w+)\.so\]", self.output("readelf", "--dynamic", module)))
 
+    @pytest.mark.release
     def test_each_library_is_static_if_its_archive_links(self):
         self.install("libuv", "uv", "-fno-pic", value="optind > 0")
         self.install("liblz4", "lz4", archive_option=None)  # the system's archive must not be used instead
@@ -52,6 +55,7 @@ class LinkingTest(ScratchTest):
         self.install("dependency", "dependency")
         self.assertEqual(({}, set()), self.build())
 
+    @pytest.mark.release
     def test_an_updated_archive_is_linked_although_its_date_is_old(self):
         options = {"uv": "-fPIC", "lz4": "-fPIC", "expat": "-fPIE", "ssl": "-fPIC"}
         for module, name in (("libuv", "uv"), ("liblz4", "lz4"), ("expat", "expat"), ("openssl", "ssl")):

@@ -10,6 +10,8 @@ import signal
 import socket
 import threading
 
+import pytest
+
 from clusters import OWN_NETWORK
 from launching import RUN
 from nodes import NODES, TIMEOUT_S
@@ -143,6 +145,7 @@ class MovesUnderLoadTest(SiteTest):
         self.get(name)
         self.wait_for_waiters(name, 2)
 
+    @pytest.mark.release
     def test_no_finished_response_is_reset(self):
         for name in NODES:
             self.sidecar(name)

@@ -4,6 +4,8 @@ import collections
 import concurrent.futures
 import os
 
+import pytest
+
 from processes import ScratchTest
 from reality.cases import Case, Outcome
 from reality.machines import install_programs, make_switch
@@ -21,6 +23,7 @@ REQUIRED = (Outcome.ALARM, Outcome.FAILOVER, Outcome.NO_ALARM, Outcome.AGREEMENT
 class RealityTest(ScratchTest):
     LONGEST_S = 400 * (1 + len(SEEDS) // CONCURRENT_CASES)
 
+    @pytest.mark.release
     def test_status_agrees_with_what_a_client_experiences(self):
         if os.geteuid() != 0:
             self.skipTest("only root can make machines with several users")

@@ -5,6 +5,8 @@ import os
 import subprocess
 import time
 
+import pytest
+
 import child
 from application_database import READERS, create_application, read_once
 from controlling import CTL
@@ -54,6 +56,7 @@ class FullDiskTest(ScratchTest):
                 return said.split()[0]
         self.fail("a full disk takes everything")
 
+    @pytest.mark.release
     def test_the_log_of_a_small_disk_leaves_room_for_the_database(self):
         self.make_disks(n1=64)
         node = self.node("n1")

@@ -11,6 +11,8 @@ import signal
 import sqlite3
 import subprocess
 
+import pytest
+
 from controlling import CTL
 from launching import RUN, LaunchingTest
 from processes import IS_LONG, wait_until
@@ -404,6 +406,7 @@ class ImportTest(ExistingFilesTest):
         process.kill()
         return [int(counters[name]) / count for name in ("syscr", "syscw", "wchar")]
 
+    @pytest.mark.release
     def test_cost_is_proportional_to_the_number_of_files(self):
         self.compile("killing.so", "-shared", "-fPIC", source="killing.c")
         for is_new in True, False:

@@ -20,6 +20,8 @@ import sqlite3
 import stat
 import traceback
 
+import pytest
+
 from archiving import compiled
 from cluster import Cluster
 from encrypted import make_key
@@ -418,6 +420,7 @@ def selected(cases):
 class SingleFaultsTest(ScratchTest):
     LONGEST_S = 3600 if IS_LONG or "DQLITE_CASES" in os.environ else 600
 
+    @pytest.mark.release
     def test_a_damaged_file_harms_no_other_member_and_heals(self):
         shim = compiled(C_SOURCES / "single_faults.c")
         clusters = [FaultCluster(self.directory / str(number), shim) for number in range(CLUSTERS)]
