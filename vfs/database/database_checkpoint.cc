@@ -86,9 +86,10 @@ Result<DatabaseCheckpoint> Database::try_checkpoint(uint64_t durable_index, Dead
   }
   Result<CheckpointCost> cost = Status(Code::kFull, "out of memory");  // needs no allocation itself
   try {
-    cost = carry_out(plan, record, *excerpt, deadline);
+    Result<CheckpointCost> written = carry_out(plan, record, *excerpt, deadline);
     // The file must have its name before the log may drop what is in it.
-    if (cost) (void)file_watcher_.check_now();
+    if (written) (void)file_watcher_.check_now();
+    cost = std::move(written);
   } catch (const std::bad_alloc&) {
     // Readers of the file wait until the target is reset below.
   }
