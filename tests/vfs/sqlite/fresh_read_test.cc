@@ -99,12 +99,14 @@ TEST(FreshRead, a_writer_waits_for_its_confirmation_as_long_as_its_busy_handler)
     follower.replicator().barriers_time_out = true;
 
     const size_t before = follower.replicator().barriers();
-    std::future<int> code = writer.start("INSERT INTO t VALUES(2)");
+    std::future<int> code = writer.start("BEGIN; INSERT INTO t VALUES(2)");
     eventually([&] { return is_done(code) || follower.replicator().barriers() > before + 5; });
+    CHECK_FALSE(is_done(code));
     follower.replicator().barriers_time_out = false;
     LONGS_EQUAL(SQLITE_OK, code.get());
+    LONGS_EQUAL(2, writer.number("SELECT count(*) FROM t"));
+    writer.run("ROLLBACK");  // a COMMIT would have the same short timeout
   }
-  LONGS_EQUAL(3, Session(leader).number("SELECT count(*) FROM t"));
 }
 
 TEST(FreshRead, a_follower_without_a_lease_copies_nothing_to_another_database) {
