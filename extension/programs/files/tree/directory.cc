@@ -181,12 +181,8 @@ bool Directory::is_mount_point() const {
 
 // A directory can have only shared record locks. flock() is left to the programs, some of which lock their directories with it.
 bool Directory::reserve() const {
-  struct flock whole {};
-  whole.l_type = F_RDLCK;
-  if (::fcntl(root_.get(), F_OFD_SETLK, &whole) != 0) return true;
-
-  whole.l_type = F_WRLCK;
-  return ::fcntl(root_.get(), F_OFD_GETLK, &whole) != 0 || whole.l_type == F_UNLCK;
+  if (!set_range_lock(root_.get(), F_RDLCK, 0, 0)) return true;
+  return !is_range_locked(root_.get(), 0, 0);
 }
 
 Result<Descriptor> Directory::open_directory(const std::string& relative, mode_t missing_mode) const {

@@ -41,10 +41,7 @@ uint64_t size_of(const Descriptor& file) {
 // Returns F_UNLCK, F_RDLCK or F_WRLCK.
 short lock_at(const Descriptor& file, off_t offset) {
   begin_step();
-  struct flock range {};
-  range.l_type = F_WRLCK;
-  range.l_start = offset;
-  range.l_len = 1;
+  struct flock range = range_lock(F_WRLCK, static_cast<uint64_t>(offset), 1);
   return file.is_open() && ::fcntl(file.get(), F_OFD_GETLK, &range) == 0 ? range.l_type : short{F_UNLCK};
 }
 

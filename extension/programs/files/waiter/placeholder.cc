@@ -23,10 +23,8 @@ std::vector<Descriptor>& locked_placeholders() {
 
 Status create_placeholder(const Place& place, const Entry& entry) {
   DQLITE_TRY_VALUE(Descriptor file, create_private_file(place));
-  struct flock whole {};
-  whole.l_type = F_WRLCK;
   errno = base::write_at(file.get(), 0, Bytes(kPlaceholderText.begin(), kPlaceholderText.end())).error;
-  if (errno != 0 || ::fcntl(file.get(), F_OFD_SETLK, &whole) != 0) return failed_to("write", place.path);
+  if (errno != 0 || !set_range_lock(file.get(), F_WRLCK, 0, 0)) return failed_to("write", place.path);
 
   locked_placeholders().push_back(std::move(file));
   return set_attributes(place, entry);
