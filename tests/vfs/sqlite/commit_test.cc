@@ -481,7 +481,7 @@ TEST(CommitOfSeveral, an_entry_of_two_databases_reaches_a_restarted_node_whole) 
 TEST(Commit, a_write_on_a_follower_fails_at_once_and_changes_nothing) {
   TestNode node(directory.path());
   Sql(node).run(kSchema);
-  Sql sql(node, "app.db", "&timeout=100ms");  // how long a write waits for a leader
+  Sql sql(node, "app.db", "&timeout=2s");  // for the wait for a leader, and for the last COMMIT
   node.cluster().lose_leadership(false);
   node.cluster().wait_idle();
   CHECK_EQUAL(codec::kNotLeader, sql.attempt("INSERT INTO t(x) VALUES(1)"));

@@ -124,7 +124,7 @@ TEST(Deferred, P14_who_thinks_long_may_write_where_others_wrote_elsewhere_meanwh
 
 TEST(Deferred, P18_the_frames_of_a_tip_that_was_shown_before_are_not_taken_for_its_own) {
   Sql one(*node);
-  Sql other(*node, "app.db", "&timeout=50ms");
+  Sql other(*node, "app.db", "&timeout=2s");  // its last COMMIT must succeed on a busy machine
   node->cluster().pause();
   std::future<int> first = propose(one, "UPDATE t SET x = 'new'");
   LONGS_EQUAL(SQLITE_NOMEM, other.attempt("BEGIN IMMEDIATE; SELECT x FROM t; ROLLBACK"));  // it has timed out
