@@ -30,6 +30,16 @@ function(dqlite_classify)
   return(PROPAGATE tests helpers)
 endfunction()
 
+# dqlite_link_first(PROGRAM TARGET...): puts the optimized objects of these targets before those of the tests. The linker keeps the first
+# copy of each template, so the product would otherwise run the tests' unoptimized copies, which move a vector byte by byte.
+function(dqlite_link_first program)
+  foreach(target IN LISTS ARGN)
+    if(TARGET ${target})  # only the quick build has cold targets
+      target_sources(${program} PRIVATE $<TARGET_OBJECTS:${target}>)
+    endif()
+  endforeach()
+endfunction()
+
 # The tests of --files are a program of their own, because they fork, and need neither Raft nor the VFS.
 set(files_tests extension/programs/files)
 
@@ -85,6 +95,11 @@ dqlite_tests(vfs 4 vfs fault_file_system PkgConfig::SQLITE)
 dqlite_tests(extension 1 extension run ctl fault_file_system PkgConfig::SQLITE)
 target_compile_definitions(test_extension PRIVATE DQLITE_RELEASED="${CMAKE_CURRENT_SOURCE_DIR}/released")
 dqlite_tests(files 1 replicated_files PkgConfig::SQLITE)
+dqlite_link_first(test_codec codec)
+dqlite_link_first(test_raft codec raft raft_cold)
+dqlite_link_first(test_vfs codec vfs vfs_cold)
+dqlite_link_first(test_extension codec vfs raft vfs_cold raft_cold)
+dqlite_link_first(test_files codec replicated_files)
 set_tests_properties(raft-1 extension-1 PROPERTIES COST 2)  # the longest ones begin first
 
 # tests/sim: the simulation of whole nodes. Its two programs share everything but tests and main functions.
@@ -102,6 +117,7 @@ if(DQLITE_SANITIZE AND CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
 endif()
 target_sources(test_sim PRIVATE sim/formation/world.cc sim/formation/consensus.cc sim/formation/formation_test.cc)
 target_link_libraries(test_sim PRIVATE extension)
+dqlite_link_first(test_sim codec vfs raft vfs_cold raft_cold)
 add_test(NAME sim COMMAND test_sim)
 set_tests_properties(sim PROPERTIES COST 1)
 add_executable(simulate sim/program/simulate.cc)
