@@ -19,6 +19,7 @@ class Work(typing.NamedTuple):
     application: str = "scripts"  # see cluster_driver/main.cc
     tables: str = ""  # creates and fills the tables that schema() lacks
     conditions: dict[str, str] = {}  # queries that count violations, by what they check
+    changes_rows: bool = True  # if false, the counters must stay as they are
 
 
 ORDER = ("SELECT n, body FROM customers WHERE id = $1; SELECT n, body FROM products WHERE id = $2; WORK;"
@@ -33,6 +34,7 @@ PAGE = ("SELECT n, body FROM accounts WHERE id = $1; SELECT n, body FROM custome
 # A writer updates the row that it has read. If it read only tables that never change, it would have no conflicts.
 ATOMIC_WRITES = f"{FORM_READS}; {FORM_INSERT}; UPDATE accounts SET n = n + 1 WHERE id = $1"
 ATOMIC_WORK = Work(f"BEGIN; {ATOMIC_WRITES}; COMMIT", ("SELECT count(*) FROM orders", "SELECT sum(n) FROM accounts"), read=f"BEGIN; {PAGE}; COMMIT")
+UPSERT = "INSERT INTO accounts(id, n) VALUES($1, 1) ON CONFLICT(id)"
 TPCC_WORK = Work("BEGIN IMMEDIATE", (tpc.TPCC_COUNTER,), application="tpcc", tables=tpc.TPCC_TABLES, conditions=tpc.TPCC_CONDITIONS)
 WORKS = {
     "insert": Work(f"INSERT INTO events(k, body) VALUES($1, '{'x' * 90}')", ("SELECT count(*) FROM events",), largest_key=1 << 31),
@@ -47,6 +49,10 @@ WORKS = {
     "atomic_log": ATOMIC_WORK._replace(write=f"BEGIN; {ATOMIC_WRITES}; INSERT INTO audit_log VALUES('{'x' * 400}'); COMMIT",
                                        counters=(*ATOMIC_WORK.counters, "SELECT count(*) FROM audit_log"),
                                        tables="CREATE TABLE IF NOT EXISTS audit_log(body TEXT)"),  # PostgreSQL and its standbys share a server
+    "immediate": ATOMIC_WORK._replace(write=f"BEGIN IMMEDIATE; {ATOMIC_WRITES}; COMMIT", read=f"BEGIN IMMEDIATE; {PAGE}; COMMIT"),
+    # With DO UPDATE and a false condition, PostgreSQL would lock the row, and so wait for a standby.
+    "upsert": Work(f"{UPSERT} DO UPDATE SET n = accounts.n + 1", ("SELECT sum(n) FROM accounts",), read=f"{UPSERT} DO NOTHING"),
+    "unchanged": Work("UPDATE accounts SET n = n + 1 WHERE id = $1 AND n < 0", ("SELECT sum(n) FROM accounts",), changes_rows=False),
     "tpcb": Work(tpc.TPCB_TRANSACTION, (tpc.TPCB_COUNTER,), largest_key=tpc.ACCOUNTS, tables=tpc.TPCB_TABLES, conditions=tpc.TPCB_CONDITIONS),
     "tpcc": TPCC_WORK,
     "tpcc_deferred": TPCC_WORK._replace(write="BEGIN"),
@@ -139,7 +145,7 @@ SMALL_POOL, LARGE_POOL = (Case("insert", "leader", rtt_ms=0, workers=count) for 
 LONE_WRITER = Case("insert", "alone")
 MAIN_CASES = [INSERT, SLOW_DISK, MIX, ATOMIC, FEW_TENANTS, MANY_TENANTS, SMALL_POOL, LARGE_POOL, LONE_WRITER]
 
-WRITE_WORKS = [name for name, work in WORKS.items() if not work.read and not work.tables]
+WRITE_WORKS = [name for name, work in WORKS.items() if work.changes_rows and not work.read and not work.tables]
 ALL_CASES = list(dict.fromkeys([
     *MAIN_CASES, Case("mix", "single"), Case("mix", reconnect=True), Case("insert", tenants=12), TPCB, TPCC, TPCC_DEFERRED,
     *(Case(work, shape) for work in WRITE_WORKS for shape in SHAPES),

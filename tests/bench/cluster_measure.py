@@ -119,6 +119,8 @@ def measure(system: System, case: Case, disk: Disk, seconds: float, profile: pat
     *writes_ms, reads_ms = ([int(word) / 1000 for word in driver.read().split()] for _ in range(len(MACHINES) + 1))
     refusal = driver.read()
     driver.end()
+    if not WORKS[case.work].changes_rows:
+        acknowledged = unknown = 0
     check_contents(system, case, before, acknowledged, unknown)
     processor_ms = processor_us / 1000 / max(sum(done), 1) if servers else 0
     return Result(refused, writers, refused_writers, [count / seconds for count in done], writes_ms, reads_ms, processor_ms, refusal,

@@ -239,7 +239,8 @@ class PostgresStandbys(Postgres):
 
     @staticmethod
     def supports(case: Case) -> bool:
-        return Postgres.supports(case) and bool(WORKS[case.work].read)
+        # A standby refuses an upsert, even if it would change nothing.
+        return Postgres.supports(case) and bool(WORKS[case.work].read) and case.work != "upsert"
 
     def read_targets(self, targets: list[str]) -> list[str]:
         return self._servers.local

@@ -15,6 +15,7 @@ from cluster_measure import check_conditions, measure
 from cluster_report import OLD, THIS, Rounds, print_report
 from cluster_subjects import Build, Etcd, PlainFile, Postgres, PostgresServers, PostgresStandbys, SqlSystem, System
 from process import EXTENSION, REPOSITORY, scratch
+from report import in_turn
 
 OLD_LIBRARY = REPOSITORY / "build" / "released" / "d088f451" / "dqlite.so"
 PEERS: dict[str, type[System]] = {"postgres": Postgres, "standbys": PostgresStandbys, "sqlite": PlainFile, "etcd": Etcd}
@@ -73,12 +74,34 @@ def measure_rounds(network: Network, disk: Disk, systems: dict[str, System], res
             network.set_round_trip(case.rtt_ms)
             disk.set_sync_delay(case.sync_ms)
             seconds = given.seconds if case in main_cases else given.seconds / 2
-            first = len(results[case][THIS]) % len(names)  # each round begins with another system
-            for name in names[first:] + names[:first]:
+            for name in in_turn(names, len(results[case][THIS])):
                 profile = given.perf and given.perf / f"{name}-{case}-{number + 1}.data".replace("/", "-")
                 results[case][name].append(measure(systems[name], case, disk, seconds, profile))
             took[case] = time.monotonic() - case_begin
         print(f"Round {number + 1} ended after {time.monotonic() - begin:.0f} s.", flush=True)
+
+
+def measure_cases(results: dict[Case, Rounds], given: argparse.Namespace) -> list[str]:
+    """Starts the systems, adds all rounds to `results`, and checks the consistency conditions. Returns the names of the systems."""
+    if given.perf:
+        given.perf.mkdir(parents=True, exist_ok=True)
+    _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))  # for a host with hundreds of guests
+    with scratch("cluster-", given.directory and os.path.abspath(given.directory)) as root, contextlib.ExitStack() as running:
+        network, disk = Network(), Disk(root)
+        systems = start_systems(root, network, disk, given.builds, results, running)
+        loaded = [(name, system, work) for name, system in systems.items() if isinstance(system, SqlSystem)
+                  for work in works_with_tables(name, results)]
+        for _, system, work in loaded:
+            system.create_tables(work.tables)
+        os.sync()
+        for round_trip_ms in sorted({case.rtt_ms for case in results}):
+            network.set_round_trip(round_trip_ms)
+            print(f"A round trip of {round_trip_ms:g} ms takes {network.measure_round_trip_ms():.2f} ms.", flush=True)
+        measure_rounds(network, disk, systems, results, given)
+        for name, system, work in loaded:
+            check_conditions(name, system, work.conditions)
+    return list(systems)
 
 
 def names_of(choices: Iterable[str]) -> Callable[[str], list[str]]:
@@ -130,28 +153,11 @@ def main() -> None:
     results = plan(given)
     if OLD not in given.builds:
         print(f"No build is named {OLD}, so the targets that refer to it are left out. `tests/released/build {OLD_LIBRARY.parent.name}` builds it.")
-    if given.perf:
-        given.perf.mkdir(parents=True, exist_ok=True)
-    _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))  # for a host with hundreds of guests
-    with scratch("cluster-", given.directory and os.path.abspath(given.directory)) as root, contextlib.ExitStack() as running:
-        network, disk = Network(), Disk(root)
-        systems = start_systems(root, network, disk, given.builds, results, running)
-        loaded = [(name, system, work) for name, system in systems.items() if isinstance(system, SqlSystem)
-                  for work in works_with_tables(name, results)]
-        for _, system, work in loaded:
-            system.create_tables(work.tables)
-        os.sync()
-        for round_trip_ms in sorted({case.rtt_ms for case in results}):
-            network.set_round_trip(round_trip_ms)
-            print(f"A round trip of {round_trip_ms:g} ms takes {network.measure_round_trip_ms():.2f} ms.", flush=True)
-        measure_rounds(network, disk, systems, results, given)
-        for name, system, work in loaded:
-            check_conditions(name, system, work.conditions)
+    names = measure_cases(results, given)
 
-    missed = print_report(list(systems), results)
+    missed = print_report(names, results)
     print("After each measurement, every machine held exactly the transactions that were committed.")
-    if loaded:
+    if any(WORKS[case.work].tables for case in results):
         print("After the last round, the consistency conditions held on every machine.")
     if missed and not given.quick:
         raise SystemExit("\n".join(f"target missed: {target}" for target in missed))

@@ -19,7 +19,7 @@ from cluster_cases import MACHINES
 from cluster_machines import Network
 from process import EXTENSION, Process, free_port, scratch, start_measure
 from program import SingleCluster, call, count_wake_ups
-from report import Table, ratios
+from report import Table, in_turn, ratios
 from sharing_rows import WRITER, together
 from subjects import INSERT, READ_THEN_WRITE, READ_WORK_WRITE, SELECT, Extension, Subject
 
@@ -141,8 +141,7 @@ def measure_rounds(load: Load, builds: dict[str, Build], rounds: int) -> dict[st
     names = list(builds)
     figures: dict[str, list[float]] = {name: [] for name in names}
     for number in range(rounds):
-        first = number % len(names)  # each round begins with another build
-        for name in names[first:] + names[:first]:
+        for name in in_turn(names, number):
             figures[name].append(load.measure(builds[name]))
     return figures
 

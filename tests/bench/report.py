@@ -13,6 +13,12 @@ def number(value):
     return f"{value:.2f}" if abs(value) < 10 else f"{value:.1f}"
 
 
+def in_turn(names: list[str], round_number: int) -> list[str]:
+    """Returns the order in which a round measures the systems. Each round begins with another system."""
+    first = round_number % len(names)
+    return names[first:] + names[:first]
+
+
 def ratios(values, name, base):
     return [own / max(other, 1e-9) for own, other in zip(values[name], values[base])]
 
