@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <thread>
 #include <utility>
 
 #include "raft/net/local_peer.h"
@@ -14,6 +15,11 @@ namespace {
 
 // Answers are read in parts of this size, since the claimed length may be wrong and is not allocated at once.
 constexpr size_t kAnswerPart = 1 << 20;
+
+// A node on this machine usually accepts a connection within this time. If it were shorter, `check_user` would more often
+// take a round trip.
+constexpr std::chrono::milliseconds kUsualAcceptTime{2};
+constexpr std::chrono::microseconds kAcceptPollInterval{50};
 
 }  // namespace
 
@@ -38,6 +44,22 @@ Result<RemoteNode> RemoteNode::over(OpenedSocket socket, const std::string& name
 // A child that was just forked may still have the socket, so closing it would not end the connection.
 RemoteNode::~RemoteNode() {
   if (descriptor_.is_ours()) ::shutdown(own_descriptor(), SHUT_RDWR);
+}
+
+// The other end has no user until it is accepted.
+Status RemoteNode::check_user() {
+  const Deadline deadline = Clock::now() + kUsualAcceptTime;
+  while (owners_directory_ && Clock::now() < deadline) {
+    if (raft::net::check_reached_user(own_descriptor(), *owners_directory_, name_).is_ok()) {
+      owners_directory_.reset();
+      break;
+    }
+    std::this_thread::sleep_for(kAcceptPollInterval);
+  }
+  if (!owners_directory_) return trust_;
+
+  // The first answer repeats the check, and has the reason if the node refuses this side.
+  return ask({.type = codec::RequestType::kLeader}, codec::ResponseType::kServer).status();
 }
 
 Status RemoteNode::wait_for(short events) {
@@ -110,6 +132,17 @@ Result<uint64_t> RemoteNode::receive_head(codec::ResponseType expected) {
 
 Result<ByteView> RemoteNode::ask(const codec::ClientRequest& request, codec::ResponseType expected) {
   DQLITE_TRY(send(codec::encode(request)));
+  return receive(expected);
+}
+
+// With two writes, the second could fail because the node has refused the connection, and the node's reason would be lost.
+Result<ByteView> RemoteNode::ask_and_send(const codec::ClientRequest& request, codec::ResponseType expected,
+                                          const codec::ClientRequest& next) {
+  Bytes both = codec::encode(request);
+  const Bytes second = codec::encode(next);
+  both.insert(both.end(), second.begin(), second.end());
+
+  DQLITE_TRY(send(both));
   return receive(expected);
 }
 

@@ -1,4 +1,4 @@
-// A connection to another node, as a client of it: sends one request at a time, and waits for the answer.
+// A connection to another node, as a client of it: sends a request, and waits for the answer.
 //
 // Speaks the protocol of Canonical's dqlite. Blocking; one thread at a time. The connection is unusable after a
 // failure, except for a FAILURE message, in which the node itself refuses a request.
@@ -20,7 +20,7 @@ class RemoteNode {
  public:
   // `timeout` limits the connection attempt, over all addresses of the host, and then each wait for further
   // bytes. A whole answer has no time limit, since the node may work on it for long. The node's user is known only from its first
-  // answer on, so the first request must contain no data.
+  // answer on, so the first request must contain no data, unless `check_user` has succeeded.
   static Result<RemoteNode> connect(const std::string& address, const raft::tls::Security& security,
                                     Clock::duration timeout, Cancel is_cancelled = {},
                                     PacketSize packets = PacketSize::kNormal);
@@ -34,9 +34,17 @@ class RemoteNode {
   void set_timeout(Clock::duration timeout) { timeout_ = timeout; }
   [[nodiscard]] const std::string& name() const { return name_; }
 
+  // Returns ok if requests may contain data from now on. Takes a round trip only if a node on this machine is slow to accept the
+  // connection.
+  Status check_user();
+
   // Sends a request and returns the body of the answer, which is valid until the next call. A FAILURE message
   // is returned as kRefused, and `failure_code` has its code.
   Result<ByteView> ask(const codec::ClientRequest& request, codec::ResponseType expected);
+  // Like `ask`, but sends `next` in the same write, which saves a round trip. `receive` then returns the answer to `next`. The
+  // node takes `next` even if this call fails.
+  Result<ByteView> ask_and_send(const codec::ClientRequest& request, codec::ResponseType expected,
+                                const codec::ClientRequest& next);
   // Sends a request whose answer is too long for memory. Returns the length of the body, which
   // `receive_part` then reads.
   Result<uint64_t> ask_for_parts(const codec::ClientRequest& request, codec::ResponseType expected);

@@ -154,6 +154,7 @@ Result<LeaderConnection> connect_to_leader_of(const std::string& member, const r
   const Result<codec::ClientMember> leader = codec::decode_server(*answer);
   if (!leader) return leader.status().in(member);
   if (leader->address.empty()) return Status(Code::kNoQuorum, "no leader is known to " + member);
+  if (leader->address == member) return LeaderConnection{nullptr, std::move(node)};
   return connected(RemoteNode::connect(leader->address, security, deadline - Clock::now(), is_cancelled));
 }
 
@@ -224,7 +225,31 @@ Result<admin::Route> LeaderDatabase::find_route() {
   return writes ? call_own_node(admin::kFirstWrite()) : route;
 }
 
-Status LeaderDatabase::connect(Clock::time_point deadline) {
+// Returns true if the text only reads, and needs no settings. Such a text is retried after a lost connection anyway, so it
+// may be sent to a node that has not yet confirmed that it leads. A write would have an unknown outcome if that node hangs.
+bool LeaderDatabase::is_single_read() const {
+  return !may_write_ && !script_timeout_ && !has_fence();
+}
+
+std::optional<std::string> LeaderDatabase::leader_for_read() const {
+  if (recent_leader_ == nullptr || target_.address.empty() || !is_single_read()) return std::nullopt;
+  return recent_leader_->named_by(target_.address, Clock::now());
+}
+
+Result<LeaderConnection> LeaderDatabase::connect_by_address(const std::optional<std::string>& known_leader,
+                                                            Clock::time_point deadline,
+                                                            const Cancel& is_cancelled) {
+  const Clock::time_point began = Clock::now();
+  if (known_leader)
+    return connected(RemoteNode::connect(*known_leader, target_.security, deadline - began, is_cancelled));
+
+  Result<LeaderConnection> leader =
+      connect_to_leader_of(target_.address, target_.security, deadline, is_cancelled);
+  if (leader && recent_leader_ != nullptr) recent_leader_->note(target_.address, leader->node.name(), began);
+  return leader;
+}
+
+Status LeaderDatabase::connect(const std::optional<std::string>& known_leader, Clock::time_point deadline) {
   const Cancel is_cancelled = [this] { return is_interrupted(); };
   node_.reset();
   session_.reset();
@@ -232,13 +257,18 @@ Status LeaderDatabase::connect(Clock::time_point deadline) {
   // A leader that hangs may use half of the time; the next one gets the rest.
   const Clock::time_point now = Clock::now();
   const Clock::time_point half = now + std::max<Clock::duration>((deadline - now) / 2, kShortestAttempt);
-  DQLITE_TRY_VALUE(LeaderConnection leader,
-                   target_.address.empty()
-                       ? connect_by_route(*own_, route, half, is_cancelled)
-                       : connect_to_leader_of(target_.address, target_.security, half, is_cancelled));
+  DQLITE_TRY_VALUE(LeaderConnection leader, target_.address.empty()
+                                                ? connect_by_route(*own_, route, half, is_cancelled)
+                                                : connect_by_address(known_leader, half, is_cancelled));
   is_here_ = leader.is_here;
   node_ = std::make_unique<RemoteNode>(std::move(leader.node));
   session_ = std::move(leader.session);
+  return Status::ok();
+}
+
+// --- requests ---
+
+Status LeaderDatabase::open_with_settings() {
   Status opened =
       node_->ask({.type = RequestType::kOpen, .text = target_.database}, ResponseType::kDatabase).status();
   if (opened && has_fence()) {
@@ -252,13 +282,16 @@ Status LeaderDatabase::connect(Clock::time_point deadline) {
         script_settings_ + "PRAGMA busy_timeout = " + std::to_string(script_timeout_->count());
     opened = node_->ask({.type = RequestType::kExecSql, .text = setting}, ResponseType::kResult).status();
   }
-  // A statement there may wait for the write lock, and then for a majority. A connection without a node has no
-  // `timeout` with which to allow a long statement, so its busy timeout counts.
-  node_->set_timeout(std::max(target_.timeout * 3, own_ ? milliseconds(0) : busy_timeout_of(handle_)));
   return opened;
 }
 
-// --- requests ---
+// If the node refuses the open, it has no database in which `request` could run.
+Status LeaderDatabase::open_and_send(const ClientRequest& request) {
+  DQLITE_TRY(node_->check_user());
+
+  const ClientRequest open{.type = RequestType::kOpen, .text = target_.database};
+  return node_->ask_and_send(open, ResponseType::kDatabase, request).status();
+}
 
 void LeaderDatabase::note_text(std::string_view sql) {
   sql_ = sql;
@@ -267,11 +300,18 @@ void LeaderDatabase::note_text(std::string_view sql) {
 }
 
 Status LeaderDatabase::ask(const ClientRequest& request, ResponseType expected, ByteView& answer,
-                           Clock::time_point deadline) {
+                           const std::optional<std::string>& known_leader, Clock::time_point deadline) {
   was_asked_ = false;
-  DQLITE_TRY(connect(deadline));
+  DQLITE_TRY(connect(known_leader, deadline));
+
+  const bool is_sent_with_open = is_single_read();
+  DQLITE_TRY(is_sent_with_open ? open_and_send(request) : open_with_settings());
+
+  // A statement there may wait for the write lock, and then for a majority. A connection without a node has no
+  // `timeout` with which to allow a long statement, so its busy timeout counts.
+  node_->set_timeout(std::max(target_.timeout * 3, own_ ? milliseconds(0) : busy_timeout_of(handle_)));
   was_asked_ = true;
-  const Result<ByteView> got = node_->ask(request, expected);
+  const Result<ByteView> got = is_sent_with_open ? node_->receive(expected) : node_->ask(request, expected);
   if (got) answer = *got;
   return got.status();
 }
@@ -290,8 +330,14 @@ std::optional<RemoteFailure> LeaderDatabase::run(const std::optional<std::string
   }
   const Clock::time_point deadline = Clock::now() + target_.timeout;
   while (true) {
-    const Status status = ask(request, expected, answer, deadline);
+    const std::optional<std::string> known_leader = leader_for_read();
+    const Status status = ask(request, expected, answer, known_leader, deadline);
     if (status) return std::nullopt;
+
+    // A stale address must not decide the result, whatever it has answered and however long that took.
+    if (recent_leader_ != nullptr) recent_leader_->forget();
+    if (known_leader && !was_asked_ && !is_interrupted()) continue;
+
     if (!may_be_retried(status) || is_interrupted() || Clock::now() >= deadline) return failure_of(status);
 
     // The client protocol reports a fenced transaction like a change of the leader.
@@ -328,6 +374,8 @@ bool LeaderDatabase::may_be_retried(const Status& status) const {
   if (code == kNotLeaderFailure) {
     return !was_asked_ || !has_several_statements(sql_) || status.message() == not_leader().message;
   }
+  // A node that has named itself as the leader only pretends to open the database if it cannot serve (ClientSession::open).
+  if (code == kNotFoundFailure) return true;
   if (code != 0) return !was_asked_ && code == SQLITE_BUSY;
   return is_temporary(status) && !(was_asked_ && may_write_);
 }

@@ -18,6 +18,7 @@
 #include "extension/server/gateway/guest_session.h"
 #include "extension/sql/connection_node.h"
 #include "extension/sql/interrupt_probe.h"
+#include "extension/sql/recent_leader.h"
 #include "vfs/os/sqlite_api.h"
 
 namespace dqlite::extension {
@@ -34,7 +35,7 @@ struct LeaderConnection {
   bool is_here = false;
 };
 
-// Asks `member`, 'host:port', who leads. It may be the leader itself.
+// Asks `member`, 'host:port', who leads. If it names its own address, no second connection is made.
 Result<LeaderConnection> connect_to_leader_of(const std::string& member, const raft::tls::Security& security,
                                               Clock::time_point deadline, const Cancel& is_cancelled);
 
@@ -53,6 +54,9 @@ class LeaderDatabase {
   // connection.
   explicit LeaderDatabase(sqlite3* handle, std::optional<std::chrono::milliseconds> script_timeout = {})
       : handle_(handle), probe_(handle), script_timeout_(script_timeout) {}
+
+  // Lets a read go straight to a leader that an earlier object has found. `recent` must exist until `run` returns.
+  void share_recent_leader(RecentLeader& recent) { recent_leader_ = &recent; }
 
   // Adds a PRAGMA that `run` sends before the first statement of a script, in every attempt.
   void add_script_setting(const std::string& sql) { script_settings_ += sql + ";"; }
@@ -95,9 +99,16 @@ class LeaderDatabase {
     return own_->call(request, [this] { return is_interrupted(); });
   }
   Result<admin::Route> find_route();
-  Status connect(Clock::time_point deadline);
+  // In these three, `known_leader` is an address to use without asking the member.
+  Result<LeaderConnection> connect_by_address(const std::optional<std::string>& known_leader,
+                                              Clock::time_point deadline, const Cancel& is_cancelled);
+  Status connect(const std::optional<std::string>& known_leader, Clock::time_point deadline);
   Status ask(const codec::ClientRequest& request, codec::ResponseType expected, ByteView& answer,
-             Clock::time_point deadline);
+             const std::optional<std::string>& known_leader, Clock::time_point deadline);
+  Status open_with_settings();
+  Status open_and_send(const codec::ClientRequest& request);
+  [[nodiscard]] bool is_single_read() const;
+  [[nodiscard]] std::optional<std::string> leader_for_read() const;
   bool is_interrupted();
   [[nodiscard]] bool has_fence() const;
   [[nodiscard]] bool may_be_retried(const Status& status) const;
@@ -109,15 +120,16 @@ class LeaderDatabase {
   InterruptProbe probe_;
   const std::optional<std::chrono::milliseconds> script_timeout_;
   std::string script_settings_;
+  RecentLeader* recent_leader_ = nullptr;
   bool was_interrupted_ = false;
   std::optional<ConnectionNode> own_;  // unset if this connection has no node
   Target target_;
   std::string sql_;
   bool may_write_ = false;
   bool may_be_in_transaction_ = false;
-  bool is_continued_ = false;              // `run_more` was called
-  bool was_asked_ = false;                 // the SQL text was sent, or may have been
-  bool is_here_ = false;                   // see LeaderConnection::is_here
+  bool is_continued_ = false;  // `run_more` was called
+  bool was_asked_ = false;     // the database was opened, and the SQL text was sent or may have been
+  bool is_here_ = false;       // see LeaderConnection::is_here
   std::unique_ptr<GuestSession> session_;  // outlives node_
   std::unique_ptr<RemoteNode> node_;
 };

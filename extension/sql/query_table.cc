@@ -8,6 +8,7 @@
 #include "extension/server/gateway/client_rights.h"
 #include "extension/sql/leader_database.h"
 #include "extension/sql/read_only_table.h"
+#include "extension/sql/recent_leader.h"
 
 namespace dqlite::extension {
 namespace {
@@ -34,6 +35,8 @@ struct QueryTable : ReadOnlyTable {
   }
 
   int best_index(sqlite3_index_info* info);
+
+  RecentLeader recent_leader;
 };
 
 // Arguments arrive as conditions on hidden columns. They count up to the first column that has none.
@@ -142,6 +145,7 @@ int QueryCursor::filter(int count, sqlite3_value** values) {
   if (!parameters) return table.fail(SQLITE_ERROR, parameters.status().message());
   request.parameters = std::move(*parameters);
   leader = std::make_unique<LeaderDatabase>(table.handle);
+  leader->share_recent_leader(table.recent_leader);
   rows_read = 0;
   ByteView answer;
   const auto failure = leader->run(location, request, codec::ResponseType::kRows, answer);

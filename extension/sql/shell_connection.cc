@@ -34,7 +34,8 @@ std::optional<RemoteFailure> ShellConnection::connect(sqlite3* handle, std::stri
   if (opened.is_ok()) return std::nullopt;
 
   const uint64_t code = node_ == nullptr ? 0 : node_->failure_code();
-  const bool is_final = code != 0 && code != kNotLeaderFailure && code != SQLITE_BUSY;
+  const bool is_final =
+      code != 0 && code != kNotLeaderFailure && code != kNotFoundFailure && code != SQLITE_BUSY;
   close();
   return RemoteFailure{is_final ? SQLITE_ERROR : codec::kNoQuorum, opened.message()};
 }
