@@ -20,6 +20,7 @@ struct Search {
 
 static void make_image(const struct dl_phdr_info* loaded, struct Image* image) {
   image->machine = kOwnMachine;
+  image->is_position_independent = loaded->dlpi_addr != 0;
   image->segment_count = 0;
   for (int i = 0; i < loaded->dlpi_phnum && image->segment_count < kMostSegments; i++) {
     const ElfW(Phdr)* header = &loaded->dlpi_phdr[i];

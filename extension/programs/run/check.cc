@@ -42,17 +42,19 @@ const OpenPlanner* loaded_planner() {
   return planner;
 }
 
-std::optional<Reachability> examine_command(const std::vector<std::string>& command, bool accepts_library) {
+std::optional<Reachability> examine_command(const std::vector<std::string>& command, bool is_check) {
   Reachability found{};
   const bool is_program = find_command(command[0].c_str(), kInPath, found.file) != 0;
   if (!is_program || follow_interpreters(found.file, kProgramOfEnv) == 0) {
     // A script may change PATH through env, so only the exec shows whether its interpreter exists.
-    if (is_program && !accepts_library) return Reachability{{}, {}, kUnknown, 1};
-    if (std::error_code ignored; !accepts_library || !std::filesystem::is_regular_file(command[0], ignored))
+    if (is_program && !is_check) return Reachability{{}, {}, kUnknown, 1};
+    if (std::error_code ignored; !is_check || !std::filesystem::is_regular_file(command[0], ignored))
       return std::nullopt;
     std::snprintf(found.file, sizeof found.file, "%s", command[0].c_str());
   }
-  examine_program(&found, pointers_to(command).data());
+
+  const auto examine = is_check ? describe_program : examine_program;
+  examine(&found, pointers_to(command).data());
   return found;
 }
 

@@ -14,8 +14,8 @@ extern "C" {
 namespace dqlite::launcher {
 
 // Examines the file that a command runs; of a script, the interpreter. Unset if there is no such file.
-// `accepts_library`: the file need not be executable.
-std::optional<Reachability> examine_command(const std::vector<std::string>& command, bool accepts_library);
+// `is_check`: the file need not be executable, and the explanation is that of describe_program().
+std::optional<Reachability> examine_command(const std::vector<std::string>& command, bool is_check);
 std::string explanation_of(const Reachability& found);
 // True if a word of the command names a shell or a shell script. Earlier words may be wrappers, such as env or gosu.
 bool may_run_shell(const std::vector<std::string>& command);

@@ -45,6 +45,22 @@ int main(int count, char** words) {
   if (IS("system")) return system(command) != 0;
   return !IS("popen") || pclose(popen(command, "w")) != 0;
 }"""
+# Code and constants of 32 MB each, which the program never uses.
+PADDING = r"""__asm__(".pushsection .padding_code, \"ax\"; .zero 32 << 20; .popsection");
+__asm__(".pushsection .padding_data, \"a\"; .zero 32 << 20; .popsection");"""
+# Runs its arguments, and prints their peak memory in KB. The peak of a direct child would include the memory of the test.
+PEAK_MEMORY = """#include <stdio.h>
+#include <sys/resource.h>
+#include <sys/wait.h>
+#include <unistd.h>
+int main(int count, char** words) {
+  struct rusage usage;
+  int status = 1;
+  if (fork() == 0) return execv(words[1], words + 1);
+  wait4(-1, &status, 0, &usage);
+  printf("%ld\\n", usage.ru_maxrss);
+  return status != 0;
+}"""
 WRAPPER = """#include <sqlite3.h>
 #include <stdio.h>
 static int open_wrapped(sqlite3_vfs* own, const char* name, sqlite3_file* file, int flags, int* out_flags) {
@@ -90,6 +106,21 @@ class LinkedInTest(OwnSqliteTest):
     def test_a_stripped_program_replicates_after_it_has_configured_sqlite(self):
         for flags in ([], ["-no-pie"], ["-rdynamic"]):
             self.assertEqual("new\n", self.launched(self.program(*flags), OPEN, STATE))
+
+    def test_neither_the_start_nor_the_open_reads_all_of_a_large_program(self):
+        """Each page of a mapped file that is read counts as memory of the process."""
+        (self.directory / "peak.c").write_text(PEAK_MEMORY)
+        self.output("cc", "-o", "peak", "peak.c")
+        (self.directory / "padding.c").write_text(PADDING)
+
+        def peak_mb(program):
+            state, peak_kb = self.output("./peak", RUN, "--database", "n1/app.db", "--", program, OPEN, STATE).split()
+            self.assertEqual("new", state)
+            return int(peak_kb) / 1024
+
+        small_mb = peak_mb(self.program())
+        large_mb = peak_mb(self.program("padding.c", "-fPIE", "-pie", "-Wl,-z,separate-code", name="large"))
+        self.assertLess(large_mb, small_mb + 16)
 
     def test_a_child_replicates_the_files_of_a_directory(self):
         self.assertEqual("new\n", self.launched("env", "-i", self.program(), "open=n1/other.db", STATE, database="n1/"))
@@ -389,6 +420,12 @@ class UnreachableTest(OwnSqliteTest):
         _, output, errors = self.run_launcher(self.compile("both", "go.c", "-Wl,--allow-multiple-definition", "-lsqlite3"), "n1/app.db")
         self.assertEqual("dqlite-environment\n", output)
         self.assertIn("only the first can be reached", errors)
+
+    def test_a_sqlite_in_go_beside_a_reachable_one_gets_a_warning(self):
+        (self.directory / "go.c").write_text('__attribute__((section(".go.buildinfo"))) const char* name = "modernc.org/sqlite/lib.Xsqlite3_open";')
+        code, output, errors = self.run_launcher(self.program("go.c"), OPEN, STATE)
+        self.assertEqual((0, "new\n"), (code, output))
+        self.assertIn("also a SQLite that was translated to Go", errors)
 
     def test_a_program_for_musl_is_refused(self):
         self.assert_not_started(self.program("-Wl,--dynamic-linker=/lib/ld-musl-x86_64.so.1"), "built for musl.*packaging/musl/Dockerfile")

@@ -71,6 +71,7 @@ void open_elf_file(const char* path, struct ElfFile* elf) {
   read_file(elf, 0, &elf->header, sizeof elf->header);
   if (!elf->bytes || !has_class(elf, ELFCLASS64)) return;
   elf->image.machine = elf->header.e_machine;
+  elf->image.is_position_independent = elf->header.e_type == ET_DYN;
   read_segments(elf);
 }
 

@@ -32,9 +32,15 @@ int is_text_at(const struct Image* image, uint64_t address, const char* text) {
   return bytes && memcmp(bytes, text, strlen(text) + 1) == 0;
 }
 
-int contains_text(const struct Image* image, const char* text) {
+static int segments_contain(const struct Image* image, int is_code, const char* text) {
   for (int i = 0; i < image->segment_count; i++) {
-    if (memmem(image->segments[i].bytes, image->segments[i].size, text, strlen(text))) return 1;
+    const struct Segment* segment = &image->segments[i];
+    if (segment->is_code == is_code && memmem(segment->bytes, segment->size, text, strlen(text))) return 1;
   }
   return 0;
+}
+
+/* Code is searched last, because it is large, and only some linkers put constants into its segment. */
+int contains_text(const struct Image* image, const char* text) {
+  return segments_contain(image, 0, text) || segments_contain(image, 1, text);
 }

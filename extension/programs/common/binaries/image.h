@@ -29,6 +29,7 @@ struct Segment {
 
 struct Image {
   int machine; /* EM_X86_64 or EM_AARCH64; nothing is found in the code of any other */
+  int is_position_independent;
   int segment_count;
   struct Segment segments[kMostSegments];
 };
@@ -39,6 +40,7 @@ const unsigned char* bytes_at(const struct Image* image, uint64_t address, uint6
 uint64_t pointer_at(const struct Image* image, uint64_t address);
 int is_code_at(const struct Image* image, uint64_t address);
 int is_text_at(const struct Image* image, uint64_t address, const char* text);
+/* Reads the whole image if it lacks the text, which takes about 20 ms for 100 MB. */
 int contains_text(const struct Image* image, const char* text);
 
 #endif

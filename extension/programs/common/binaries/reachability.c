@@ -50,6 +50,10 @@ static int uses_sqlite(const struct ElfFile* elf) {
   return contains_sqlite(&whole) || contains_text(&whole, "libsqlite3.so");
 }
 
+static int has_section_of_go(const struct ElfFile* elf) {
+  return has_section(elf, ".go.buildinfo");
+}
+
 /* The names of functions remain in a Go program even if it is stripped. */
 static int has_sqlite_in_go(const struct ElfFile* elf) {
   return contains_text(&elf->image, "modernc.org/sqlite/lib.") ||
@@ -80,6 +84,12 @@ static int changes_user(const char* file) {
 
 /* --- the decision --- */
 
+enum Depth {
+  kHeadersFirst, /* no verdict unless the headers show a reason for one */
+  kVerdict,
+  kVerdictAndNotes, /* may read the whole file for a note that does not change the verdict */
+};
+
 static void without_own_sqlite(struct Reachability* found, const struct ElfFile* elf) {
   if (needs_library(elf, "libsqlite3")) {
     conclude(found, kReachable, "can be reached: it uses a shared SQLite library");
@@ -92,12 +102,14 @@ static void without_own_sqlite(struct Reachability* found, const struct ElfFile*
   }
 }
 
-static void with_own_sqlite(struct Reachability* found, struct ElfFile* elf) {
+static void with_own_sqlite(struct Reachability* found, struct ElfFile* elf, enum Depth depth) {
   relocate_elf_file(elf);
   const struct RoutineTable table = find_routine_table(&elf->image, 0);
   const int is_loadable =
       table.address || (exports_symbol(elf, "sqlite3_load_extension") && exports_symbol(elf, "sqlite3_auto_extension"));
-  const int is_in_go = has_sqlite_in_go(elf);
+  /* Without this condition, each start of a large program such as Node.js would read all of it twice. */
+  const int may_be_in_go = !table.address || elf->header.e_shnum == 0 || has_section_of_go(elf);
+  const int is_in_go = may_be_in_go && has_sqlite_in_go(elf);
   const int relies_on_link = (is_static(elf) || !is_loadable) && links_library(elf);
   char sqlite[sizeof "SQLite 3.-999.-999"] = "SQLite";
   if (table.address) snprintf(sqlite, sizeof sqlite, "SQLite 3.%d.%d", table.version / 1000 % 1000, table.version % 1000);
@@ -129,13 +141,13 @@ static void with_own_sqlite(struct Reachability* found, struct ElfFile* elf) {
     conclude(found, kReachable, "can be reached: it links libsqlite-quorum.a, and must call dqlite_register() before the open");
   } else {
     conclude(found, kReachable, "can be reached: it contains %s%s", sqlite,
-             contains_text(&elf->image, "multipleciphers")
+             depth == kVerdictAndNotes && contains_text(&elf->image, "multipleciphers")
                  ? "; the replicated database must be the first file that it opens, and cannot have an encryption key"
                  : "");
   }
 }
 
-static void examine_file(struct Reachability* found, struct ElfFile* elf) {
+static void examine_file(struct Reachability* found, struct ElfFile* elf, enum Depth depth) {
   found->accepts_preload = !is_for_other_c_library(elf);
   if (is_privileged(found->file)) {
     conclude(found, kPrivileged,
@@ -150,7 +162,7 @@ static void examine_file(struct Reachability* found, struct ElfFile* elf) {
              UNREACHABLE "it was built for " OTHER_C_LIBRARY ", but this dqlite-run for " OWN_C_LIBRARY
              "; install the package for " OTHER_C_LIBRARY ", or in a container the image of " OTHER_DOCKERFILE);
   } else if (contains_sqlite(&elf->image)) {
-    with_own_sqlite(found, elf);
+    with_own_sqlite(found, elf, depth);
   } else {
     without_own_sqlite(found, elf);
   }
@@ -164,18 +176,15 @@ static void examine_file(struct Reachability* found, struct ElfFile* elf) {
 /* A SQLite in Go makes its system calls itself, so the preloaded library would not notice its open. */
 static int needs_examination(const char* file, const struct ElfFile* elf) {
   if (is_privileged(file)) return changes_user(file) || uses_sqlite(elf);
-  return elf->image.machine != kOwnMachine || is_static(elf) || is_for_other_c_library(elf) ||
-         has_section(elf, ".go.buildinfo");
+  return elf->image.machine != kOwnMachine || is_static(elf) || is_for_other_c_library(elf) || has_section_of_go(elf);
 }
-
-enum Depth { kHeadersFirst, kWholeFile };
 
 /* Returns 1 for a static program without SQLite. */
 static int examine(struct Reachability* found, enum Depth depth) {
   struct ElfFile elf;
   open_elf_file(found->file, &elf);
   found->reach = kUnknown;
-  if (depth == kWholeFile || needs_examination(found->file, &elf)) examine_file(found, &elf);
+  if (depth != kHeadersFirst || needs_examination(found->file, &elf)) examine_file(found, &elf, depth);
   const int may_be_wrapper = found->reach == kReachable && is_static(&elf) && !contains_sqlite(&elf.image);
   close_elf_file(&elf);
   return may_be_wrapper;
@@ -198,9 +207,17 @@ static int examine_arguments(struct Reachability* found, char* const* arguments)
   return 0;
 }
 
-void examine_program(struct Reachability* found, char* const* arguments) {
+static void examine_with_arguments(struct Reachability* found, char* const* arguments, enum Depth depth) {
   struct Reachability wrapped;
-  if (examine(found, kWholeFile) && examine_arguments(&wrapped, arguments)) *found = wrapped;
+  if (examine(found, depth) && examine_arguments(&wrapped, arguments)) *found = wrapped;
+}
+
+void examine_program(struct Reachability* found, char* const* arguments) {
+  examine_with_arguments(found, arguments, kVerdict);
+}
+
+void describe_program(struct Reachability* found, char* const* arguments) {
+  examine_with_arguments(found, arguments, kVerdictAndNotes);
 }
 
 int is_child_unreachable(struct Reachability* found, char* const* arguments) {

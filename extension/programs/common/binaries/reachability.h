@@ -35,6 +35,8 @@ struct Reachability {
    be null. Each file that is examined is opened and closed, which releases the caller's POSIX locks on it. */
 
 void examine_program(struct Reachability* found, char* const* arguments);
+/* Gives the same verdict, but also explains the limits of a reachable SQLite, for which it reads the whole file. */
+void describe_program(struct Reachability* found, char* const* arguments);
 /* Returns 1 if the start of a child deserves a warning; otherwise `found` has no meaning. Reads only the headers of a
    program into which the preloaded library will be loaded, because that library then refuses the database if necessary. */
 int is_child_unreachable(struct Reachability* found, char* const* arguments);

@@ -192,12 +192,20 @@ static struct Image segments_to_search(const struct Image* image) {
   return contains_sqlite(&data) ? data : *image;
 }
 
-struct RoutineTable find_routine_table(const struct Image* image, uint64_t function) {
+static struct Image writable_segments(const struct Image* image) {
+  struct Image writable = {.machine = image->machine};
+  for (int i = 0; i < image->segment_count; i++) {
+    if (image->segments[i].is_writable) writable.segments[writable.segment_count++] = image->segments[i];
+  }
+  return writable;
+}
+
+/* `searched` has some of the segments of `image`. */
+static struct RoutineTable closest_table(const struct Image* image, const struct Image* searched, uint64_t function) {
   struct RoutineTable best = {0};
   uint64_t best_distance = UINT64_MAX;
-  const struct Image searched = segments_to_search(image);
-  for (int i = 0; i < searched.segment_count; i++) {
-    const struct Segment* segment = &searched.segments[i];
+  for (int i = 0; i < searched->segment_count; i++) {
+    const struct Segment* segment = &searched->segments[i];
     const uint64_t aligned = -segment->address % sizeof(void*);
     for (uint64_t offset = aligned; offset + kSlots * sizeof(void*) <= segment->size; offset += sizeof(void*)) {
       const unsigned char* table = segment->bytes + offset;
@@ -208,6 +216,19 @@ struct RoutineTable find_routine_table(const struct Image* image, uint64_t funct
     }
   }
   return best;
+}
+
+/* The dynamic linker must relocate the tables of a position-independent file, so they are in its writable segments, which are
+   small. Only a file with text relocations has them elsewhere. */
+struct RoutineTable find_routine_table(const struct Image* image, uint64_t function) {
+  if (image->is_position_independent) {
+    const struct Image writable = writable_segments(image);
+    const struct RoutineTable table = closest_table(image, &writable, function);
+    if (table.address) return table;
+  }
+
+  const struct Image searched = segments_to_search(image);
+  return closest_table(image, &searched, function);
 }
 
 /* --- the VFS "unix" --- */
