@@ -59,7 +59,8 @@ class StateMachine {
   // Applies a committed entry. `own`: the proposal of this process that became this very entry. A failure
   // poisons the node, except for kCorrupt of one database, which the implementation handles itself.
   virtual Status apply(const Entry& entry, std::optional<ProposalId> own) = 0;
-  // Called when this node leads `term`, and everything up to that term's no-op is applied.
+  // Called when this node leads `term`, everything up to that term's no-op is applied, and no read lease of an earlier
+  // leader is valid. Until then, the state machine must promise no writer that it will propose.
   virtual void leadership_gained(Term term) = 0;
   virtual void leadership_lost() = 0;
   // Called for a proposal that became no entry, or an entry that was overwritten. It certainly has no effect,

@@ -130,6 +130,8 @@ struct LeaseReply {
   LeaseVerdict verdict = LeaseVerdict::kNoted;
   Index index = 0;     // a grant is valid once this entry is applied
   Index released = 0;  // no lease of another member allows a read without this entry
+  // True if every possible next leader waits for the end of this lease before it writes. Version 0.37.0 cannot read it.
+  bool confirms_writes = false;
 };
 
 // VoteConsent and PromiseReport go only to members whose peer record has arrived.

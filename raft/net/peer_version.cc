@@ -16,6 +16,10 @@ bool is_before_previous_release(const std::string& release) {
   return ::strverscmp(release.c_str(), kOldestPeerRelease) < 0;
 }
 
+bool waits_for_older_leases(const std::string& release) {
+  return ::strverscmp(release.c_str(), "0.40.0") >= 0;
+}
+
 Status check_peer_version(const std::string& name, const std::string& release, uint32_t feature_level) {
   if (!is_too_old(release, feature_level)) return Status::ok();
 

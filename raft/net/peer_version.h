@@ -19,6 +19,9 @@ constexpr uint32_t kOldestPeerFeatureLevel = 6;
 // True if `release` is older than kOldestPeerRelease, or is empty.
 bool is_before_previous_release(const std::string& release);
 
+// True if a new leader of `release` grants no write lock while a read lease of an earlier leader is valid. False if it is empty.
+bool waits_for_older_leases(const std::string& release);
+
 // Returns kRefused, with the remedy, if the node `name` is too old. The arguments are those of its hello. A node without a
 // cluster sends no release, so its feature level decides. The message may be read on either of the two nodes.
 Status check_peer_version(const std::string& name, const std::string& release, uint32_t feature_level);

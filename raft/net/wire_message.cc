@@ -60,6 +60,7 @@ void fields(Is<LeaseReport> auto& m, auto& each) {
 }
 void fields(Is<LeaseReply> auto& m, auto& each) {
   each(m.boot, m.sequence, m.verdict, m.index, m.released);
+  each.appended(m.confirms_writes, false);
   each.require(m.verdict >= LeaseVerdict::kNoted && m.verdict <= LeaseVerdict::kTooSlow);
 }
 

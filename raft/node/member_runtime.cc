@@ -107,7 +107,8 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
                   files.departed),
       read_leases_({core_, services.network, services.loop, services.handshake, services.shared,
                     services.options.replica.is_standby,
-                    [this](ReadLeases::Confirmed done) { begin_read(std::move(done), core_.term()); }}) {
+                    [this](ReadLeases::Confirmed done) { begin_read(std::move(done), core_.term()); },
+                    [this](Term term) { services_.applier.allow_writes(term); }}) {
   if (departures_.is_fenced()) core_.set_may_campaign(false);
   core_.applied(files.applied);
   applies_.skip_to(std::max(files.applied, files.recovered.start.last.index));

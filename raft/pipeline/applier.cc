@@ -98,15 +98,25 @@ Status Applier::apply_one(const Entry& entry) {
       entry, is_of_state_machine ? std::optional<ProposalId>(own->proposal_id) : std::nullopt);
   if (!applied) return applied.in("applying entry " + std::to_string(entry.index));
   applied_ = entry.index;
-  if (gaining_ && entry.index == gaining_->noop) {
-    led_term_ = gaining_->term;
-    gaining_.reset();
-    state_machine_.leadership_gained(led_term_);
-  }
+  maybe_lead();
   // Only now: whoever sees that the no-op is applied, such as the write that founds a cluster, expects to write.
   shared_.applied.store(applied_);
   if (own && own->ticket != 0) events_.ticket_decided(own->ticket, entry.index);
   return Status::ok();
+}
+
+// An older lease would confirm a transaction without changes that misses the proposals of this term [A7].
+void Applier::maybe_lead() {
+  if (!gaining_ || applied_ < gaining_->noop || writable_term_ != gaining_->term) return;
+
+  led_term_ = gaining_->term;
+  gaining_.reset();
+  state_machine_.leadership_gained(led_term_);
+}
+
+void Applier::handle(WritesAllowed& allowed) {
+  writable_term_ = allowed.term;
+  if (!failed_ && !poisoned_.load()) maybe_lead();
 }
 
 // Returns the origin of a committed entry if it is this node's own proposal. The entry also decides the outcome

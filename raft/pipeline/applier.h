@@ -4,7 +4,7 @@
 // The loop thread fills the queue. The executor alone calls `StateMachine`, except for its methods that allow
 // any thread. Beside the queue the applier keeps this node's appended proposals whose outcome is open.
 // Guarantees:
-//   1. `leadership_gained` is delivered after the no-op of its term was applied and before any later entry;
+//   1. `leadership_gained` is delivered as soon as the no-op of its term is applied and `allow_writes` has named that term;
 //      `leadership_lost` only after a `leadership_gained` that was delivered.
 //   2. Every proposal gets exactly one outcome: applied as `own`, or dropped. An entry that is cut from this
 //      node's log may still be committed by another leader. It is dropped only when another entry is
@@ -68,6 +68,8 @@ class Applier {
   // Queues entries that are read from the log when they are due: they must be durable here.
   void apply_from_log(Index from, Index to) { put(Range{from, to}); }
   void change_leadership(const LeadershipEvent& event) { put(event); }
+  // Called when no read lease of a term before `term` is valid any more. It may precede the change of leadership.
+  void allow_writes(Term term) { put(WritesAllowed{term}); }
   // Announces the entry of an own proposal. The executor is not woken: only a later call can decide the
   // outcome.
   void appended(EntryId entry, Origin origin) { mailbox_.put_quietly(Appended{entry, origin}); }
@@ -100,6 +102,9 @@ class Applier {
     Index from;
     Index to;
   };
+  struct WritesAllowed {
+    Term term;
+  };
   struct Appended {
     EntryId entry;
     Origin origin;
@@ -119,8 +124,8 @@ class Applier {
   struct Poison {
     Status reason;
   };
-  using Item =
-      std::variant<Begin, Entries, Range, LeadershipEvent, Appended, Truncated, Dropped, Install, Poison>;
+  using Item = std::variant<Begin, Entries, Range, LeadershipEvent, WritesAllowed, Appended, Truncated,
+                            Dropped, Install, Poison>;
 
   void put(Item item) { mailbox_.put(std::move(item)); }
   void work();
@@ -128,6 +133,7 @@ class Applier {
   void handle(Entries& entries);
   void handle(Range& range);
   void handle(LeadershipEvent& event);
+  void handle(WritesAllowed& allowed);
   void handle(Appended& appended);
   void handle(Truncated& truncated);
   void handle(Dropped& dropped);
@@ -135,6 +141,7 @@ class Applier {
   void handle(Poison& poison);
 
   Status apply_one(const Entry& entry);
+  void maybe_lead();
   std::optional<Origin> decide(const Entry& entry);
   void drop(Origin origin, const Status& reason);
   void drop_all(const Status& reason);
@@ -154,7 +161,8 @@ class Applier {
   std::deque<std::pair<EntryId, Origin>> pending_;  // ascending by index
   // Entries cut from this node's log that may still be committed: another member that has them may lead.
   std::vector<std::pair<EntryId, Origin>> overwritten_;
-  std::optional<LeadershipEvent> gaining_;  // its no-op is not applied yet
+  std::optional<LeadershipEvent> gaining_;  // not delivered yet
+  Term writable_term_ = 0;                  // of the last `allow_writes`
   Term led_term_ = 0;                       // 0 unless the state machine has gained leadership
   Checks checks_;
   bool failed_ = false;

@@ -18,8 +18,11 @@ class LeaseHolder {
   static constexpr Clock::duration kUsableTime = codec::kReadLeaseTime * 4 / 5;
   // A lease has no gaps as long as each grant is valid within `kUsableTime` less this interval.
   static constexpr Clock::duration kReportInterval = codec::kReadLeaseTime / 5;
-  // A member without a read or a COMMIT for this long sends no more reports.
-  static constexpr std::chrono::seconds kIdleTime{3};
+  // A member keeps its lease for this long after a read. If shorter, more requests of a quiet site wait for a barrier. If longer,
+  // its machine wakes more often, and COMMITs wait for a member that nobody reads.
+  static constexpr std::chrono::seconds kReadIdleTime{60};
+  // A member stays subscribed to releases for this long after a COMMIT.
+  static constexpr std::chrono::seconds kCommitIdleTime{3};
 
   // An earlier process of this member may have heard a leader until `started_at`.
   LeaseHolder(Deadline started_at, Checks& checks)
@@ -27,8 +30,8 @@ class LeaseHolder {
 
   // Called when this member has a message of the leader of `term`, or is that leader.
   void note_leader(Term term, Deadline now);
-  void note_read(Deadline now) { reads_until_ = now + kIdleTime; }
-  void note_commit(Deadline now) { commits_until_ = now + kIdleTime; }
+  void note_read(Deadline now) { reads_until_ = now + kReadIdleTime; }
+  void note_commit(Deadline now) { commits_until_ = now + kCommitIdleTime; }
   // Voids the lease, and begins to report to the leader of `term`. `boot`: the number of this start of the member.
   void follow(Term term, uint64_t boot);
   // Voids the lease for good.
@@ -40,6 +43,9 @@ class LeaseHolder {
   void handle(const LeaseReply& reply, Deadline now);
   // Makes the grants valid whose index is applied, and returns the end of the lease.
   Deadline valid_until(Index applied);
+  // Returns until when that lease also confirms write transactions without changes, if they have a lock of `term`.
+  [[nodiscard]] Deadline confirms_until() const { return confirms_until_; }
+  [[nodiscard]] Term term() const { return term_; }
 
   // True if the leader may wait for this member to apply each entry.
   [[nodiscard]] bool holds() const { return holds_; }
@@ -53,7 +59,8 @@ class LeaseHolder {
   struct Request {
     uint64_t sequence = 0;
     Deadline ends_at;
-    Index index = 0;  // of the grant
+    Index index = 0;  // these two are of the grant
+    bool confirms_writes = false;
   };
 
   void void_lease();
@@ -83,6 +90,7 @@ class LeaseHolder {
   std::deque<Request> requests_;
   std::deque<Request> grants_;
   Deadline valid_until_{};
+  Deadline confirms_until_{};  // never after `valid_until_`
   Index released_ = 0;
 };
 
