@@ -122,7 +122,8 @@ struct Grant {
   uint64_t term = 0;
   uint64_t applied = 0;  // whatever is committed under this lease has a higher log index
   uint64_t newest = 0;   // log index of the database's newest commit
-  // The next four are set only in the answer to `takes_tip`. Without it, a follower's lease begins on a committed tip.
+  // `takes_proposals` and `proposals` are set only in the answer to `takes_tip`. Without it, a follower's lease begins on a
+  // committed tip. The two fields of the tip are also set with `held_us`.
   struct Listed {
     uint64_t name = 0;  // 0: it has none
     Bytes entry{};      // as in Proposal
@@ -133,9 +134,11 @@ struct Grant {
   uint32_t tip_page_count = 0;
   std::vector<Listed> proposals{};  // that lead from `newest` to the tip
   uint32_t takes_encoded = 0;       // 1: Pages may have `encoded`
+  // For this long after the client sent Acquire, the lock passes to nobody else without Release or Commit, even if the link ends.
+  uint64_t held_us = 0;
   static void fields(auto& m, auto& each) {
     each(m.lease, m.term, m.applied, m.newest, m.takes_proposals, m.tip_checksum, m.tip_page_count,
-         m.proposals, m.takes_encoded);
+         m.proposals, m.takes_encoded, m.held_us);
   }
 };
 

@@ -121,8 +121,7 @@ bool FollowerTip::send(LeaseClient& client, CommitPart& part, const sharing::Gra
                             {sent.id, key, nullptr, sent.waiter})) {
     return false;
   }
-  const bool has_next_writer = database_.write_lock().queue_size().waiting != 0;
-  if (!part.grant.lease->propose(proposal, has_next_writer, sent.link)) return false;
+  if (!part.grant.lease->propose(proposal, {mark.checksum, mark.page_count}, sent.link)) return false;
   client.hand_back(*part.access, std::move(part.grant.lease));
   part.access->release(change.holder);
   return true;

@@ -80,6 +80,7 @@ class HostWriter final : public WriteAccess {
   };
   Result<WriteGrant> request_grant(Deadline deadline, int timeout_ms, Need need);
   void claim(const WriteGrant& grant) override;
+  void hand_back(std::shared_ptr<Lease> lease) override { lease_client_->hand_back(*this, std::move(lease)); }
   void release(WriteLock::Owner owner) override;
   void identify(sharing::Acquire& request) override;
   Result<uint64_t> outcome_after_drop(uint64_t name, uint64_t sent_after, Deadline deadline) override;
@@ -91,6 +92,7 @@ class HostWriter final : public WriteAccess {
  private:
   Result<WriteGrant> request_lease(Deadline deadline, int timeout_ms, Need need);
   void expect_entry(uint64_t index);
+  bool has_new_leader();
   bool catch_up(Lease& lease, uint64_t newest, Deadline deadline);
   Result<sharing::Grant> await_as_follower(Lease& lease, Deadline deadline);
 

@@ -42,10 +42,11 @@ Status Lease::send_request(Deadline deadline) {
   access_->identify(request);
   if (access_->is_dropped()) return dropped_error(access_->name());
   DQLITE_TRY_VALUE(std::shared_ptr<Link> link, links_.take(deadline));
+  const Deadline sent_at = boot_time();
   (void)link->send(request, deadline);  // a refusal may have arrived although this fails [G44]
   link_ = std::move(link);
   requested_at_ = Clock::now();
-  call(&LeaseState::handle_request, requested_at_);
+  call(&LeaseState::handle_request, sent_at, requested_at_);
   return Status::ok();
 }
 
@@ -115,7 +116,7 @@ sharing::Grant Lease::grant() {
   return has_usable_link() ? call(&LeaseState::grant) : sharing::Grant{};
 }
 
-bool Lease::propose(const sharing::Proposal& proposal, bool has_next_writer, std::weak_ptr<Link>& link) {
+bool Lease::propose(const sharing::Proposal& proposal, const TipDigest& after, std::weak_ptr<Link>& link) {
   MutexLock lock(link_mutex_);
   if (phase() != LeasePhase::kInRound) return false;
   try {
@@ -126,9 +127,15 @@ bool Lease::propose(const sharing::Proposal& proposal, bool has_next_writer, std
   }
   link = link_;
   // After a failure the COMMIT finds the link closed, and asks the leader.
-  if (!send(call(&LeaseState::propose, has_next_writer, Clock::now()), timings_.lease_timeout.load()))
+  if (!send(call(&LeaseState::propose, after, has_next_writer(), Clock::now()),
+            timings_.lease_timeout.load()))
     call(&LeaseState::end);
   return true;
+}
+
+void Lease::pass_on() {
+  MutexLock lock(link_mutex_);
+  send(call(&LeaseState::pass_on, has_next_writer(), Clock::now()));
 }
 
 void Lease::pass_to_guest() {

@@ -43,7 +43,9 @@ class Lease {
   [[nodiscard]] sharing::Grant grant();
   // Sends a proposal, and releases the lease unless its round continues with a next writer. Returns false if nothing was
   // sent. Otherwise the leader may have the proposal, and `link` can be watched.
-  bool propose(const sharing::Proposal& proposal, bool has_next_writer, std::weak_ptr<Link>& link);
+  bool propose(const sharing::Proposal& proposal, const TipDigest& after, std::weak_ptr<Link>& link);
+  // Releases the lease unless its round continues with a next writer.
+  void pass_on();
   void pass_to_guest();
   // Makes `maintain` call `touch` whenever `was_active` returns true. That function must not block. When this call
   // returns, the previous function is not running.
@@ -66,6 +68,9 @@ class Lease {
   [[nodiscard]] std::shared_ptr<const sharing::Grant> unadopted_tip() {
     return call(&LeaseState::unadopted_tip);
   }
+  [[nodiscard]] bool holds(const TipDigest& base) { return call(&LeaseState::holds, base, boot_time()); }
+  [[nodiscard]] Deadline held_until() { return call(&LeaseState::held_until); }
+  [[nodiscard]] TipDigest tip() { return call(&LeaseState::tip); }
   [[nodiscard]] bool has_proposed() { return call(&LeaseState::has_proposed); }
   [[nodiscard]] Deadline asked_at() { return call(&LeaseState::asked_at); }
   [[nodiscard]] Deadline granted_at() { return call(&LeaseState::granted_at); }
@@ -80,6 +85,7 @@ class Lease {
   bool send(const LeaseState::Output& output, Clock::duration timeout = {}) noexcept
       DQLITE_REQUIRES(link_mutex_);
   [[nodiscard]] bool has_usable_link() DQLITE_REQUIRES(link_mutex_);
+  [[nodiscard]] bool has_next_writer() const { return access_->write_lock().queue_size().waiting != 0; }
   void lose_link() DQLITE_REQUIRES(link_mutex_);
 
   LinkPool& links_;

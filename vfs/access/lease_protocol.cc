@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "codec/read_lease.h"
+
 namespace dqlite::vfs {
 namespace {
 
@@ -67,6 +69,15 @@ OpenProposals::Step OpenProposals::next(uint64_t id, bool may_be_lost, Deadline 
   if (now < open.awaits_log_until) return {Action::kAwaitLog, open.awaits_log_until};
   const bool is_oldest = open_.begin()->first == id;
   return {is_oldest || now >= open.deadline ? Action::kRetry : Action::kAwaitOlder, open.deadline};
+}
+
+// As with a read lease, the client gives up a fifth for the clocks. A longer wait therefore needs a longer promise.
+LockPromise promise_lock(Clock::duration waited) {
+  // If shorter, fewer transactions end in time. If longer, a killed client blocks the other writers for longer.
+  constexpr std::chrono::milliseconds kShortest{100};
+
+  const Clock::duration kept_for = std::min<Clock::duration>(kShortest + waited / 4, codec::kReadLeaseTime);
+  return {kept_for, (waited + kept_for) * 4 / 5};
 }
 
 Result<uint64_t> admit_commit(const codec::sharing::Commit& request,

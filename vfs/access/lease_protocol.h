@@ -2,7 +2,7 @@
 //
 // A client that gets no reply sends the COMMIT again, with the same name and under a new lease. The write lock is
 // exclusive, so the old lease has ended by then, and the leader can look the name up (vfs/commit/outcomes.h).
-// Leases give liveness only. Safety comes from the name, the term and the checksum of the base [G12, G46, G48].
+// For a transaction with changes, leases give liveness only. Its safety comes from the name, the term and the checksum of the base [G12, G46, G48].
 //
 // Both sides are pure: they do no I/O and read no clock. remote_commit.cc, follower_tip.cc and
 // vfs/sharing/lease_session.cc run them over links, and the simulator runs them over its network.
@@ -96,6 +96,15 @@ class OpenProposals {
 };
 
 // --- the leader ---
+
+// What lets a client commit a transaction without changes, and send no COMMIT [A7]. The server cannot check that transaction, so it
+// keeps the lock for a while even if the link ends.
+struct LockPromise {
+  Clock::duration kept_for{};  // by the server, from the grant
+  Clock::duration held_for{};  // as the client may assume, from its request
+};
+// `waited`: the time from the arrival of the request to the grant.
+LockPromise promise_lock(Clock::duration waited);
 
 // One database of a COMMIT, while the leader holds its write lock for the client.
 struct LeasedDatabase {

@@ -6,6 +6,9 @@
 namespace dqlite::vfs {
 namespace {
 
+// Keeps a malformed grant from overflowing a deadline.
+constexpr uint64_t kLongestHeldUs = UINT32_MAX;
+
 // True if the table in the header has this transition.
 bool is_transition(LeasePhase from, LeasePhase to) {
   switch (to) {
@@ -46,13 +49,14 @@ void LeaseState::end_wait(Deadline now) {
 void LeaseState::begin_round(const Grant& adopted, size_t transactions) {
   if (&adopted != request_.unadopted_tip.get() || !change(LeasePhase::kInRound)) return;
   request_.unadopted_tip.reset();
-  request_.round_size = transactions;
+  request_.transactions_left = transactions;
 }
 
 // --- the link ---
 
-void LeaseState::handle_request(Deadline now) {
+void LeaseState::handle_request(Deadline sent_at, Deadline now) {
   if (!change(LeasePhase::kRequested)) return;
+  request_.sent_at = sent_at;
   request_.heard_at = request_.heartbeat_at = now;
   proposal_count_ = 0;
 }
@@ -64,10 +68,14 @@ void LeaseState::handle_waiting(Deadline now) {
 void LeaseState::handle_grant(Grant grant, Deadline now) {
   Grant head{grant.lease, grant.term, grant.applied, grant.newest, grant.takes_proposals};
   head.takes_encoded = grant.takes_encoded;
+  const TipDigest digest{grant.tip_checksum, grant.tip_page_count};
+  const std::chrono::microseconds held(std::min(grant.held_us, kLongestHeldUs));
   auto tip = head.takes_proposals != 0 ? std::make_shared<const Grant>(std::move(grant)) : nullptr;
   if (!change(LeasePhase::kGranted)) return;
   request_.grant = std::move(head);
   request_.unadopted_tip = std::move(tip);
+  request_.tip = digest;
+  request_.held_until = request_.sent_at + held;
   granted_at_ = now;
 }
 
@@ -95,12 +103,21 @@ LeaseState::Output LeaseState::pass_to_guest() {
   return {codec::sharing::Heartbeat{.is_for_guest = 1}};
 }
 
-LeaseState::Output LeaseState::propose(bool has_next_writer, Deadline now) {
+LeaseState::Output LeaseState::propose(const TipDigest& after, bool has_next_writer, Deadline now) {
   if (!DQLITE_CHECK(checks_, phase_ == LeasePhase::kInRound)) return end();
-  request_.heartbeat_at = used_at_ = now;
-  const bool continues = ++proposal_count_ < request_.round_size && has_next_writer &&
-                         now < granted_at_ + timings_.round_limit.load();
-  return continues ? Output() : end();
+  request_.heartbeat_at = now;
+  request_.tip = after;
+  proposal_count_++;
+  return pass_on(has_next_writer, now);
+}
+
+LeaseState::Output LeaseState::pass_on(bool has_next_writer, Deadline now) {
+  used_at_ = now;
+  const bool has_time = now < granted_at_ + timings_.round_limit.load();
+  if (request_.transactions_left <= 1 || !has_next_writer || !has_time) return end();
+
+  request_.transactions_left--;
+  return {};
 }
 
 // --- time ---

@@ -4,7 +4,7 @@
 // messages to send. Lease runs it over a socket, and the simulator runs it in virtual time.
 //
 // A guest's lease covers one transaction. A follower's covers a *round*: one transaction for each writer that was
-// waiting there when the lease was granted, as long as they commit by proposals (follower_tip.h).
+// waiting there when the lease was granted, as long as they commit by proposals (follower_tip.h) or change nothing.
 //
 //   idle        Nobody has asked for the lease, or it has ended.
 //   connecting  A writer has asked for it, and it has no link.
@@ -22,6 +22,8 @@
 //   begin_round         idle        connecting  requested   in round    in round
 //   propose, continued  -           -           -           -           in round
 //   propose, last       -           -           -           -           idle
+//   pass_on, continued  idle        idle        idle        idle        in round
+//   pass_on, last       idle        idle        idle        idle        idle
 //   tick, unwanted      idle        idle        idle        idle        idle
 //   tick, inactive      idle        connecting  requested   idle        idle
 //   end                 idle        idle        idle        idle        idle
@@ -31,7 +33,7 @@
 //
 // In each phase the lease is *pending*, and serves whoever has the local write lock, or *claimed* by one transaction.
 // Losing it affects liveness only: the transaction acquires a new lease at COMMIT, and succeeds if nobody has written in
-// between (lease_protocol.h).
+// between (lease_protocol.h). The client learns of a loss late, so only `holds` is certain.
 #pragma once
 
 #include <cstdint>
@@ -45,6 +47,13 @@
 namespace dqlite::vfs {
 
 enum class LeasePhase : uint8_t { kIdle, kConnecting, kRequested, kGranted, kInRound };
+
+// Identifies the content of a database.
+struct TipDigest {
+  uint64_t checksum = 0;
+  uint32_t page_count = 0;
+  bool operator==(const TipDigest&) const = default;
+};
 
 class LeaseState {
  public:
@@ -73,7 +82,8 @@ class LeaseState {
   void begin_round(const Grant& adopted, size_t transactions);
 
   // --- the link ---
-  void handle_request(Deadline now);
+  // `sent_at` is before the request was sent, on the clock of `holds`, which must run during suspend.
+  void handle_request(Deadline sent_at, Deadline now);
   void handle_waiting(Deadline now);
   // Has no effect if it throws.
   void handle_grant(Grant grant, Deadline now);
@@ -92,7 +102,17 @@ class LeaseState {
   // Tells the server that the transaction is a guest's, and outlives this process.
   [[nodiscard]] Output pass_to_guest();
   // Called for each proposal. The result follows the proposal on the link.
-  [[nodiscard]] Output propose(bool has_next_writer, Deadline now);
+  [[nodiscard]] Output propose(const TipDigest& after, bool has_next_writer, Deadline now);
+  // Called for a transaction that has ended, and sends neither a proposal nor a COMMIT.
+  [[nodiscard]] Output pass_on(bool has_next_writer, Deadline now);
+  // True if the lock is certainly still held at the server, and `base` is the tip there. A proposal that has timed out is missing
+  // on this process's tip, although the leader may have it.
+  [[nodiscard]] bool holds(const TipDigest& base, Deadline boot_now) const {
+    return boot_now < request_.held_until && base == request_.tip;
+  }
+  // These two are what `holds` compares.
+  [[nodiscard]] Deadline held_until() const { return request_.held_until; }
+  [[nodiscard]] TipDigest tip() const { return request_.tip; }
 
   // --- time ---
   // Returns a heartbeat if one is due. A writer that waits calls this instead of `tick`.
@@ -124,8 +144,11 @@ class LeaseState {
     Deadline heartbeat_at{};
     Grant grant{};
     std::shared_ptr<const Grant> unadopted_tip{};
-    size_t round_size = 0;
-    bool is_for_guest = false;  // true if the server was told so
+    Deadline sent_at{};
+    Deadline held_until = Deadline::min();
+    TipDigest tip{};               // the server's, with this lease's proposals
+    size_t transactions_left = 0;  // of the round
+    bool is_for_guest = false;     // true if the server was told so
   };
   // What belongs to the present transaction.
   struct Use {

@@ -52,6 +52,8 @@ class WriteAccess : public std::enable_shared_from_this<WriteAccess> {
   virtual Result<WriteGrant> request_grant(Deadline deadline, int timeout_ms) = 0;
   // Called when a transaction begins to write under that grant. The next transaction needs a new lease.
   virtual void claim(const WriteGrant& grant) = 0;
+  // Undoes `claim`. Unless the lease has ended, it serves the next transaction that has `write_lock`.
+  virtual void hand_back(std::shared_ptr<Lease> lease) = 0;
   // Releases `write_lock`, and a pending lease that no other connection wants.
   virtual void release(WriteLock::Owner owner) = 0;
   // Fills in the fields of `request` that say which database is meant.

@@ -32,6 +32,9 @@ class GuestDatabase final : public WriteAccess {
   [[nodiscard]] bool has_long_queue() override { return newest()->published().has_long_queue; }
   Result<WriteGrant> request_grant(Deadline deadline, int timeout_ms) override;
   void claim(const WriteGrant& grant) override { node_.lease_client().claim(grant.lease); }
+  void hand_back(std::shared_ptr<Lease> lease) override {
+    node_.lease_client().hand_back(*this, std::move(lease));
+  }
   void release(WriteLock::Owner owner) override;
   void identify(sharing::Acquire& request) override;
   Result<uint64_t> outcome_after_drop(uint64_t name, uint64_t sent_after, Deadline deadline) override;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <new>
+#include <thread>
 #include <utility>
 
 #include "codec/checksum.h"
@@ -33,6 +34,12 @@ Result<Bytes> decode_sent_page(Database* database, const sharing::Pages::Encoded
 
 }  // namespace
 
+// The client must not wait for the end of a promise to learn that its link has ended.
+LeaseSession::~LeaseSession() {
+  if (has_lease()) link_.shut_down();
+  end_lease();
+}
+
 Result<SharedDatabase> LeaseSession::requested_database(const sharing::Acquire& request) {
   if (is_member() && request.database_id == sharing::kAnyDatabase &&
       (request.last_drop > applier_.applied_point().index ||
@@ -50,6 +57,7 @@ Result<SharedDatabase> LeaseSession::requested_database(const sharing::Acquire& 
 }
 
 bool LeaseSession::serve(const sharing::Acquire& request) {
+  const Deadline arrived_at = Clock::now();
   if (has_lease()) return false;
   if (!DQLITE_CHECK(databases_.checks(), frames_.empty() && frames_stored_.is_ok())) return false;
   const Result<SharedDatabase> database = requested_database(request);
@@ -59,6 +67,7 @@ bool LeaseSession::serve(const sharing::Acquire& request) {
       is_member() ? server_.leases().take_kept(peer_.member, *writer) : nullptr;
   if (leased == nullptr)
     leased = std::make_unique<LeasedLock>(server_.leases(), writer, LockOwner{peer_.name, !is_member()});
+  std::this_thread::sleep_until(leased->promised_until);  // the client of a kept lock may still rely on it
   const Status acquired = wait_in_queue(*leased, request);
   if (!acquired || server_.is_leaving()) {
     leased.reset();
@@ -67,6 +76,7 @@ bool LeaseSession::serve(const sharing::Acquire& request) {
   if (!DQLITE_CHECK(databases_.checks(), !is_member() || leased->grant.lease == nullptr)) return false;
   sharing::Grant grant = describe_lease(*leased, is_member() && request.takes_tip != 0);
   grant.takes_encoded = is_member() ? 1 : 0;  // on one machine, copying is cheaper than encoding
+  promise(*leased, grant, Clock::now() - arrived_at);
   upstream_lease_ = leased->grant.lease;
   grant.lease = lease_ = server_.leases().add(std::move(leased));
   return server_.reply<sharing::Grant>(link_, std::move(grant));
@@ -89,6 +99,39 @@ sharing::Grant LeaseSession::describe_lease(const LeasedLock& leased, bool with_
   }
   grant.applied = std::max(applier_.applied_point().index, grant.newest);
   return grant;
+}
+
+// A follower can promise its guest no more than the leader has promised to it.
+void LeaseSession::promise(LeasedLock& leased, sharing::Grant& grant, Clock::duration waited) {
+  if (!ReadLeaseView{replication_.replicator().read_lease()}.confirms(grant.term)) return;
+  // Each client that has timed out in the queue would otherwise block the others for the time of a promise.
+  if (link_.wait_ended(Clock::now())) return;
+
+  LockPromise promised = promise_lock(waited);
+  if (Lease* upstream = leased.grant.lease.get()) {
+    const Deadline held_until = upstream->held_until();
+    const Deadline now = boot_time();
+    if (held_until <= now) return;
+
+    promised.held_for = std::min(promised.held_for, waited + (held_until - now));
+    const TipDigest tip = upstream->tip();
+    grant.tip_checksum = tip.checksum;
+    grant.tip_page_count = tip.page_count;
+  } else if (grant.takes_proposals == 0) {
+    const CommitMark tip = leased.writer.database().tip().mark;
+    grant.tip_checksum = tip.checksum;
+    grant.tip_page_count = tip.page_count;
+  }
+
+  grant.held_us = static_cast<uint64_t>(promised.held_for / std::chrono::microseconds(1));
+  leased.promised_until = Clock::now() + promised.kept_for;
+}
+
+// Removes a lock that its client has given up. Returns null if the lease has ended.
+std::unique_ptr<LeasedLock> LeaseSession::take_back(uint64_t lease) {
+  std::unique_ptr<LeasedLock> leased = server_.leases().take(lease);
+  if (leased != nullptr) leased->promised_until = {};
+  return leased;
 }
 
 Status LeaseSession::wait_in_queue(LeasedLock& leased, const sharing::Acquire& request) {
@@ -205,13 +248,22 @@ bool LeaseSession::serve(const sharing::Heartbeat& request) {
 }
 
 bool LeaseSession::serve(const sharing::Release&) {
+  // A guest has proposed nothing, so the round of its follower can continue.
+  if (const std::unique_ptr<LeasedLock> leased = take_back(lease_); leased && leased->grant.lease) {
+    leased->grant.lease->pass_on();
+    leased->writer.hand_back(std::move(leased->grant.lease));
+  }
   end_lease();
   return true;
 }
 
 // A refusal closes the link, which ends the lease and tells the follower to ask about all its open proposals.
 bool LeaseSession::serve(const sharing::Proposal& request) {
-  return server_.leases().use(lease_, [&](LeasedLock& leased) { return propose(leased, request); });
+  return server_.leases().use(lease_, [&](LeasedLock& leased) {
+    const bool is_proposed = propose(leased, request);
+    if (!is_proposed) link_.shut_down();
+    return is_proposed;
+  });
 }
 
 bool LeaseSession::propose(LeasedLock& leased, const sharing::Proposal& request) {
@@ -293,7 +345,7 @@ void LeaseSession::store(FrameList& frames, uint32_t page_number, Result<Bytes> 
 bool LeaseSession::serve(const sharing::Commit& request) {
   if (!has_lease() || request.parts.empty() || (request.name & codec::kNameBit) == 0) return false;
   Locks locks;  // a host that exits waits for these, and so for the reply
-  for (const sharing::Commit::Part& part : request.parts) locks.push_back(server_.leases().take(part.lease));
+  for (const sharing::Commit::Part& part : request.parts) locks.push_back(take_back(part.lease));
   const Result<sharing::Outcome> outcome = commit(request, locks);
   const bool is_write_of_member = outcome && is_member() && !frames_.empty();
   if (is_write_of_member) replication_.replicator().tell_commit();

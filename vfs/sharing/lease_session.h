@@ -1,9 +1,9 @@
 // Serves the write requests of one link: it queues for the write lock, holds it and commits for another process, as
 // a thread of the application would.
 //
-// Safety depends on no lease. Pages are committed only under a lock that is held at that moment, and only if their
+// Pages are committed only under a lock that is held at that moment, and only if their
 // base is the tip [G14, G15]. Nothing begins before the last byte of a COMMIT [G16]. The lock is released when the
-// session ends. Runs on the thread of the link.
+// session ends, or later if it was promised (LockPromise). Runs on the thread of the link.
 #pragma once
 
 #include <map>
@@ -18,7 +18,7 @@ class LeaseSession {
  public:
   LeaseSession(LeaseServer& server, Link& link, const LinkPeer& peer)
       : server_(server), link_(link), peer_(peer) {}
-  ~LeaseSession() { end_lease(); }
+  ~LeaseSession();
   LeaseSession(const LeaseSession&) = delete;
   LeaseSession& operator=(const LeaseSession&) = delete;
 
@@ -44,6 +44,8 @@ class LeaseSession {
   Result<WriteGrant> request_grant(LeasedLock& leased, const sharing::Acquire& request, Deadline deadline);
   Status confirm_read_lease();
   sharing::Grant describe_lease(const LeasedLock& leased, bool with_proposals);
+  void promise(LeasedLock& leased, sharing::Grant& grant, Clock::duration waited);
+  std::unique_ptr<LeasedLock> take_back(uint64_t lease);
   bool report_waiting(const std::string& reason);
   bool propose(LeasedLock& leased, const sharing::Proposal& request);
   Result<sharing::Outcome> commit(const sharing::Commit& request, const Locks& locks);

@@ -1,5 +1,7 @@
 #include "vfs/sharing/lease_table.h"
 
+#include <thread>
+
 namespace dqlite::vfs {
 
 LeasedLock::LeasedLock(LeaseTable& leases, std::shared_ptr<HostWriter> database, LockOwner client)
@@ -8,6 +10,7 @@ LeasedLock::LeasedLock(LeaseTable& leases, std::shared_ptr<HostWriter> database,
 }
 
 LeasedLock::~LeasedLock() {
+  std::this_thread::sleep_until(promised_until);
   grant = {};
   writer.release(this);
   table.count_lock(-1);

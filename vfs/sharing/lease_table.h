@@ -13,7 +13,8 @@ namespace dqlite::vfs {
 
 class LeaseTable;
 
-// A place in the queue for another process, and later its write lock. The destructor releases the lock.
+// A place in the queue for another process, and later its write lock. The destructor releases the lock, but not before
+// `promised_until`.
 struct LeasedLock : LockOwner {
   LeasedLock(LeaseTable& leases, std::shared_ptr<HostWriter> database, LockOwner client);
   ~LeasedLock();
@@ -24,6 +25,7 @@ struct LeasedLock : LockOwner {
   const std::shared_ptr<HostWriter> owned_writer;
   HostWriter& writer = *owned_writer;
   WriteGrant grant;
+  Deadline promised_until{};  // see LockPromise; zero once the client has given the lock up
 };
 
 class LeaseTable {

@@ -181,8 +181,12 @@ int CommitGroup::confirm_leadership() {
   // INSERT OR IGNORE may have found a row whose own COMMIT is still waiting for the readers.
   StateAccess& state = *own_.database().state;
   const codec::ReadLease* lease = state.read_lease().shared;
-  const bool has_other_members = lease != nullptr && lease->valid_until.load() != Deadline::max();
-  if (has_other_members) node().await_readers(state.committed().mark.index);
+  if (lease == nullptr || lease->valid_until.load() == Deadline::max())
+    return SQLITE_OK;  // there is no other member
+
+  const CommitMark& base = own_.base().mark;
+  const uint64_t index = base.is_proposed() ? state.committed().mark.index : base.index;
+  if (lease->released.load() < index) node().await_readers(index);
   return SQLITE_OK;
 }
 

@@ -1,5 +1,6 @@
 #include "vfs/sqlite/pending_write.h"
 
+#include <algorithm>
 #include <exception>
 #include <memory>
 #include <utility>
@@ -240,6 +241,9 @@ void PendingWrite::unlock_write() {
 int PendingWrite::end_phase_two() {
   // Only a database without changes is still sealed. A running statement could delay `unlock_read`.
   if (phase_ == Phase::kSealed) abandon();
+  // Statements such as PRAGMA optimize expire themselves, and then commit.
+  if (std::exchange(transaction_.keeps_lock, false)) pass_lock_on();
+  expired_attempts_ = 0;
 
   transaction_.was_locked = false;
   // After a change of hosts, the snapshot never shows that its base was committed, although this transaction was.
@@ -251,6 +255,8 @@ int PendingWrite::end_phase_two() {
 // If the transaction is still sealed, COMMIT_PHASETWO never came, because SQLite has rolled it back.
 void PendingWrite::unlock_read() {
   if (phase_ == Phase::kSealed) abandon();
+  if (std::exchange(transaction_.keeps_lock, false) && transaction_.grant.lease != nullptr)
+    access_.write->hand_back(std::move(transaction_.grant.lease));
   drop_lease();
   if (!is_committed_early()) return;
   // Committed in phase one, and then a plain file failed: SQLite has rolled back what it could [V-A3].
@@ -269,23 +275,65 @@ void PendingWrite::unseal() {
   if (is_open() && is_sealed()) view_.unseal();
 }
 
-// Ends a transaction that was not proposed, and releases the write lock.
+// Ends a transaction that was not proposed, and releases the write lock unless its statement will run again.
 void PendingWrite::abandon() {
+  transaction_.is_confirmed = !transaction_.has_conflict && is_confirmed_by_read_lease();
+  expired_attempts_ = has_expired_writer(handle_.get()) ? expired_attempts_ + 1 : 0;
+
   if (!frames_.empty() || transaction_.proposed_frames != 0 || is_committed_early())
     view_.discard_own_frames();
   frames_.clear();
   transaction_.proposed_frames = 0;
   transaction_.early_mark.reset();
   change_phase(Phase::kNone);
+
+  // The first attempt keeps nothing, because the statement may no longer write, as after CREATE TABLE IF NOT EXISTS.
   if (transaction_.has_conflict) {
     drop_lease();
     lock_.queue_next_transaction();
+  } else if (expired_attempts_ > 1) {
+    keep_lock();
+  } else if (transaction_.is_confirmed) {
+    pass_lock_on();
   } else {
     lock_.release();
+    if (transaction_.grant.lease != nullptr) finish_lease();
   }
-  if (transaction_.grant.lease != nullptr) finish_lease();
+
   // The application acts on what the transaction has read, or on an error that it caused [B15, V-A4].
   await_reads();
+}
+
+// True if the transaction has seen every proposal that can still be committed. Its COMMIT then needs no message [A7].
+bool PendingWrite::is_confirmed_by_read_lease() const {
+  const WriteGrant& grant = transaction_.grant;
+  if (read_mode_ == ReadMode::kLinearizable || !access_.state->read_lease().confirms(grant.term))
+    return false;
+  if (grant.lease == nullptr)
+    return access_.node->leads_here() && access_.write->write_lock().is_holder(&lock_);
+
+  return grant.lease->holds({base().mark.checksum, base().mark.page_count});
+}
+
+// Reserves the lock while SQLite prepares the statement again. Otherwise a series of migrations could change the schema before each
+// attempt, and SQLite gives up after 50. The time doubles with each attempt, because a large schema takes long to read.
+void PendingWrite::keep_lock() {
+  constexpr uint32_t kMostDoublings = 4;
+  const uint32_t doublings = std::min(expired_attempts_ - 2, kMostDoublings);
+
+  access_.write->write_lock().reserve(&lock_,
+                                      access_.node->timings().deferred_reservation * (1 << doublings));
+  transaction_.keeps_lock = true;
+  if (transaction_.grant.lease != nullptr) transaction_.grant.lease->finish();
+}
+
+// Releases the write lock of a transaction that needs its lease no more. The next writer may continue the lease's round.
+void PendingWrite::pass_lock_on() {
+  if (transaction_.grant.lease != nullptr) {
+    transaction_.grant.lease->pass_on();
+    access_.write->hand_back(std::move(transaction_.grant.lease));
+  }
+  lock_.release();
 }
 
 // SQLite has not said yet whether this is a ROLLBACK, or a COMMIT without changes, which is confirmed under the lease. So the
@@ -326,11 +374,10 @@ CommitPart PendingWrite::take_part() {
 
 CommitPart PendingWrite::part_with(std::vector<PageImage> frames) {
   unwatch();
-  const DatabaseView& base = transaction_.tip ? *transaction_.tip : view_.snapshot();
-  const uint32_t page_count = transaction_.tip ? base.mark.page_count : transaction_.page_count;
+  const uint32_t page_count = transaction_.tip ? base().mark.page_count : transaction_.page_count;
   return {access_.write,
           {transaction_.grant.term, std::move(transaction_.grant.lease)},
-          {nullptr, &lock_, base, std::move(frames), page_count}};
+          {nullptr, &lock_, base(), std::move(frames), page_count}};
 }
 
 void PendingWrite::finish(int outcome, const CommitMark& mark) {

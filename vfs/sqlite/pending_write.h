@@ -53,13 +53,14 @@ class PendingWrite {
   enum class Phase : uint8_t { kNone, kOpen, kSealed, kCommitted };
 
   PendingWrite(const DatabaseAccess& access, SqliteHandle& handle, WalView& view, LockClient& lock,
-               uint64_t max_mb, uint32_t idle_ms = 0)
+               uint64_t max_mb, uint32_t idle_ms = 0, ReadMode read_mode = ReadMode::kByRole)
       : access_(access),
         handle_(handle),
         view_(view),
         lock_(lock),
         max_mb_(max_mb),
         idle_ms_(idle_ms),
+        read_mode_(read_mode),
         frames_(access.node->frame_list()) {}
   ~PendingWrite() { unwatch(); }
   PendingWrite(const PendingWrite&) = delete;
@@ -81,13 +82,16 @@ class PendingWrite {
   // True if SQLite has had WRITE since its last COMMIT_PHASETWO, in this snapshot.
   [[nodiscard]] bool was_locked() const { return transaction_.was_locked; }
   [[nodiscard]] bool is_committed_early() const { return transaction_.early_mark.has_value(); }
-  // True if the transaction has no changes, and the leader has confirmed its leadership under its lease.
+  // True if the transaction has no changes, and the read lease or the leader has confirmed that its lock was valid.
   [[nodiscard]] bool is_confirmed() const { return transaction_.is_confirmed; }
   [[nodiscard]] const DatabaseAccess& database() const { return access_; }
   [[nodiscard]] const WalView& view() const { return view_; }
   [[nodiscard]] const std::vector<PageImage>& frames() const { return frames_.frames(); }
   // Set if the transaction writes on an older snapshot: the state on which COMMIT puts its pages.
   [[nodiscard]] const std::optional<DatabaseView>& tip() const { return transaction_.tip; }
+  [[nodiscard]] const DatabaseView& base() const {
+    return transaction_.tip ? *transaction_.tip : view_.snapshot();
+  }
   [[nodiscard]] const TransactionName& name() const { return transaction_.name; }
   void set_name(const TransactionName& name) { transaction_.name = name; }
   // Returns the Raft log index of the last COMMIT, which a follower may not have applied yet [G47].
@@ -179,6 +183,7 @@ class PendingWrite {
     bool has_conflict = false;
     bool is_committing = false;
     bool is_confirmed = false;
+    bool keeps_lock = false;  // true if the lock is reserved for the statement's next attempt
     bool has_unconfirmed_reads = false;
     bool is_answered = false;
     bool is_for_blob = false;
@@ -199,6 +204,9 @@ class PendingWrite {
   void unwatch();
   void committed(const CommitMark& mark);
   void abandon();
+  [[nodiscard]] bool is_confirmed_by_read_lease() const;
+  void keep_lock();
+  void pass_lock_on();
   void finish_lease();
   int write_header(const FrameHeader& header, bool& is_complete);
   int write_page(FramePage page, bool& is_complete);
@@ -216,12 +224,14 @@ class PendingWrite {
   LockClient& lock_;
   const uint64_t max_mb_;
   const uint32_t idle_ms_;
+  const ReadMode read_mode_;
   ActivityProbe probe_;  // used by the lease's thread between `watch` and `unwatch`
   Phase phase_ = Phase::kNone;
   std::atomic<const sqlite3*> writer_{nullptr};  // only compared; null in the phase none
   Transaction transaction_;
   FrameList frames_;
   uint64_t committed_index_ = 0;
+  uint32_t expired_attempts_ = 0;  // the writes in a row that have found another schema
 };
 
 }  // namespace dqlite::vfs
