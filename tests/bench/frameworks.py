@@ -14,7 +14,7 @@ from framework_django import Site, run_task
 from framework_queue import Queue
 from framework_subjects import Build, PlainFile, Postgres, Subject
 from process import REPOSITORY, scratch
-from report import Table, ratios
+from report import Table, in_turn, ratios
 
 THIS, OLD, POSTGRES, PLAIN = "this", "old", "PostgreSQL", "SQLite"
 PEERS = ("postgres", "sqlite")
@@ -186,13 +186,10 @@ def start_subjects(root: pathlib.Path, network: cluster_machines.Network, option
 
 
 def run_rounds(rows: list[Row], rounds: int) -> None:
-    """Each round begins with another subject, so that none always follows the same load."""
     for number in range(rounds):
         print(f"round {number + 1} of {rounds}", file=sys.stderr, flush=True)
         for row in rows:
-            names = collections.deque(row.subjects)
-            names.rotate(-number)
-            for name in names:
+            for name in in_turn(list(row.subjects), number):
                 row.measure(name)
 
 
