@@ -89,6 +89,14 @@ std::optional<Clock::duration> DelayMeter::present_delay() const {
   return period_.all.delay / period_.all.entries;
 }
 
+std::optional<bool> DelayMeter::is_punctual() const {
+  if (marks_.count > 0 || period_.worst.is_stall() || period_.all.is_late()) return false;
+
+  const bool is_measured = delay_.has_value() || period_.all.entries >= kFewestEntries;
+  if (!is_measured) return std::nullopt;
+  return true;
+}
+
 void DelayMeter::judge(Clock::duration common_delay, Deadline now) {
   if (now >= forgets_at_) return forget();
   const bool has_stall = period_.worst.is_stall();

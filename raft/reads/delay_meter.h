@@ -54,6 +54,9 @@ class DelayMeter {
   [[nodiscard]] bool is_refused() const { return marks_.is_refused; }
   // True if the member is refused, and noise does not explain that.
   [[nodiscard]] bool is_slow() const { return is_slow_; }
+  // Returns true if the member has no mark, and the present period would give it none if it ended now. Returns nothing if
+  // the entries that were measured do not suffice for a period, and were not late.
+  [[nodiscard]] std::optional<bool> is_punctual() const;
   // Returns the mean delay of the last period, or the length of its stall. For a refused member only late periods count,
   // so that the result shows why it is refused.
   [[nodiscard]] std::optional<Clock::duration> delay() const { return delay_; }

@@ -48,6 +48,36 @@ TEST(DelayMeter, a_member_is_refused_from_its_third_late_period) {
   CHECK(meter.delay() == 20ms);
 }
 
+TEST(DelayMeter, two_entries_show_that_a_member_is_punctual_until_they_are_forgotten) {
+  apply(1ms, 1ms);
+  CHECK_FALSE(meter.is_punctual().has_value());
+  apply(1ms, 1ms);
+  CHECK(meter.is_punctual() == true);
+  end_period();
+  CHECK(meter.is_punctual() == true);
+
+  now += DelayMeter::kMemory;
+  end_period();
+  CHECK_FALSE(meter.is_punctual().has_value());
+}
+
+TEST(DelayMeter, a_member_is_not_punctual_from_a_late_entry_until_its_mark_is_gone) {
+  apply(1ms, 20ms);
+  CHECK(meter.is_punctual() == false);
+
+  run_periods(1, 1ms, 20ms);
+  apply(1ms, 1ms, 100);
+  CHECK(meter.is_punctual() == false);
+  end_period();
+  CHECK(meter.is_punctual() == true);
+}
+
+TEST(DelayMeter, a_member_is_not_punctual_after_a_stall_among_many_quick_entries) {
+  apply(1ms, 0ms, 100);
+  apply(1ms, 250ms);
+  CHECK(meter.is_punctual() == false);
+}
+
 TEST(DelayMeter, the_limit_is_twice_the_majority_and_the_margin) {
   run_periods(10, 10ms, 26ms, 5);
   CHECK_FALSE(meter.is_refused());

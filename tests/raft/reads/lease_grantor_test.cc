@@ -178,6 +178,19 @@ TEST(LeaseGrantor, a_member_is_named_only_while_it_is_read) {
   CHECK(ask(2, last) == LeaseVerdict::kTooSlow);
 }
 
+TEST(LeaseGrantor, a_member_is_punctual_or_not_only_while_it_is_measured) {
+  commit_for(2, 0ms);
+  CHECK(grantor.is_punctual(2, now) == true);
+  CHECK_FALSE(grantor.is_punctual(3, now).has_value());
+
+  commit_for(2, 50ms);
+  CHECK(grantor.is_punctual(2, now) == false);
+
+  is_asking = false;
+  run_for(LeaseGrantor::kReadMemory);
+  CHECK_FALSE(grantor.is_punctual(2, now).has_value());
+}
+
 TEST(LeaseGrantor, the_leader_is_not_measured) {
   for (int i = 0; i < 50; i++) {
     CHECK(ask(1, 0) == LeaseVerdict::kGranted);
