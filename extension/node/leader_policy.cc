@@ -10,18 +10,23 @@
 #include "codec/base/threads/memory_retry.h"
 #include "codec/base/threads/thread.h"
 #include "extension/node/health/node_condition.h"
+#include "extension/node/node_health.h"
 
 namespace dqlite::extension {
 namespace {
 
-// Rule 3. With a smaller ratio, chance would move leadership among machines that share the load.
+// Rule 4. With a smaller ratio, chance would move leadership among machines that share the load.
 constexpr uint64_t kLocalityRatio = 3;
 constexpr int kWaitingShare = 10;
 // Round trips that a transaction on a follower takes beyond those of a transaction on the leader.
 constexpr int kExtraRoundTrips = 2;
-// Rule 4. If two machines share one request a second at random, so many in a row reach the follower once in 18 hours.
+// Rule 5. If two machines share one request a second at random, so many in a row reach the follower once in 18 hours.
 constexpr int kDominantChecks = 15;
 constexpr uint64_t kDominantTenths = 9;
+
+void keep_shortest(std::optional<Clock::duration>& shortest, std::optional<Clock::duration> sample) {
+  if (sample) shortest = std::min(*sample, shortest.value_or(*sample));
+}
 
 }  // namespace
 
@@ -34,25 +39,65 @@ std::optional<LeaderChoice> LeaderPolicy::next(const raft::NodeStatus& status,
   const bool window_ends = now >= window_began_ + timings_.locality_window;
   const raft::MemberStatus* best = best_candidate(status, counts, now);
   std::optional<LeaderChoice> choice;
-  if (best != nullptr && !(is_new_leader && status.leads_by_transfer)) {
+  if (best != nullptr && !is_cooling_down(status, now)) {
     if (raft::is_becoming_replica(self->member, self->replica)) {
       choice = {best->member, "because this node has role=standby"};
     } else if (status.has_slow_disk) {
       choice = {best->member, "because this node's disk is slow"};
     } else if (best->weight < self->weight) {
       choice = {best->member, "which has a lower weight"};
-    } else if (best->weight == self->weight) {
+    } else if (best->weight == self->weight && !is_slow_for_its_distance(*best)) {
       const bool gains = !is_new_leader && window_ends && gains_from_leading(best->member.id, counts, now);
       if (gains || is_main_writer(best->member.id)) choice = {best->member, "where most writes originate"};
     }
   }
   if (window_ends) begin_window(counts, now);
-  if (!choice) return std::nullopt;
-  Peer& chosen = peers_.at(choice->member.id);
+  if (choice) note_attempt(choice->member.id, now);
+  return choice;
+}
+
+bool LeaderPolicy::note_commit(const vfs::FollowerCommit& commit, Deadline now) {
+  const auto found = peers_.find(commit.member);
+  if (found == peers_.end()) return false;
+
+  Peer& peer = found->second;
+  const Clock::duration cost = cost_of(peer.term_round_trip);
+  peer.bursts.count(commit, cost, now);
+  if (now < next_burst_check_ || !peer.bursts.justifies_transfer(cost) || !is_candidate(peer, now))
+    return false;
+
+  next_burst_check_ = now + timings_.burst_loss;
+  return true;
+}
+
+std::optional<LeaderChoice> LeaderPolicy::follow_burst(raft::NodeId id, const raft::NodeStatus& status,
+                                                       const OpenWork& work, Deadline now) {
+  // The candidates and the cooldown of another term are unknown until its first check.
+  if (status.node_state != raft::NodeState::kLeader || status.term != term_) return std::nullopt;
+  if (is_cooling_down(status, now)) return std::nullopt;
+
+  const raft::MemberStatus* self = own_member(status);
+  const auto member =
+      std::ranges::find(status.members, id, [](const raft::MemberStatus& each) { return each.member.id; });
+  if (self == nullptr || member == status.members.end()) return std::nullopt;
+  if (member->weight != self->weight || has_better_placed_voter(status, *member)) return std::nullopt;
+  if (!member->is_ready_to_lead || !member->is_punctual.value_or(false)) return std::nullopt;
+
+  // A transaction that has one lock and needs another, which the transfer has, would fail after `deadlock_timeout`.
+  const Clock::duration longest_wait = timings_.deadlock_timeout - timings_.burst_lock_wait;
+  const Clock::duration lock_wait =
+      std::min(timings_.burst_lock_wait + cost_of(peers_.at(id).term_round_trip), longest_wait);
+  if (work.has_clients || work.longest_write > lock_wait / 2) return std::nullopt;
+
+  note_attempt(id, now);
+  return LeaderChoice{member->member, "where a burst of writes originates", lock_wait};
+}
+
+void LeaderPolicy::note_attempt(raft::NodeId id, Deadline now) {
+  Peer& chosen = peers_.at(id);
   chosen.wait = std::min<Clock::duration>(2 * wait_of(chosen, now), timings_.max_candidate_wait);
   chosen.attempted_at = now;
   chosen.ready_since = now;
-  return choice;
 }
 
 void LeaderPolicy::observe(const raft::NodeStatus& status, const vfs::CommitCounts& counts, Deadline now) {
@@ -63,14 +108,15 @@ void LeaderPolicy::observe(const raft::NodeStatus& status, const vfs::CommitCoun
     last_counts_ = counts;
     for (auto& [id, peer] : peers_) {
       peer.ready_since.reset();
+      peer.term_round_trip.reset();
       peer.dominant_checks = 0;
     }
   }
   for (const raft::MemberStatus& member : status.members) {
-    Peer& peer = peers_[member.member.id];
+    Peer& peer = peers_.try_emplace(member.member.id, timings_).first->second;
     peer.ready_since = member.is_ready_to_lead ? std::optional(peer.ready_since.value_or(now)) : std::nullopt;
-    if (member.round_trip)
-      peer.round_trip = std::min(*member.round_trip, peer.round_trip.value_or(*member.round_trip));
+    keep_shortest(peer.window_round_trip, member.round_trip);
+    keep_shortest(peer.term_round_trip, member.round_trip);
   }
   count_dominant_checks(counts);
 }
@@ -90,13 +136,47 @@ void LeaderPolicy::count_dominant_checks(const vfs::CommitCounts& counts) {
 void LeaderPolicy::begin_window(const vfs::CommitCounts& counts, Deadline now) {
   window_began_ = now;
   counts_before_ = counts;
-  for (auto& [id, peer] : peers_) peer.round_trip.reset();
+  for (auto& [id, peer] : peers_) peer.window_round_trip.reset();
 }
 
 // Attempts are forgotten after twice the longest wait, so never while they continue.
 Clock::duration LeaderPolicy::wait_of(const Peer& peer, Deadline now) const {
   const bool is_forgotten = now > peer.attempted_at + 2 * timings_.max_candidate_wait;
   return std::max<Clock::duration>(timings_.candidate_wait, is_forgotten ? Clock::duration() : peer.wait);
+}
+
+bool LeaderPolicy::is_candidate(const Peer& peer, Deadline now) const {
+  return peer.ready_since && now >= *peer.ready_since + wait_of(peer, now);
+}
+
+// Rule 1.
+bool LeaderPolicy::is_cooling_down(const raft::NodeStatus& status, Deadline now) const {
+  return status.leads_by_transfer && now < term_began_ + timings_.leader_cooldown;
+}
+
+// Returns by how much a lease delays a transaction of a follower that has this round trip.
+Clock::duration LeaderPolicy::cost_of(std::optional<Clock::duration> round_trip) const {
+  return timings_.forwarding_cost + kExtraRoundTrips * round_trip.value_or(Clock::duration());
+}
+
+// A healthy member has marks if it is far from the others, and should still lead if its machine is the only one that writes.
+bool LeaderPolicy::is_slow_for_its_distance(const raft::MemberStatus& member) const {
+  if (member.is_punctual.value_or(true) || !member.commit_delay) return false;
+  return *member.commit_delay > cost_of(peers_.at(member.member.id).term_round_trip);
+}
+
+// True if another voter has a lower weight than the candidate, or is less than half as far from this node. The candidate would
+// lead for a minute at least, and so would slow down the machines near this node long after its burst.
+bool LeaderPolicy::has_better_placed_voter(const raft::NodeStatus& status,
+                                           const raft::MemberStatus& candidate) const {
+  const Clock::duration cost = cost_of(peers_.at(candidate.member.id).term_round_trip);
+  return std::ranges::any_of(status.members, [&](const raft::MemberStatus& other) {
+    if (other.is_ready_to_lead && other.weight < candidate.weight) return true;
+
+    const auto peer = peers_.find(other.member.id);
+    if (other.member.role != raft::MemberRole::kVoter || peer == peers_.end()) return false;
+    return peer->second.term_round_trip && 2 * cost_of(peer->second.term_round_trip) < cost;
+  });
 }
 
 // Returns the number of a follower's transactions in this window.
@@ -119,8 +199,7 @@ const raft::MemberStatus* LeaderPolicy::best_candidate(const raft::NodeStatus& s
   };
   const raft::MemberStatus* best = nullptr;
   for (const raft::MemberStatus& member : status.members) {
-    const Peer& peer = peers_.at(member.member.id);
-    if (!peer.ready_since || now < *peer.ready_since + wait_of(peer, now)) continue;
+    if (!is_candidate(peers_.at(member.member.id), now)) continue;
     if (best == nullptr || is_better(member, *best)) best = &member;
   }
   return best;
@@ -129,31 +208,70 @@ const raft::MemberStatus* LeaderPolicy::best_candidate(const raft::NodeStatus& s
 // The distances between followers are unknown here. A follower is taken to lose nothing if it is at least half as far
 // from this node as the candidate. All other transactions count against the candidate.
 bool LeaderPolicy::gains_from_leading(raft::NodeId id, const vfs::CommitCounts& counts, Deadline now) const {
-  const auto cost_of = [this](const Peer& peer) {
-    return timings_.forwarding_cost + kExtraRoundTrips * peer.round_trip.value_or(Clock::duration());
-  };
-  const Clock::duration cost = cost_of(peers_.at(id));
+  const Clock::duration cost = cost_of(peers_.at(id).window_round_trip);
   const uint64_t commits = commits_of(id, counts);
   if (kWaitingShare * cost * static_cast<int64_t>(commits) < now - window_began_) return false;
   uint64_t unharmed = 0;
   for (const auto& [other, peer] : peers_) {
-    if (peer.round_trip && 2 * cost_of(peer) >= cost) unharmed += commits_of(other, counts);
+    if (peer.window_round_trip && 2 * cost_of(peer.window_round_trip) >= cost)
+      unharmed += commits_of(other, counts);
   }
   const uint64_t total = std::max(counts.total - counts_before_.total, unharmed);
   return commits >= kLocalityRatio * (total - unharmed);
 }
 
+LeaderBalancer::LeaderBalancer(raft::Node& consensus, vfs::LeaseServer& lease_server,
+                               const ClientCounts& clients)
+    : consensus_(consensus),
+      lease_server_(lease_server),
+      clients_(clients),
+      timings_(lease_server.node().timings()) {
+  lease_server_.set_commit_listener([this](const vfs::FollowerCommit& commit) { note_commit(commit); });
+}
+
 void LeaderBalancer::check(const raft::NodeStatus& status) {
-  if (has_finished_.exchange(false)) join();
-  if (thread_.joinable()) return;
-  std::optional<LeaderChoice> choice = policy_.next(status, lease_server_.commit_counts(), Clock::now());
+  const vfs::CommitCounts counts = lease_server_.commit_counts();
+
+  const MutexLock lock(mutex_);
+  if (is_thread_running()) return;
+  std::optional<LeaderChoice> choice = policy_.next(status, counts, Clock::now());
   if (!choice) return;
-  thread_ = base::start_thread("dqlite-transfer", [this, to = std::move(*choice), term = status.term] {
+  start_thread([this, chosen = std::move(*choice), term = status.term] { transfer_and_log(chosen, term); });
+}
+
+void LeaderBalancer::note_commit(const vfs::FollowerCommit& commit) {
+  const MutexLock lock(mutex_);
+  if (!policy_.note_commit(commit, Clock::now()) || is_thread_running()) return;
+
+  try {
+    start_thread([this, id = commit.member] { follow_burst(id); });
+  } catch (const std::exception&) {
+    // The follower's link must not end for lack of a thread. A later commit of the burst tries again.
+  }
+}
+
+void LeaderBalancer::join() {
+  lease_server_.set_commit_listener({});
+
+  std::thread thread;  // it may still need the mutex
+  {
+    const MutexLock lock(mutex_);
+    thread = std::move(thread_);
+  }
+  if (thread.joinable()) thread.join();
+}
+
+// Joins the thread if it has finished.
+bool LeaderBalancer::is_thread_running() {
+  if (has_finished_.exchange(false) && thread_.joinable()) thread_.join();
+  return thread_.joinable();
+}
+
+void LeaderBalancer::start_thread(std::function<void()> work) {
+  thread_ = base::start_thread("dqlite-transfer", [this, run = std::move(work)] {
     base::have_thread_data();
     try {
-      const Status moved = transfer(to.member.id, term);
-      const std::string what = "transferring leadership to " + to.member.address + ", " + to.reason;
-      base::queue_log(moved ? what : what + "; the transfer failed: " + moved.message(), base::Level::kInfo);
+      run();
     } catch (const std::exception&) {
       // The policy chooses the member again later.
     }
@@ -161,14 +279,33 @@ void LeaderBalancer::check(const raft::NodeStatus& status) {
   });
 }
 
-void LeaderBalancer::join() {
-  if (thread_.joinable()) thread_.join();
+void LeaderBalancer::follow_burst(raft::NodeId id) {
+  if (lease_server_.is_leaving()) return;
+
+  const raft::NodeStatus status = consensus_.status();
+  const OpenWork work{.has_clients = clients_.connected() != 0,
+                      .longest_write = lease_server_.longest_write()};
+  std::optional<LeaderChoice> choice;
+  {
+    const MutexLock lock(mutex_);
+    choice = policy_.follow_burst(id, status, work, Clock::now());
+  }
+  if (choice) transfer_and_log(*choice, status.term);
 }
 
-Status LeaderBalancer::transfer(raft::NodeId target, raft::Term term) {
+void LeaderBalancer::transfer_and_log(const LeaderChoice& choice, raft::Term term) {
+  const Status moved = transfer(choice, term);
+  const std::string what = "transferring leadership to " + choice.member.address + ", " + choice.reason;
+  base::queue_log(moved ? what : what + "; the transfer failed: " + moved.message(), base::Level::kInfo);
+}
+
+Status LeaderBalancer::transfer(const LeaderChoice& choice, raft::Term term) {
+  const raft::NodeId target = choice.member.id;
+  const Clock::duration lock_wait = choice.burst_lock_wait.value_or(timings_.transfer_timeout);
   std::list<vfs::LeasedLock> locks;
-  if (!lease_server_.hold_write_locks(locks, Clock::now() + timings_.transfer_timeout))
+  if (!lease_server_.hold_write_locks(locks, Clock::now() + lock_wait))
     return {Code::kBusy, "timed out waiting for the open write transactions to finish"};
+
   // The locks may have been held by dqlite_transfer(), whose choice must not be undone.
   const raft::NodeStatus status = consensus_.status();
   const auto is_ready_target = [target](const raft::MemberStatus& member) {
@@ -176,6 +313,9 @@ Status LeaderBalancer::transfer(raft::NodeId target, raft::Term term) {
   };
   if (status.term != term || std::ranges::none_of(status.members, is_ready_target))
     return {Code::kBusy, "the leader has changed, or that member is no longer ready to lead"};
+  if (choice.burst_lock_wait && clients_.connected() != 0)
+    return {Code::kBusy, "a remote client has connected"};
+
   // The time begins anew, because the locks must be held until the consensus has ended the transfer.
   return consensus_
       .change_members({raft::MemberAction::kTransfer, target, ""}, Clock::now() + timings_.transfer_timeout)

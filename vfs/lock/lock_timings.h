@@ -135,13 +135,23 @@ struct LockTimings {
   Duration candidate_wait = Millis(3000);
   // That time doubles with each attempt, up to this limit. If shorter, a faulty member blocks the writers more often.
   Duration max_candidate_wait = Millis(300000);
-  // Writes are counted over this time. If shorter, a burst moves leadership.
+  // Leadership follows a burst that has lost this much time to round trips, which is about what a transfer costs. If shorter,
+  // it follows bursts that are too short to gain. If longer, every migration takes that much longer.
+  Duration burst_loss = Millis(100);
+  // A longer time between two commits ends a burst. If shorter, the application's work between two migrations does.
+  Duration burst_pause = Millis(250);
+  // Earlier bursts are remembered for one to two times this long. If shorter, chance moves leadership under a light load.
+  Duration burst_memory = Millis(300000);
+  // Replaces transfer_timeout in the wait for open transactions after a burst, to which two round trips are added. If shorter,
+  // a follower's round outlasts it (round_limit). If longer, a long transaction makes writers with a short busy timeout fail.
+  Duration burst_lock_wait = Millis(100);
+  // Steady writes are counted over this time. If shorter, chance moves leadership.
   Duration locality_window = Millis(10000);
   // What a transaction on a follower is taken to wait beyond its round trips. Without it, leadership would not follow a
   // busy writer on a fast network.
   Duration forwarding_cost = Millis(1);
   // Leadership stays for this long after a transfer, because the former leader may be about to stop [G51]. After other
-  // elections, only a lower weight or nearly all writes move it sooner.
+  // elections, only a lower weight, a burst or nearly all writes move it sooner.
   Duration leader_cooldown = Millis(60000);
   // Longest time for which such a transfer waits for open transactions, and then for the new leader. It blocks all writers.
   Duration transfer_timeout = Millis(1000);

@@ -7,7 +7,9 @@
 #include <exception>
 #include <map>
 #include <memory>
+#include <set>
 #include <system_error>
+#include <utility>
 
 #include "codec/base/log/log_queue.h"
 #include "codec/base/system/large_blocks.h"
@@ -152,6 +154,7 @@ bool LinkHandler::dispatch(const sharing::Frame& frame) {
   const bool is_guest = peer_.origin != Origin::kMember;
   switch (frame.kind) {
     case sharing::Kind::kAcquire:
+      if (!is_guest) server_.note_request_of(peer_.member);
       return decode_and_serve<sharing::Acquire>(session_, frame);
     case sharing::Kind::kHeartbeat:
       return decode_and_serve<sharing::Heartbeat>(session_, frame);
@@ -416,28 +419,61 @@ void LeaseServer::remove_guest(Publisher& publisher, const void* key) {
   if (!is_leaving()) publisher.retire_if_unused();
 }
 
+void LeaseServer::note_request_of(uint64_t member) {
+  const MutexLock lock(counting_);
+  has_new_request_[member] = true;
+}
+
 void LeaseServer::committed_for(uint64_t member) {
-  MutexLock lock(mutex_);
+  const MutexLock lock(counting_);
   commits_by_follower_[member]++;
+
+  // The total is read under the mutex, so that the listener never sees it fall.
+  const FollowerCommit commit{.member = member,
+                              .begins_lease = std::exchange(has_new_request_[member], false),
+                              .total = node_.storage().replication().committer().committed_count()};
+  if (commit_listener_) commit_listener_(commit);
+}
+
+void LeaseServer::set_commit_listener(std::function<void(const FollowerCommit&)> listener) {
+  const MutexLock lock(counting_);
+  commit_listener_ = std::move(listener);
 }
 
 CommitCounts LeaseServer::commit_counts() {
   const uint64_t total = node_.storage().replication().committer().committed_count();
-  MutexLock lock(mutex_);
+  const MutexLock lock(counting_);
   return {total, commits_by_follower_};
 }
 
 bool LeaseServer::hold_write_locks(std::list<LeasedLock>& locks, Deadline deadline) {
   std::vector<SharedDatabase> leased = node_.databases().active_databases();
   if (leased.size() > kMostHeldLeases) leased.resize(kMostHeldLeases);
+
+  // The second pass finds the databases that were created while the first one waited.
+  constexpr int kPasses = 2;
+  std::set<const Database*> visited;
   bool has_all = true;
-  for (const SharedDatabase& database : node_.databases().all()) {
-    if (database->id() == 0 && !node_.leads_here()) continue;  // a lease would create its file on the leader
-    has_all &=
-        hold(locks.emplace_back(leases_, node_.writer(*database), LockOwner{"a leadership transfer", false}),
-             node_.leads_here() || std::ranges::contains(leased, database), deadline);
+  for (int pass = 0; pass < kPasses; pass++) {
+    for (const SharedDatabase& database : node_.databases().all()) {
+      // A lease would create its file on the leader.
+      if (database->id() == 0 && !node_.leads_here()) continue;
+      if (!visited.insert(database.get()).second) continue;
+
+      LeasedLock& held =
+          locks.emplace_back(leases_, node_.writer(*database), LockOwner{"a leadership transfer", false});
+      has_all &= hold(held, node_.leads_here() || std::ranges::contains(leased, database), deadline);
+    }
   }
   return has_all;
+}
+
+// Whoever has a write lock owns the database, which is therefore among the recent ones.
+Clock::duration LeaseServer::longest_write() {
+  Clock::duration longest{};
+  for (const SharedDatabase& database : node_.databases().catalog().recent())
+    longest = std::max(longest, database->write_lock().holder().held_for);
+  return longest;
 }
 
 }  // namespace dqlite::vfs

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <list>
 #include <map>
 #include <memory>
@@ -27,6 +28,13 @@ struct CommitCounts {
     const auto found = by_follower.find(member);
     return found == by_follower.end() ? 0 : found->second;
   }
+};
+
+// A transaction of a follower, which the leader has proposed or committed.
+struct FollowerCommit {
+  uint64_t member = 0;
+  bool begins_lease = false;  // true if the follower has asked for a lease since its previous transaction
+  uint64_t total = 0;         // CommitCounts::total, which lacks the transactions that are only proposed
 };
 
 class Publisher;
@@ -70,6 +78,9 @@ class LeaseServer {
   // Returns the number of other processes that read a database here.
   [[nodiscard]] size_t guest_count() const { return static_cast<size_t>(guests_.load()); }
   [[nodiscard]] CommitCounts commit_counts();
+  // The listener is called on the threads of the links, one at a time. It must be quick, and must call neither of these two
+  // methods. When this returns, the previous listener is not running.
+  void set_commit_listener(std::function<void(const FollowerCommit&)> listener);
   [[nodiscard]] GuestRefusals& refusals() { return refusals_; }
 
   // Grants no more leases, and waits until the present ones and their COMMITs have ended. Later clients wait for the
@@ -84,6 +95,8 @@ class LeaseServer {
   // then be transferred without failing a transaction. Returns false if somebody still writes at `deadline`. A follower
   // with many databases asks the leader only for the locks of some that were written recently.
   bool hold_write_locks(std::list<LeasedLock>& locks, Deadline deadline);
+  // Returns the longest time for which any write lock of this node has had its present holder.
+  [[nodiscard]] Clock::duration longest_write();
 
   // --- for the handlers of the links ---
   [[nodiscard]] HostAccess& node() { return node_; }
@@ -97,6 +110,8 @@ class LeaseServer {
   Result<std::shared_ptr<Publisher>> add_guest(Database& database, const void* key, std::string who,
                                                SharedMemory slots);
   void remove_guest(Publisher& publisher, const void* key);
+  // Called when a follower asks for a lease.
+  void note_request_of(uint64_t member);
   // Called after a transaction of a follower.
   void committed_for(uint64_t member);
   // These two return false if the client has not taken the reply within `lease_timeout`.
@@ -132,9 +147,12 @@ class LeaseServer {
   Mutex mutex_;
   Condition thread_exits_;
   std::list<Served> served_ DQLITE_GUARDED_BY(mutex_);
-  std::map<uint64_t, uint64_t> commits_by_follower_ DQLITE_GUARDED_BY(mutex_);
   Deadline trimmed_at_ DQLITE_GUARDED_BY(mutex_) = Clock::now();
   bool is_closed_ DQLITE_GUARDED_BY(mutex_) = false;
+  Mutex counting_;  // taken before the listener's mutex
+  std::map<uint64_t, uint64_t> commits_by_follower_ DQLITE_GUARDED_BY(counting_);
+  std::map<uint64_t, bool> has_new_request_ DQLITE_GUARDED_BY(counting_);  // by member
+  std::function<void(const FollowerCommit&)> commit_listener_ DQLITE_GUARDED_BY(counting_);
 };
 
 }  // namespace dqlite::vfs

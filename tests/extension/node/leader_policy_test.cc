@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <array>
 #include <chrono>
+#include <optional>
 #include <random>
 #include <utility>
 
@@ -21,6 +22,8 @@ TEST_GROUP(LeaderPolicy) {
   std::array<uint64_t, 3> rates{};  // transactions in each second, of members 1 to 3
   Deadline now;
   raft::NodeId chosen = 0;
+  extension::OpenWork work;
+  std::optional<Clock::duration> lock_wait;  // of the last burst that was followed
 
   void setup() override {
     status.node_state = raft::NodeState::kLeader;
@@ -30,7 +33,9 @@ TEST_GROUP(LeaderPolicy) {
       each.member.id = id;
       each.is_self = id == 1;
       each.is_ready_to_lead = id != 1;
+      each.member.role = raft::MemberRole::kVoter;
       if (id != 1) each.round_trip = 1ms;
+      if (id != 1) each.is_punctual = true;
     }
   }
 
@@ -54,6 +59,26 @@ TEST_GROUP(LeaderPolicy) {
       if (const auto choice = policy.next(status, counts, now)) {
         chosen = choice->member.id;
         return second;
+      }
+    }
+    return kNever;
+  }
+
+  // Makes the checks after which the other members are candidates.
+  void await_candidates() {
+    LONGS_EQUAL(kNever, seconds_until_chosen(3));
+  }
+
+  // Lets member 2 commit in a loop, between two checks. Returns the number of commits after which it is chosen.
+  int commits_until_chosen(int most = 200) {
+    for (int commits = 1; commits <= most; commits++) {
+      now += 1ms + 3 * *member(2).round_trip;
+      if (!policy.note_commit({.member = 2, .begins_lease = true, .total = counts.total++}, now)) continue;
+
+      if (const auto choice = policy.follow_burst(2, status, work, now)) {
+        LONGS_EQUAL(2, choice->member.id);
+        lock_wait = choice->burst_lock_wait;
+        return commits;
       }
     }
     return kNever;
@@ -260,4 +285,123 @@ TEST(LeaderPolicy, a_distant_member_does_not_take_leadership_from_the_writers_ne
 TEST(LeaderPolicy, writes_that_a_balancer_spreads_move_nothing) {
   rates = {200, 400, 400};
   LONGS_EQUAL(kNever, seconds_until_chosen());
+}
+
+TEST(LeaderPolicy, a_slow_sole_writer_leads_only_if_its_distance_explains_its_marks) {
+  rates = {0, 100, 0};
+  member(2).is_punctual = false;
+  member(2).commit_delay = 80ms;
+  LONGS_EQUAL(kNever, seconds_until_chosen());
+
+  status.term++;
+  member(2).round_trip = 80ms;
+  LONGS_EQUAL(15, seconds_until_chosen());
+}
+
+// --- bursts ---
+
+TEST(LeaderPolicy, a_burst_moves_leadership_when_it_has_lost_100_ms) {
+  await_candidates();
+  LONGS_EQUAL(34, commits_until_chosen());
+  CHECK(lock_wait == 103ms);
+}
+
+TEST(LeaderPolicy, a_burst_between_distant_members_needs_ten_commits_and_waits_less_than_a_deadlock) {
+  member(2).round_trip = member(3).round_trip = 200ms;
+  await_candidates();
+  LONGS_EQUAL(10, commits_until_chosen());
+  CHECK(lock_wait == 400ms);
+}
+
+TEST(LeaderPolicy, a_slow_round_trip_does_not_shorten_a_burst) {
+  await_candidates();
+  member(2).round_trip = 50ms;
+  LONGS_EQUAL(kNever, seconds_until_chosen(20));
+  member(2).round_trip = 1ms;
+  LONGS_EQUAL(34, commits_until_chosen());
+}
+
+TEST(LeaderPolicy, a_burst_moves_nothing_while_its_member_has_a_mark_or_is_unmeasured) {
+  await_candidates();
+  member(2).is_punctual = false;
+  LONGS_EQUAL(kNever, commits_until_chosen());
+  member(2).is_punctual.reset();
+  LONGS_EQUAL(kNever, commits_until_chosen());
+
+  member(2).is_punctual = true;
+  CHECK(commits_until_chosen(25) != kNever);
+}
+
+TEST(LeaderPolicy, a_burst_moves_nothing_while_a_client_is_connected_or_a_long_transaction_is_open) {
+  await_candidates();
+  work = {.has_clients = true};
+  LONGS_EQUAL(kNever, commits_until_chosen());
+  work = {.longest_write = 60ms};
+  LONGS_EQUAL(kNever, commits_until_chosen());
+
+  work = {.longest_write = 10ms};
+  CHECK(commits_until_chosen(25) != kNever);
+}
+
+TEST(LeaderPolicy, a_burst_that_cannot_be_followed_asks_for_a_status_ten_times_a_second) {
+  await_candidates();
+  work.has_clients = true;
+  LONGS_EQUAL(kNever, commits_until_chosen());
+
+  int requests = 0;
+  for (int commits = 0; commits < 250; commits++)
+    requests +=
+        policy.note_commit({.member = 2, .begins_lease = true, .total = counts.total++}, now += 4ms) ? 1 : 0;
+  LONGS_EQUAL(10, requests);
+}
+
+TEST(LeaderPolicy, a_burst_never_outweighs_the_weights) {
+  await_candidates();
+  weigh(0, 1, 0);
+  LONGS_EQUAL(kNever, commits_until_chosen());
+  weigh(1, 1, 0);
+  LONGS_EQUAL(kNever, commits_until_chosen());
+
+  member(3).is_ready_to_lead = false;
+  CHECK(commits_until_chosen() != kNever);
+}
+
+TEST(LeaderPolicy, G51_a_burst_moves_nothing_within_a_minute_of_a_transfer) {
+  status.leads_by_transfer = true;
+  LONGS_EQUAL(kNever, seconds_until_chosen(58));
+  LONGS_EQUAL(kNever, commits_until_chosen());
+
+  now += 2s;
+  CHECK(commits_until_chosen() != kNever);
+}
+
+TEST(LeaderPolicy, a_burst_needs_a_candidate_of_this_term) {
+  LONGS_EQUAL(kNever, commits_until_chosen());
+  LONGS_EQUAL(kNever, seconds_until_chosen(0));
+  LONGS_EQUAL(kNever, commits_until_chosen());
+
+  await_candidates();
+  member(2).is_ready_to_lead = false;
+  LONGS_EQUAL(kNever, commits_until_chosen());
+  member(2).is_ready_to_lead = true;
+  status.term++;
+  LONGS_EQUAL(kNever, commits_until_chosen());
+
+  await_candidates();
+  CHECK(commits_until_chosen() != kNever);
+}
+
+TEST(LeaderPolicy, a_burst_on_a_member_that_does_not_take_over_is_followed_less_and_less_often) {
+  await_candidates();
+  LONGS_EQUAL(34, commits_until_chosen());
+  for (const int seconds : {6, 12, 24}) LONGS_EQUAL(250 * seconds, commits_until_chosen(10000));
+}
+
+TEST(LeaderPolicy, a_burst_on_a_distant_member_does_not_take_leadership_from_the_near_ones) {
+  member(2).round_trip = 10ms;
+  await_candidates();
+  LONGS_EQUAL(kNever, commits_until_chosen());
+
+  member(3).member.role = raft::MemberRole::kStandby;
+  CHECK(commits_until_chosen() != kNever);
 }
