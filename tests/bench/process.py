@@ -113,10 +113,11 @@ def key_parameter(folder):
     return f"&tls={key}"
 
 
-def start_cluster(root, names, far=None, parameters="", library=EXTENSION, forward=None, before=(), before_last=()):
+def start_cluster(root, names, far=None, parameters="", library=EXTENSION, forward=None, before=(), before_last=(), keeps_leader=False):
     """Starts a cluster with a table `t`; the first node is the leader. `far` is the network (far.py) in which
     the last node runs, which needs a key. `forward` returns the port of a proxy for a port; the nodes advertise that one.
-    `before` is a command prefix for the nodes that are not far away, and `before_last` a further one for the last node."""
+    `before` is a command prefix for the nodes that are not far away, and `before_last` a further one for the last node.
+    With `keeps_leader`, the other nodes have a higher weight, so that leadership does not follow their writes."""
     if far:
         parameters += key_parameter(root)
 
@@ -128,8 +129,9 @@ def start_cluster(root, names, far=None, parameters="", library=EXTENSION, forwa
         address = f"{host}:{forward(port) if forward else port}"
         advertise = f"&advertise={address}" if forward else ""
         join = f"&join={first}" if nodes else ""
+        weight = "&weight=1" if nodes and keeps_leader else ""
         prefix = (*(far.enter if is_far else before), *(before_last if name == names[-1] else ()))
-        nodes.append(start_node(root, name, f"&listen={host}:{port}{advertise}{join}{parameters}", prefix, library))
+        nodes.append(start_node(root, name, f"&listen={host}:{port}{advertise}{join}{weight}{parameters}", prefix, library))
         if len(nodes) == 1:
             first = address
             if nodes[0].ask("sql SELECT count(*) FROM sqlite_schema WHERE name = 't'") == "0":

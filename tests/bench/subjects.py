@@ -104,7 +104,7 @@ class Extension(Subject):
     def __init__(self, root, fill=FILL, far=None, parameters="", library=EXTENSION, forward=None):
         root.mkdir(exist_ok=True)
         self.uri = f"file:{root}/n1/app.db?vfs=dqlite"
-        nodes = start_cluster(root, ["n1", "n2", "n3"], far, parameters, library=library, forward=forward)
+        nodes = start_cluster(root, ["n1", "n2", "n3"], far, parameters, library=library, forward=forward, keeps_leader=True)
         if fill:
             nodes[0].ask("sql " + fill)
         super().__init__(nodes[0], nodes)
