@@ -76,13 +76,7 @@ Result<WriteGrant> HostWriter::request_lease(Deadline deadline, int timeout_ms, 
   if (need != Need::kLock && !database_.wait_published(lacked_, deadline)) return behind();
   has_requested_ = true;
   std::shared_ptr<Lease> lease = lease_client_->pending_lease(*this, timeout_ms);
-  Result<sharing::Grant> reply = await_as_follower(*lease, deadline);
-  // A connection without a busy handler would fail while a new leader waits for older read leases.
-  if (reply.status().code() == Code::kTimeout && deadline == Deadline() && has_new_leader()) {
-    deadline = replication_.leadership().leader_writes_by();
-    reply = await_as_follower(*lease, deadline);
-  }
-  DQLITE_TRY_VALUE(const sharing::Grant granted, std::move(reply));
+  DQLITE_TRY_VALUE(const sharing::Grant granted, await_as_follower(*lease, deadline));
   const Deadline given_up =
       lease->granted_at() + databases_.timings().catch_up * (1 << std::min<int>(misses_, kMostDoublings));
   deadline = std::max(deadline, lease->asked_at() + databases_.timings().first_reply);
@@ -96,11 +90,6 @@ Result<WriteGrant> HostWriter::request_lease(Deadline deadline, int timeout_ms, 
     lease_client_->cancel(*this);
   }
   return behind();
-}
-
-bool HostWriter::has_new_leader() {
-  return replication_.replicator().read_lease() != nullptr &&
-         Clock::now() < replication_.leadership().leader_writes_by();
 }
 
 // Brings the tip to the leader's, and begins the round of the writers that are waiting now.

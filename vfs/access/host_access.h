@@ -92,7 +92,6 @@ class HostWriter final : public WriteAccess {
  private:
   Result<WriteGrant> request_lease(Deadline deadline, int timeout_ms, Need need);
   void expect_entry(uint64_t index);
-  bool has_new_leader();
   bool catch_up(Lease& lease, uint64_t newest, Deadline deadline);
   Result<sharing::Grant> await_as_follower(Lease& lease, Deadline deadline);
 

@@ -87,8 +87,6 @@ void Leadership::enter_term(uint64_t term) {
   if (term == entered_term_) return;
   if (write_term() == 0) follow(term);
   entered_term_ = term;
-  leader_writes_by_ =
-      Clock::now() + codec::kReadLeaseTime + timings_.grace_period.load() + timings_.first_reply;
 }
 
 void Leadership::note_leader() {

@@ -447,6 +447,9 @@ CommitCounts LeaseServer::commit_counts() {
 }
 
 bool LeaseServer::hold_write_locks(std::list<LeasedLock>& locks, Deadline deadline) {
+  if (codec::ReadLease* lease = node_.hosted_read_lease())
+    lease->leader_changes_until = boot_time() + (deadline - Clock::now()) + node_.timings().transfer_timeout;
+
   std::vector<SharedDatabase> leased = node_.databases().active_databases();
   if (leased.size() > kMostHeldLeases) leased.resize(kMostHeldLeases);
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <exception>
 #include <optional>
+#include <thread>
 #include <utility>
 
 #include "vfs/lock/wait_limit.h"
@@ -217,6 +218,23 @@ Status LockClient::begin_request() {
 }
 
 LockClient::Attempt LockClient::try_acquire() {
+  Attempt attempt = acquire_at_once();
+  while (attempt.grant.status().code() == Code::kTimeout && is_leader_changing()) {
+    expect_lock();
+    awaited.has_lock = attempt.has_lock;
+    const bool retries = wait_in_busy_handler();
+    expect_nothing();
+    if (!retries) break;
+
+    // The COMMITs that are retried at a new leader need the lock first.
+    if (!access_.node->is_writable(may_lease_)) release();
+    if (Status writable = become_writable(); !writable) return {false, std::move(writable)};
+    attempt = acquire_at_once();
+  }
+  return attempt;
+}
+
+LockClient::Attempt LockClient::acquire_at_once() {
   if (!write_lock().acquire(this, may_overtake_)) return {false, Status::unexplained(Code::kTimeout)};
   const Deadline begin = Clock::now();
   Result<WriteGrant> grant = request_grant();
@@ -253,7 +271,7 @@ LockClient::Attempt LockClient::acquire_after_reading() {
     if (grant.status().code() == Code::kTimeout && limit.deadlock() != nullptr) break;
     if (!grant || write_lock().acquire(this)) return {grant.is_ok(), std::move(grant), think_time};
     // The reservation has ended with the term.
-    if (!handle_.wait_in_busy_handler()) break;
+    if (!wait_in_busy_handler()) break;
   }
   if (limit.deadlock() == nullptr) return {false, Status::unexplained(Code::kTimeout), think_time};
   std::string message = access_.write->why_busy();
@@ -337,6 +355,23 @@ int LockClient::refuse_busy(const Status& reason) {
 // Makes xSleep on this thread wait for this database's write lock, and then for a grant if that may take time.
 void LockClient::expect_lock() {
   awaited = {access_.node, access_.write, this, timeout_ms_, may_lease_};
+}
+
+// True if a transfer or an election may be what keeps the lock from this connection.
+bool LockClient::is_leader_changing() const {
+  if (!access_.state->read_lease().is_leader_changing() || handle_.is_interrupted()) return false;
+
+  const BlockingWriteLock::Holder holder = write_lock().holder();
+  return !holder.exists || holder.is_remote || write_lock().is_holder(this);
+}
+
+// Returns false if the statement should give up. Leadership moves by itself, and must not fail a lone writer without a busy handler.
+bool LockClient::wait_in_busy_handler() {
+  if (handle_.wait_in_busy_handler()) return true;
+  if (!is_leader_changing()) return false;
+
+  std::this_thread::sleep_for(timings().retry_pause);
+  return true;
 }
 
 void LockClient::expect_nothing() {
@@ -465,7 +500,7 @@ bool LockClient::wait_for_lock(WaitLimit& limit) {
     if (!allows_wait_for_holder(limit, has_slept)) return false;
     expect_lock();
     awaited.sleep_end = limit.sleep_end();
-    const bool retries = handle_.wait_in_busy_handler();
+    const bool retries = wait_in_busy_handler();
     has_slept |= awaited.has_slept;
     expect_nothing();
     if (!retries) {
@@ -514,7 +549,7 @@ Result<WriteGrant> LockClient::wait_for_grant(WaitLimit& limit, Deadline end) {
       if (!access_.node->is_writable(may_lease_)) awaited = {access_.node};
       retries = grant.status().code() == Code::kTimeout && Clock::now() < end &&
                 limit.allows_wait(access_.state->committed().mark.index, Clock::now()) &&
-                handle_.wait_in_busy_handler();
+                wait_in_busy_handler();
       credit = awaited.credit;
     }
   } catch (const std::exception&) {

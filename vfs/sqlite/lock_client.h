@@ -16,6 +16,7 @@
 //   retry of a deferred     at READ            busy handler, called     long_hold or long_remote_hold, but
 //   transaction                                from here                optional_wait if it may not be a retry
 //
+// A change of the leader is no conflict that the application could expect, so that wait outlasts the busy timeout.
 // wait_limit.h says when a wait from here ends early. A woken statement has the lock reserved for retry_reservation, and
 // a transaction for deferred_reservation or longer.
 //
@@ -95,7 +96,7 @@ class LockClient : public LockOwner {
   // --- SQLite asks for WRITE ---
   // Called first. Returns an error if the node cannot write.
   Status begin_request();
-  // For a statement that begins its transaction. Never waits for the lock.
+  // For a statement that begins its transaction. Waits for the lock only while the leader changes.
   Attempt try_acquire();
   Attempt acquire_after_reading();
   // True for an explicit transaction of a kind that has written before.
@@ -149,6 +150,9 @@ class LockClient : public LockOwner {
   [[nodiscard]] bool has_read_without_lock() const;
   void record_write_without_lock(bool was_refused);
   void expect_lock();
+  Attempt acquire_at_once();
+  [[nodiscard]] bool is_leader_changing() const;
+  bool wait_in_busy_handler();
   Status become_writable();
   Result<WriteGrant> request_grant();
   bool try_reserve_lock();
