@@ -99,7 +99,7 @@ Status Applier::apply_one(const Entry& entry) {
   if (!applied) return applied.in("applying entry " + std::to_string(entry.index));
   applied_ = entry.index;
   maybe_lead();
-  // Only now: whoever sees that the no-op is applied, such as the write that founds a cluster, expects to write.
+  // Only now: the write that founds a cluster expects to write once it sees that the no-op is applied.
   shared_.applied.store(applied_);
   if (own && own->ticket != 0) events_.ticket_decided(own->ticket, entry.index);
   return Status::ok();

@@ -123,6 +123,9 @@ void LeaseSession::promise(LeasedLock& leased, sharing::Grant& grant, Clock::dur
     grant.tip_page_count = tip.page_count;
   }
 
+  // The end of a term takes proposals off the tip that the next leader may commit. It clears the term before that.
+  if (leased.grant.lease == nullptr && replication_.leadership().write_term() != grant.term) return;
+
   grant.held_us = static_cast<uint64_t>(promised.held_for / std::chrono::microseconds(1));
   leased.promised_until = Clock::now() + promised.kept_for;
 }

@@ -28,6 +28,17 @@ uint32_t sum_of_counters(sqlite3* handle) {
   return sum;
 }
 
+// Returns how many attempts in a row of the running statement have found another schema. `earlier` is the previous result, which
+// may be that of another statement. SQLite's own counter covers all runs of a cached statement.
+uint32_t count_expired_attempts(sqlite3* handle, uint32_t earlier) {
+  if (!has_expired_writer(handle)) return 0;
+
+  sqlite3_stmt* writer = running_statements(handle).only_writer;
+  const auto prepared_again =
+      static_cast<uint32_t>(sqlite3_stmt_status(writer, SQLITE_STMTSTATUS_REPREPARE, 0));
+  return std::min(earlier, prepared_again) + 1;
+}
+
 }  // namespace
 
 // If SQLite was built without mutexes, sqlite3_db_mutex returns an invalid address.
@@ -278,7 +289,7 @@ void PendingWrite::unseal() {
 // Ends a transaction that was not proposed, and releases the write lock unless its statement will run again.
 void PendingWrite::abandon() {
   transaction_.is_confirmed = !transaction_.has_conflict && is_confirmed_by_read_lease();
-  expired_attempts_ = has_expired_writer(handle_.get()) ? expired_attempts_ + 1 : 0;
+  expired_attempts_ = count_expired_attempts(handle_.get(), expired_attempts_);
 
   if (!frames_.empty() || transaction_.proposed_frames != 0 || is_committed_early())
     view_.discard_own_frames();

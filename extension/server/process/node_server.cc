@@ -62,6 +62,7 @@ Status NodeServer::begin_serving() {
   }
   // The guests of the previous host can now see that its read lease is no longer theirs.
   node_.access().hosted_read_lease()->has_earlier_readers = false;
+  node_.consensus().tell_commit();  // wakes the loop, which allows no write until it has seen the flag
   usage_.emplace(node_.settings(), node_.consensus(), node_.lease_server(), node_.shutdown());
   has_started_ = true;
   if (!node_.settings().addresses.listen.empty()) gateway_.begin();
