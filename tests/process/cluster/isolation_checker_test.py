@@ -14,6 +14,7 @@ from isolation.client import Client, Settings
 from isolation.conflicts import Conflicts, count_conflicts
 from isolation.partitions import MinorityRequests, Partition, Reads, count_minority_requests, count_reads
 from isolation.transactions import NO_RESULT, ROLLED_BACK, History, Operation, Transaction
+from isolation.unchanged import UnchangedWrites, count_unchanged_writes
 from isolation.workload import SCHEMA, Plan, Step, Workload, read_final_lists
 
 KEYS = {"x": "main.t.x", "y": "main.t.y", "z": "second.t.z"}
@@ -326,6 +327,58 @@ class FreshnessTest(HistoryTest):
             self.expect("stale read", x="a")
 
 
+class UnchangedWritesTest(HistoryTest):
+    WITHOUT_CHANGES = ("immediate", read), ("deferred", touch), ("autocommit", touch)
+
+    def test_a_commit_without_changes_must_see_an_earlier_commit_whatever_its_reads_are(self):
+        for (mode, look), (kinds, begin) in itertools.product(self.WITHOUT_CHANGES, [((), 9), (["stale read"], 11)]):
+            self.add(append("x", "a"), during=(0, 10))
+            self.add(look("x"), mode=mode, during=(begin, 20), freshness="local")
+            self.expect(*kinds, x="a")
+
+    def test_a_commit_without_changes_must_see_what_an_earlier_read_saw(self):
+        for kinds, code in (["stale read"], 0), ((), ROLLED_BACK), ((), NOT_COMMITTED):
+            self.add(append("x", "a"))
+            self.add(read("x", "a"), during=(1, 2))
+            self.add(read("x"), mode="immediate", code=code, during=(3, 4), freshness="fresh")
+            self.expect(*kinds, x="a")
+
+    def test_A7_an_unknown_outcome_that_a_later_writer_misses_must_never_take_effect(self):
+        for (mode, look), (kinds, seen, x) in itertools.product(self.WITHOUT_CHANGES, [((), "", ""), ((), "a", "a"), (["stale read"], "", "a")]):
+            self.add(append("x", "a"), code=LEADERSHIP_LOST, during=(0, 1))
+            self.add(look("x", seen), mode=mode, during=(2, 3))
+            self.expect(*kinds, x=x)
+
+    def test_A7_an_unknown_outcome_that_a_later_writer_sees_must_take_effect(self):
+        self.add(append("x", "a"), code=LEADERSHIP_LOST, during=(0, 1))
+        self.add(read("x", "a"), mode="immediate", during=(2, 3))
+        self.expect("aborted read")
+
+    def test_a_poll_proves_nothing_if_it_fails_or_the_other_commit_may_still_be_retried(self):
+        for outcome, end, code in (LEADERSHIP_LOST, 1, NOT_COMMITTED), (LEADERSHIP_LOST, 3, 0), (NO_RESULT, 0, 0):
+            self.add(append("x", "a"), code=outcome, during=(0, end))
+            self.add(read("x"), mode="immediate", code=code, during=(2, 4))
+            self.expect(x="a")
+
+    def test_a_commit_without_changes_does_not_wait_for_the_readers_of_another_database(self):
+        self.add(append("z", "a"))
+        self.add(read("z", "a"), read("x"), during=(1, 2), process="n1-1")
+        self.add(touch("x"), during=(3, 4), process="n1-1")
+        self.add(read("x"), read("z"), during=(5, 6), freshness="fresh")
+        self.expect(z="a")
+
+    def test_counts(self):
+        partitions = [Partition("n1", begin_ns=10, stale_ns=20, led_ns=30, end_ns=40)]
+        for expected, operation, code, begin, commit in (((1, 0, 0), read("x"), 0, 4, 6), ((1, 1, 0), read("x"), 0, 6, 7), ((1, 0, 0), read("y"), 0, 6, 7),
+                                                         ((), append("x", "b"), 0, 21, 22), ((0, 0, 1), touch("x"), NOT_COMMITTED, 21, 22),
+                                                         ((), read("x"), NOT_COMMITTED, 19, 22), ((), read("x"), NOT_COMMITTED, 21, 31),
+                                                         ((), read("x"), NOT_COMMITTED, 21, 0)):
+            self.transactions = []
+            self.add(append("x", "a"), code=LEADERSHIP_LOST, during=(0, 5))
+            self.add(operation, mode="immediate", code=code, during=(begin, 50), commit=commit, process="n1-1")
+            self.assertEqual(UnchangedWrites(*expected), count_unchanged_writes(self.transactions, partitions))
+
+
 class DeletionsTest(HistoryTest):
     """Capital letters stand for the deletions."""
 
@@ -462,6 +515,7 @@ class WorkloadTest(unittest.TestCase):
 
         kinds = {operation.kind for each in self.history.transactions() for operation in each.operations}
         self.assertEqual({"read", "touch", "append", "delete", "savepoint", "release", "rollback"}, kinds)
+        self.assertGreater(count_unchanged_writes(self.history.transactions(), []).committed, 30)
         self.assertEqual([], self.anomalies())
 
     def test_a_range_that_misses_a_new_row_is_stale(self):

@@ -5,12 +5,16 @@ They include the deleted elements, and an element for each deletion. A read retu
 """
 
 import collections
+import copy
 import itertools
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
+from history import LEADERSHIP_LOST
 from isolation.graph import Graph
 from isolation.transactions import ROLLED_BACK, Elements, Key, Operation, Transaction, database_of, remaining_appends, show
+
+FRESHNESS = "freshness: its COMMIT returned before the begin of the fresh"
 
 
 class Anomaly(NamedTuple):
@@ -59,14 +63,20 @@ def find_anomalies(transactions: Sequence[Transaction], final: Mapping[Key, Elem
     if cycle := analysis.find_cycle("not serializable"):
         return [cycle, *anomalies]
 
-    analysis.add_snapshot_order()
-    if cycle := analysis.find_cycle("older snapshot"):
+    if cycle := analysis.with_snapshot_order().find_cycle("older snapshot"):
         return [cycle, *anomalies]
 
     analysis.add_real_time_order()
     analysis.add_fresh_order()
     analysis.add_process_order()
     analysis.add_machine_order()
+    if cycle := analysis.with_snapshot_order().find_cycle("stale read"):
+        return [cycle, *anomalies]
+
+    # A COMMIT without effect binds later readers only in its own databases. The order of snapshots would extend that to the others.
+    analysis.add_fresh_order_without_effect()
+    analysis.add_writer_order()
+    analysis.add_unknown_outcome_order()
     cycle = analysis.find_cycle("stale read")
     return [cycle, *anomalies] if cycle else anomalies
 
@@ -211,8 +221,11 @@ class Analysis:
                 if before is not None and after is not None:
                     self._graph.add(before, after, f"ww: its append {first} to {key} precedes the append {second} of")
 
-    def add_snapshot_order(self) -> None:
-        """A reader takes its snapshot of each database at its first read there. A later snapshot is never older."""
+    def with_snapshot_order(self) -> "Analysis":
+        """Returns a copy with this order. A reader takes its snapshot of each database at its first read there, and a later snapshot
+        is never older."""
+        extended = copy.copy(self)
+        extended._graph = self._graph.copy()
         for reader in self._valid:
             if reader.is_write:
                 continue
@@ -220,7 +233,8 @@ class Analysis:
             databases = dict.fromkeys(database_of(operation.key) for operation in reader.operations)
             for earlier, later in itertools.pairwise(databases):
                 label = f"snapshots: it read {earlier} before {later}, in"
-                self._graph.add(self._vertices[reader.id, earlier], self._vertices[reader.id, later], label)
+                extended._graph.add(self._vertices[reader.id, earlier], self._vertices[reader.id, later], label)
+        return extended
 
     def add_real_time_order(self) -> None:
         """A transaction with read=linearizable follows all that have ended. A COMMIT with an unknown outcome may take effect later.
@@ -232,19 +246,31 @@ class Analysis:
 
     def add_fresh_order(self) -> None:
         """A transaction with read=fresh follows the write transactions whose COMMIT has succeeded, but no read."""
-        label = "freshness: its COMMIT returned before the begin of the fresh"
-        commits = [(vertex, part) for vertex, part in enumerate(self._parts) if part.is_commit and part.transaction.code == 0]
-        fresh = [(vertex, part) for vertex, part in enumerate(self._parts) if part.transaction.read == "fresh"]
+        ends = [(each.end_ns, vertex) for vertex, each in self._commits() if each.code == 0 and each.appends]
+        begins = [(each.begin_ns, vertex) for vertex, (each, _, _) in enumerate(self._parts) if each.read == "fresh"]
+        self._graph.add_time_order(ends, begins, FRESHNESS)
 
-        ends = [(part.transaction.end_ns, vertex) for vertex, part in commits if part.transaction.appends]
-        begins = [(part.transaction.begin_ns, vertex) for vertex, part in fresh]
-        self._graph.add_time_order(ends, begins, label)
+    def add_fresh_order_without_effect(self) -> None:
+        """A COMMIT without effect has no position in the Raft log. It waits only for what it may have read in its own databases."""
+        for database in self._databases():
+            ends = [(each.end_ns, vertex) for vertex, each in self._commits(database) if each.code == 0 and not each.appends]
+            begins = [(each.begin_ns, vertex) for vertex, (each, databases, _) in enumerate(self._parts) if each.read == "fresh" and database in databases]
+            self._graph.add_time_order(ends, begins, FRESHNESS)
 
-        # A COMMIT without effect has no position in the Raft log. It waits only for what it may have read in its own databases.
-        for database in sorted({database for _, part in commits for database in part.databases}):
-            ends = [(part.transaction.end_ns, vertex) for vertex, part in commits if database in part.databases and not part.transaction.appends]
-            begins = [(part.transaction.begin_ns, vertex) for vertex, part in fresh if database in part.databases]
-            self._graph.add_time_order(ends, begins, label)
+    def add_writer_order(self) -> None:
+        """A write transaction that has committed follows all that have ended, with any value of `read`, and even if it has no effect."""
+        ends = [(each.end_ns, vertex) for vertex, (each, _, _) in enumerate(self._parts) if not each.is_unknown]
+        begins = [(each.begin_ns, vertex) for vertex, each in self._commits()]
+        self._graph.add_time_order(ends, begins, "real time: it ended before the begin of the writer")
+
+    def add_unknown_outcome_order(self) -> None:
+        """After LEADERSHIP_LOST, the next writer of the database sees the transaction, or else that never takes effect [A7]."""
+        for database in self._databases():
+            commits = self._commits(database)
+            ends = [(each.end_ns, vertex) for vertex, each in commits
+                    if each.code == LEADERSHIP_LOST and any(database_of(append.key) == database for append in each.appends)]
+            begins = [(each.begin_ns, vertex) for vertex, each in commits]
+            self._graph.add_time_order(ends, begins, "unknown outcome: it took effect, and had failed before the begin of the writer")
 
     def add_process_order(self) -> None:
         """Within a process, reads never go back in time."""
@@ -265,6 +291,13 @@ class Analysis:
             ends = [(each.end_ns, vertex) for vertex, each in group if each.appends and is_applied(each)]
             begins = [(each.begin_ns, vertex) for vertex, each in group if each.begin_ns > first_commit_ns.get(each.process, each.begin_ns)]
             self._graph.add_time_order(ends, begins, "machine: its COMMIT returned before a process on its machine began")
+
+    def _databases(self) -> list[str]:
+        return sorted({database for part in self._parts for database in part.databases})
+
+    def _commits(self, database: str | None = None) -> list[tuple[int, Transaction]]:
+        """Returns the vertices of the write transactions that have committed, with the lock of this database if one is given."""
+        return [(vertex, each) for vertex, (each, databases, is_commit) in enumerate(self._parts) if is_commit and database in (None, *databases)]
 
     def _group_by(self, field: str) -> list[list[tuple[int, Transaction]]]:
         """Returns the vertices and their transactions for each database and each value of the field."""

@@ -12,8 +12,11 @@ Its first arguments and its commands are those of pipeline_node (tests/process/s
                             result code. With `stop`, the process suspends itself before the change
     prepare-reads           prepares a fresh and a linearizable read of the list that `cross second` changes
     prepare-commit          begins a write transaction, and is answered when that has the write locks
+    prepare-hasty-commit    does the same in `main` only, on a connection with a short `timeout`
+    prepare-touch           prepares a write without effect to the list that `cross main` changes
     probe                   lets the prepared transactions run, and does not wait for them
     finish-probes           waits for them
+    poll                    reads the list of the hasty COMMIT within BEGIN IMMEDIATE, and is answered with the result code
     watch-pairs             begins to read the two lists that `write-pairs` changes, until the next `rest`
     write-pairs COUNT       commits that many transactions that change a list in each database
 
@@ -40,12 +43,14 @@ import child
 from application_database import application_script
 from isolation.client import Client, Settings
 from isolation.transactions import READS, Read
-from isolation.workload import SCHEMA, plan_crossing, plan_scripted_read, read_final_lists
+from isolation.workload import SCHEMA, Plan, plan_crossing, plan_poll, plan_scripted_read, plan_scripted_write, read_final_lists
 from retries import check_retry
 
 # The prepared reads get a head start, because later ones would wait for the COMMIT's entry, whether or not they are confirmed.
 # The COMMIT must still begin within the shortest election timeout.
 COMMIT_DELAY_S = 0.2
+# Shorter than an election. Otherwise the next leader would tell the outcome of a hasty COMMIT.
+HASTY_TIMEOUT_MS = 200
 
 Result = TypeVar("Result")
 
@@ -70,45 +75,64 @@ def connect(uri: str, settings: Settings, read: Read) -> sqlite3.Connection:
     return connection
 
 
-def open_client(uri: str, settings: Settings, number: int, read: Read) -> Client:
-    connection = connect(uri, settings, read)
+def open_client(uri: str, settings: Settings, number: int, read: Read, is_hasty: bool = False) -> Client:
+    """A hasty client has a short `timeout`, and the usual busy timeout."""
+    timeout_ms = HASTY_TIMEOUT_MS if is_hasty else settings.timeout_ms
+    connection = connect(uri.replace(f"timeout={settings.timeout_ms}ms", f"timeout={timeout_ms}ms"), settings, read)
     dice = random.Random(f"{settings.seed}.{settings.generation}.{number}")
     if dice.random() < 0.25:  # SQLite then writes pages before the COMMIT, and reads them again
         for database in ("main", "second"):
             insist(lambda: connection.execute(f"PRAGMA {database}.cache_size = 4"), connection)
-    return Client(settings, number, read, connection, dice)
+    return Client(settings._replace(timeout_ms=timeout_ms), number, read, connection, dice)
 
 
 class Probes:
     """Transactions that run at a chosen moment of a partition. They have their own threads, because those of the workload are
     blocked by then. Their connections are opened before the partition, because an open may need a majority."""
 
-    def __init__(self, new_client: Callable[[Read], Client]) -> None:
-        self._reader = functools.cache(new_client)
-        self._writer = functools.cache(lambda: new_client("fresh"))
+    def __init__(self, new_client: Callable[[Read, bool], Client]) -> None:
+        """`new_client` takes the parameter `read`, and whether the client is hasty."""
+        self._reader = functools.cache(lambda read: new_client(read, False))
+        self._writer = functools.cache(lambda is_hasty: new_client("fresh", is_hasty))
         self._may_run = threading.Event()
         self._prepared: list[threading.Thread] = []
         self._running: list[threading.Thread] = []
 
     def prepare_reads(self) -> None:
-        def read_later(client: Client) -> None:
-            self._may_run.wait()
-            client.transact(plan_scripted_read("main"))
+        self._prepare_plan(self._reader("fresh"), plan_scripted_read("main"))
+        self._prepare_plan(self._reader("linearizable"), plan_scripted_read("main"))
 
-        self._prepare(functools.partial(read_later, self._reader("fresh")))
-        self._prepare(functools.partial(read_later, self._reader("linearizable")))
+    def prepare_touch(self) -> None:
+        """Without a majority, only a connection with read=local gets as far as its COMMIT."""
+        self._prepare_plan(self._reader("local"), plan_scripted_write("second", appends=False))
+
+    def poll(self) -> int:
+        return self._reader("local").transact(plan_poll(plan_scripted_read("main").steps))
 
     def prepare_commit(self) -> None:
+        self._prepare_commit(self._writer(False), plan_crossing("second"), COMMIT_DELAY_S)
+
+    def prepare_hasty_commit(self) -> None:
+        self._prepare_commit(self._writer(True), plan_scripted_write("main", appends=True), delay_s=0)
+
+    def _prepare_plan(self, client: Client, plan: Plan) -> None:
+        def run_later() -> None:
+            self._may_run.wait()
+            client.transact(plan)
+
+        self._prepare(run_later)
+
+    def _prepare_commit(self, client: Client, plan: Plan, delay_s: float) -> None:
         has_locks = threading.Event()
 
         def pause() -> None:
             has_locks.set()
             self._may_run.wait()
-            time.sleep(COMMIT_DELAY_S)
+            time.sleep(delay_s)
 
         def commit_later() -> None:
             while not has_locks.is_set():
-                self._writer().transact(plan_crossing("second"), pause)
+                client.transact(plan, pause)
 
         self._prepare(commit_later)
         has_locks.wait()
@@ -172,7 +196,7 @@ def main() -> None:
     watch_is_over = threading.Event()
     watchers: list[threading.Thread] = []
     numbers = itertools.count(len(roles) + 1)
-    probes = Probes(lambda read: open_client(uri, settings, next(numbers), read))
+    probes = Probes(lambda read, is_hasty: open_client(uri, settings, next(numbers), read, is_hasty))
     crossing_client = functools.cache(lambda: open_client(uri, settings, next(numbers), "fresh"))
     print("up", flush=True)
 
@@ -200,6 +224,12 @@ def main() -> None:
             probes.prepare_reads()
         elif command == "prepare-commit":
             probes.prepare_commit()
+        elif command == "prepare-hasty-commit":
+            probes.prepare_hasty_commit()
+        elif command == "prepare-touch":
+            probes.prepare_touch()
+        elif command == "poll":
+            answer = str(probes.poll())
         elif command == "probe":
             probes.run()
         elif command == "finish-probes":

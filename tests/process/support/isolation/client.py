@@ -13,7 +13,7 @@ import child
 from application_database import READERS
 from history import BUSY, BUSY_SNAPSHOT, LEADERSHIP_LOST, NO_QUORUM, NOMEM, NOT_COMMITTED, NOT_LEADER, READ_UNCONFIRMED, SNAPSHOT_LOST
 from isolation.transactions import NO_RESULT, ROLLED_BACK, Elements, Operation, Read, Transaction, database_of
-from isolation.workload import CHANGE_MANY_PAGES, DATABASES, Plan, Step, Workload, plan_paired_read, plan_paired_write
+from isolation.workload import CHANGE_MANY_PAGES, DATABASES, Plan, Step, Workload, plan_paired_read, plan_paired_write, plan_poll
 
 PERIOD_NS = 10 * 10**9  # with longer periods, the lists and the history get long
 WRITE_ERRORS = (BUSY, BUSY_SNAPSHOT, NO_QUORUM, NOT_COMMITTED)
@@ -54,12 +54,18 @@ class Client:
         self._connection.close()
 
     def work(self, running: threading.Event, is_writer: bool) -> None:
+        """After an unknown outcome, a writer polls the lists of that transaction until a poll succeeds."""
+        plan_next = self._workload.plan_write if is_writer else self._workload.plan_read
+        poll: Plan | None = None
         while running.wait():
-            period = self._now() // PERIOD_NS
-            plan = self._workload.plan_write(period) if is_writer else self._workload.plan_read(period)
+            plan = poll or plan_next(self._now() // PERIOD_NS)
             with self.in_transaction:
-                if running.is_set():
-                    self.transact(plan)
+                code = self.transact(plan) if running.is_set() else NO_RESULT
+
+            if code == LEADERSHIP_LOST:
+                poll = plan_poll(step for step in plan.steps if step.takes_lock)
+            elif code == 0:
+                poll = None
             time.sleep(self._dice.uniform(0, WRITER_PAUSE_S if is_writer else READER_PAUSE_S))
 
     def read_on_new_connections(self, running: threading.Event, connect: Callable[[str], sqlite3.Connection]) -> None:
@@ -103,7 +109,7 @@ class Client:
         return time.monotonic_ns() - self._settings.start_ns
 
     def transact(self, plan: Plan, pause: Callable[[], None] | None = None) -> int:
-        """Runs the plan, adds it to the history, and returns its result code. Calls `pause` before the first write."""
+        """Runs the plan, adds it to the history, and returns its result code. Calls `pause` before the first append."""
         transaction = self._attempt(plan, pause)
         self._file.write(transaction.encode())
         return transaction.code
@@ -133,8 +139,9 @@ class Client:
         for index, step in enumerate(plan.steps):
             if index == first_write and self._current.operations and plan.think_s:
                 time.sleep(plan.think_s)
-            if index == first_write and pause:
+            if step.kind == "append" and pause:
                 pause()
+                pause = None
             self._run_step(step, plan.label)
 
         if plan.mode == "autocommit":

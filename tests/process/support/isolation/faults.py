@@ -8,7 +8,7 @@ import shutil
 import signal
 import subprocess
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 
 from campaign import NAMES
@@ -134,6 +134,44 @@ class Faults(GuestTroubles):
         follower, connected = self.dice.sample(others, 2)
         with self.partition(follower, [leader]):
             self.wait_for_progress([connected])
+
+    def poll_during_failover(self, leader: str, others: list[str]) -> None:
+        """A follower's COMMIT times out because the leader is paused and cut off, and each process of the majority checks its outcome.
+        The old leader then resumes, and its processes write without effect to a list that has changed meanwhile. The other clients rest,
+        because their changes would prevent a late COMMIT, and would keep the old leader's write locks."""
+        for process in self.processes():
+            process.tell("rest")
+        self._poll_on(NAMES)  # also opens the connections, which a guest of the paused host could not do
+
+        for process in self.processes([leader]):
+            process.tell("prepare-touch")
+        writer = self.dice.choice(self.processes(others))
+        writer.tell("prepare-hasty-commit")
+        self.signal([leader], signal.SIGSTOP)
+
+        with self.partition(leader, others):
+            begin_ns = self.now_ns()
+            writer.tell("probe")
+            writer.tell("finish-probes")
+            self._poll_on(others)
+            wait_until(lambda: writer.tell("cross main") == "0", "a commit of the majority")
+            stale_ns = self.now_ns()
+
+            self.signal([leader], signal.SIGCONT)
+            for process in self.processes([leader]):
+                process.tell("probe")
+            led_ns = self._wait_for_step_down(leader)
+            self.partitions.append(Partition(leader, begin_ns, stale_ns, led_ns, self.now_ns()))
+
+        for process in self.processes([leader]):
+            process.tell("finish-probes")
+        self._poll_on([leader])
+        for process in self.processes():
+            process.tell("go")
+
+    def _poll_on(self, names: Sequence[str]) -> None:
+        for process in self.processes(names):
+            wait_until(lambda: process.tell("poll") == "0", f"a poll of {process.history.name}")
 
     def pause_between_databases(self, leader: str, others: list[str]) -> None:
         """A transaction reads one database, and loses its locks before it changes the other. Meanwhile, one transaction does the

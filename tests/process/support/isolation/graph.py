@@ -22,6 +22,12 @@ class Graph:
         self._edges: dict[int, dict[int, str]] = collections.defaultdict(dict)
         self._moments = 0
 
+    def copy(self) -> "Graph":
+        graph = Graph()
+        graph._edges.update((source, dict(targets)) for source, targets in self._edges.items())
+        graph._moments = self._moments
+        return graph
+
     def add(self, source: int, target: int, label: str) -> None:
         if source != target:
             self._edges[source].setdefault(target, label)

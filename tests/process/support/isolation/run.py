@@ -15,11 +15,12 @@ from isolation.conflicts import Conflicts, count_conflicts
 from isolation.faults import Faults, Trouble
 from isolation.partitions import MinorityRequests, count_minority_requests, count_reads
 from isolation.transactions import READS, Elements, History, Key
+from isolation.unchanged import UnchangedWrites, count_unchanged_writes
 from processes import IS_LONG, PYTHON, SUPPORT, wait_until
 
 # A run fails if it lacks the wanted conflicts after this many write transactions for each of them.
 WRITES_PER_CONFLICT = 50
-# It fails if it lacks the wanted requests on the minority's side after this many additional partitions.
+# It fails if it lacks the wanted requests on the minority's side, or writes without changes, after this many additional partitions.
 ADDITIONAL_PARTITIONS = 5
 # It fails if a smaller share of the reads succeeds, for any value of the parameter `read`.
 SUCCESSFUL_READS = 0.9
@@ -60,17 +61,18 @@ class IsolationCampaign(Faults):
     def create_tables(self, node: Application) -> None:
         node.tell("create")
 
-    def run_and_check(self, troubles: Iterable[Trouble], wanted: Conflicts, in_minority: MinorityRequests = MinorityRequests()) -> None:
-        """Causes the troubles, continues until the history has the wanted conflicts and requests in a minority, and checks it."""
+    def run_and_check(self, troubles: Iterable[Trouble], wanted: Conflicts, in_minority: MinorityRequests = MinorityRequests(),
+                      unchanged: UnchangedWrites = UnchangedWrites()) -> None:
+        """Causes the troubles, continues until the history has the wanted counts, and checks it."""
         print(f"(DQLITE_SEED={self.seed}", end="", flush=True)
         try:
             self.form()
             self.inflict(troubles)
-            self._repeat_partitions(in_minority)
+            self._repeat_partitions(in_minority, unchanged)
             self._wait_for_conflicts(wanted)
             final = self._final_lists()
             self._check_history(final[NAMES[0]])
-            self._check_counts(wanted, in_minority)
+            self._check_counts(wanted, in_minority, unchanged)
             self._check_replicas(final)
         except Exception as error:
             # A crash makes some later command fail, so it is the more useful report.
@@ -126,14 +128,21 @@ class IsolationCampaign(Faults):
             now_ns = self.now_ns()
             self._wait_for_each([self.processes([name]) for name in names], lambda process: self._has_committed(process, now_ns), "commits")
 
-    def _repeat_partitions(self, wanted: MinorityRequests) -> None:
+    def _repeat_partitions(self, in_minority: MinorityRequests, unchanged: UnchangedWrites) -> None:
         """On a busy machine, a leader can lose its leadership before the partition, or step down before the requests begin."""
         for _ in range(ADDITIONAL_PARTITIONS):
             for process in self.processes():
                 process.tell("finish-probes")
-            if count_minority_requests(self.history.transactions(), self.partitions).reach(wanted):
+
+            transactions = self.history.transactions()
+            troubles: list[Trouble] = []
+            if not count_minority_requests(transactions, self.partitions).reach(in_minority):
+                troubles.append(self.isolate_paused_leader)
+            if not count_unchanged_writes(transactions, self.partitions).reach(unchanged):
+                troubles.append(self.poll_during_failover)
+            if not troubles:
                 return
-            self.inflict([self.isolate_paused_leader])
+            self.inflict(troubles)
 
     def _wait_for_conflicts(self, wanted: Conflicts) -> None:
         while True:
@@ -157,16 +166,18 @@ class IsolationCampaign(Faults):
             kinds = collections.Counter(anomaly.kind for anomaly in anomalies)
             self.fail("\n".join(map(str, [f"anomalies {dict(kinds)}", *anomalies[:REPORTED_ANOMALIES]])))
 
-    def _check_counts(self, wanted: Conflicts, in_minority: MinorityRequests) -> None:
+    def _check_counts(self, wanted: Conflicts, in_minority: MinorityRequests, unchanged: UnchangedWrites) -> None:
         """Fails if the history proves too little."""
         transactions = self.history.transactions()
         codes = collections.Counter(each.code for each in transactions)
         conflicts = count_conflicts(transactions)
         requests = count_minority_requests(transactions, self.partitions)
-        print(f", {len(transactions)} transactions, results {dict(codes)}, {conflicts}, {requests}) ", end="", flush=True)
+        writes = count_unchanged_writes(transactions, self.partitions)
+        print(f", {len(transactions)} transactions, results {dict(codes)}, {conflicts}, {requests}, {writes}) ", end="", flush=True)
 
         self.assertTrue(conflicts.reach(wanted), f"too few deferred writers met another commit: {conflicts}, expected at least {wanted}")
         self.assertTrue(requests.reach(in_minority), f"too few requests were made in a minority: {requests}, expected at least {in_minority}")
+        self.assertTrue(writes.reach(unchanged), f"too few write transactions changed nothing: {writes}, expected at least {unchanged}")
         for read in READS:
             reads = count_reads(transactions, self.partitions, read)
             self.assertTrue(reads.reach(SUCCESSFUL_READS), f"too few reads with read={read} succeeded: {reads}")

@@ -91,6 +91,17 @@ def plan_scripted_read(database: str) -> Plan:
     return Plan("autocommit", [Step("read", f"{database}.{SCRIPTED_LIST}")])
 
 
+def plan_poll(steps: Iterable[Step]) -> Plan:
+    """Reads the lists of these steps under the write locks, and changes nothing. That is how an application checks an unknown outcome."""
+    return Plan("immediate", [step._replace(kind="read") for step in steps])
+
+
+def plan_scripted_write(database: str, appends: bool) -> Plan:
+    """Locks only this database, and may then append to the list that a crossing transaction changes."""
+    kinds: list[Kind] = ["touch", "append"] if appends else ["touch"]
+    return Plan("deferred", [Step(kind, f"{database}.{SCRIPTED_LIST}") for kind in kinds])
+
+
 def plan_paired_write() -> Plan:
     """Replaces the element of one list in each database."""
     kinds: list[Kind] = ["delete", "append"]
@@ -126,6 +137,9 @@ class Workload:
         chance = self._dice.random()
         if chance < 0.07:
             return Plan("autocommit", [self._step("append" if chance < 0.05 else "touch", *self._keys(period, 1))])
+
+        if chance < 0.15:
+            return plan_poll(self._step("read", key) for key in self._keys(period, self._dice.randint(1, 5)))
 
         commits = self._dice.random() < 0.95
         keys = self._keys(period, self._dice.randint(2, 5))
