@@ -21,3 +21,10 @@ TEST(PeerVersion, without_a_release_the_feature_level_decides) {
   FAILS_WITH(Code::kRefused, "n runs a version before 0.37.0",
              net::check_peer_version("n", "", kFeatureLevelFiles));
 }
+
+TEST(PeerVersion, A7_a_leader_waits_for_older_leases_since_version_0_40) {
+  for (const char* release : {"0.40.0", "0.40.1", "0.100.0", "1.0.0"})
+    CHECK_TEXT(net::waits_for_older_leases(release), release);
+  for (const char* release : {"", "0.4.0", "0.5.0", "0.37.0", "0.39.10"})
+    CHECK_FALSE_TEXT(net::waits_for_older_leases(release), release);
+}

@@ -88,6 +88,7 @@ std::map<std::string, Body> bodies() {
       {"leader_stored", LeaderStored{.index = 0xc1}},
       {"read_lease_report", LeaseReport{0xc2, 0xc3, 0xc4, 0xc5, true, false, true}},
       {"read_lease_reply", LeaseReply{0xc6, 0xc7, LeaseVerdict::kGranted, 0xc8, 0xc9}},
+      {"read_lease_reply_that_confirms", LeaseReply{0xc6, 0xc7, LeaseVerdict::kGranted, 0xc8, 0xc9, true}},
       {"returned_entries", ReturnedEntries{append.previous, append.entries}},
       {"promise_report", PromiseReport{{{0x57, 0x58}, 0x5c}, {{0x59, {0x5a, 0x5b}}}}}};
 }
@@ -159,6 +160,8 @@ std::map<std::string, Bytes> present_bodies() {
       {"lease_acquire", dqlite::write_fields(sharing::Acquire{"app.db", 0xa1, 1, 0, 1})},
       {"lease_grant",
        dqlite::write_fields(sharing::Grant{0xa2, 0xa3, 0xa4, 0xa5, 1, 0xa6, 0xa7, {{0xa8, {1, 2}}}})},
+      {"lease_grant_with_promise",
+       dqlite::write_fields(sharing::Grant{0xa2, 0xa3, 0xa4, 0xa5, 0, 0xa6, 0xa7, {}, 1, 0xad})},
       {"lease_proposal", dqlite::write_fields(sharing::Proposal{0xa9, 0xaa, {3, 4}})},
       {"lease_proposal_with_fence",
        dqlite::write_fields(sharing::Proposal{0xa9, 0xaa, {3, 4}, {0xab, 0xac}})}};

@@ -74,6 +74,7 @@ struct Sample {
   Bytes body;
   std::function<Status(ByteView)> decode;
   bool may_grow = false;  // a hello of a later version may say more
+  Bytes appended{};       // an optional last field that `body` lacks
 };
 
 std::vector<Sample> all_samples() {
@@ -116,6 +117,7 @@ std::vector<Sample> all_samples() {
                      [](ByteView b) { return decode<LockReply>(b).status(); }});
   for (const Message& each : all_messages()) {
     samples.push_back({body_of(encode(each)), [](ByteView b) { return decode_message(b).status(); }});
+    if (std::holds_alternative<LeaseReply>(each.body)) samples.back().appended = {1};
   }
   return samples;
 }
@@ -196,6 +198,16 @@ TEST(Wire, the_messages_of_the_read_leases_keep_each_field) {
   CHECK(reply.index == 3 && reply.released == 4);
   for (const int unknown : {0, 5})
     CHECK_FALSE(decoded(LeaseReply{.verdict = static_cast<LeaseVerdict>(unknown)}).is_ok());
+}
+
+// Version 0.37.0 refuses a reply that has another byte.
+TEST(Wire, only_a_lease_that_confirms_writes_has_a_byte_for_that) {
+  constexpr size_t kSizeInVersion37 = 58;
+  for (const bool confirms : {false, true}) {
+    const Bytes body = body_of(encode(message(LeaseReply{1, 2, LeaseVerdict::kGranted, 3, 4, confirms})));
+    LONGS_EQUAL(kSizeInVersion37 + (confirms ? 1 : 0), body.size());
+    CHECK(std::get<LeaseReply>(decode_message(body)->body).confirms_writes == confirms);
+  }
 }
 
 TEST(Wire, a_hello_that_ends_before_the_release_and_the_level_is_read_and_counts_as_too_old) {
@@ -344,6 +356,9 @@ TEST(Wire, N5_a_cut_body_is_refused_at_every_length) {
 TEST(Wire, bytes_left_over_are_refused) {
   for (const Sample& sample : all_samples()) {
     Bytes longer = sample.body;
+    longer.insert(longer.end(), sample.appended.begin(), sample.appended.end());
+    CHECK(sample.decode(longer).is_ok());
+
     longer.push_back(0);
     CHECK(sample.decode(longer).is_ok() == sample.may_grow);
   }

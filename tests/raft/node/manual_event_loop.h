@@ -26,6 +26,7 @@ class ManualEventLoop final : public EventLoop {
     executor.wake();
   }
   [[nodiscard]] Deadline now() const override { return Clock::now(); }
+  [[nodiscard]] Deadline boot_time() const override { return fixed_boot_time.value_or(now()); }
 
   // Runs the next job. False: there is none.
   bool run() {
@@ -37,6 +38,7 @@ class ManualEventLoop final : public EventLoop {
   }
 
   std::set<const SerialExecutor*> attended;
+  std::optional<Deadline> fixed_boot_time;  // if set, read leases expire only when the test changes it
 
  private:
   std::deque<Job> jobs_;

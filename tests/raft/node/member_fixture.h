@@ -103,12 +103,13 @@ class MemberFixture : public Utest {
     send_hello(3);
   }
   // Lets the member hear another one, before which it does not vote.
-  void send_hello(NodeId id) {
+  void send_hello(NodeId id, const std::string& release = "") {
     handshake.set_identity(first_of_three(), "here:1");
     net::Hello hello;
     hello.node_id = id;
     hello.instance = 1000 + id;
     hello.peer_record = member->core().peer_record_for(id);
+    hello.release = release;
     hello.feature_level = kSupportedFeatureLevel;
     WORKS(handshake.judge_hello(hello));
   }

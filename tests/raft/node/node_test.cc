@@ -202,6 +202,20 @@ TEST(Node, F4_a_commit_outlasts_the_lease_of_a_member_that_does_not_apply_it) {
   CHECK(index.is_ok() && !may_read);
 }
 
+TEST(Node, A7_a_lease_confirms_the_writes_of_its_term_until_a_voter_is_down) {
+  b.options.read_lease = &lease_of_b;
+  found_three(a, b, c);
+  const auto has_lease = [this](bool confirms) {
+    lease_of_b.was_read.store(true);
+    const Deadline end = lease_of_b.valid_until.load();
+    return boot_time() < end && lease_of_b.confirms_until.load() == (confirms ? end : Deadline());
+  };
+  CHECK(eventually([&] { return has_lease(true) && lease_of_b.term.load() == b.node->status().term; }));
+
+  c.kill();
+  CHECK(eventually([&] { return has_lease(false); }));
+}
+
 TEST(Node, Q5_a_read_survives_its_leader) {
   found_three(a, b, c);
   a.write("x");

@@ -52,11 +52,35 @@ TEST_GROUP(Applier) {
 };
 
 TEST(Applier, leadership_is_gained_right_behind_its_noop) {
+  applier.allow_writes(3);
   applier.change_leadership(gained(3, 2));
   applier.apply({command(1, 1, "old")});
   applier.apply({noop(2, 3), command(3, 3, "new")});
   settle();
   CHECK(state_machine.events() == (Events{"applied old", "gained 3", "applied new"}));
+}
+
+TEST(Applier, A7_leadership_is_gained_only_when_writes_are_allowed_in_its_term) {
+  applier.allow_writes(2);
+  applier.change_leadership(gained(3, 1));
+  applier.apply({noop(1, 3), command(2, 3, "before")});
+  applier.allow_writes(3);
+  applier.apply({command(3, 3, "after")});
+  settle();
+  CHECK(state_machine.events() == (Events{"applied before", "gained 3", "applied after"}));
+}
+
+TEST(Applier, a_term_that_is_lost_before_writes_are_allowed_is_neither_gained_nor_lost) {
+  applier.change_leadership(gained(3, 1));
+  applier.apply({noop(1, 3)});
+  applier.change_leadership(lost());
+  applier.allow_writes(3);
+
+  applier.change_leadership(gained(5, 3));
+  applier.apply({command(2, 4, "theirs"), noop(3, 5)});
+  applier.allow_writes(5);
+  settle();
+  CHECK(state_machine.events() == (Events{"applied theirs", "gained 5"}));
 }
 
 TEST(Applier, the_noop_shows_as_applied_only_after_leadership_is_gained) {
@@ -70,6 +94,7 @@ TEST(Applier, the_noop_shows_as_applied_only_after_leadership_is_gained) {
   WORKS(observed.start());
   observed.begin(nullptr, 0);
   observed.change_leadership(gained(3, 2));
+  observed.allow_writes(3);
   observed.apply({command(1, 1, "old"), noop(2, 3)});
   observed.close();
   CHECK(observed.wait_ended(timeout()));
@@ -80,6 +105,7 @@ TEST(Applier, the_noop_shows_as_applied_only_after_leadership_is_gained) {
 
 TEST(Applier, leadership_lost_before_its_noop_was_never_gained) {
   applier.change_leadership(gained(3, 2));
+  applier.allow_writes(3);
   applier.apply({command(1, 1, "old")});
   applier.change_leadership(lost());
   applier.apply({noop(2, 4)});
@@ -89,6 +115,7 @@ TEST(Applier, leadership_lost_before_its_noop_was_never_gained) {
 
 TEST(Applier, A1_the_loss_comes_before_what_the_next_leader_commits) {
   applier.change_leadership(gained(1, 1));
+  applier.allow_writes(1);
   applier.apply({noop(1, 1)});
   applier.appended({2, 1}, {7, 0});
   applier.change_leadership(lost());
@@ -189,6 +216,7 @@ TEST(Applier, a_gap_is_refused_before_it_is_applied) {
 
 TEST(Applier, the_entry_of_another_leader_is_not_applied_before_leadership_is_lost) {
   applier.change_leadership(gained(1, 1));
+  applier.allow_writes(1);
   applier.apply({noop(1, 1), command(2, 2, "theirs")});
   applier.dropped({8, 0}, {Code::kBusy, "late"});
   settle();

@@ -27,6 +27,9 @@ TEST_GROUP(LeaseHolder) {
     holder.handle({.boot = report.boot, .sequence = report.sequence, .verdict = verdict, .index = index},
                   now);
   }
+  void confirm_writes(const LeaseReport& report, Index index = 0) {
+    holder.handle({report.boot, report.sequence, LeaseVerdict::kGranted, index, 0, true}, now);
+  }
   void take_lease() {
     answer(ask(), LeaseVerdict::kGranted);
     CHECK(has_lease());
@@ -67,6 +70,30 @@ TEST(LeaseHolder, F3_each_grant_is_valid_once_its_index_is_applied) {
   CHECK_FALSE(holder.has_unapplied_grant());
 }
 
+TEST(LeaseHolder, A7_a_lease_confirms_writes_only_if_its_newest_applied_grant_does) {
+  const Deadline end = now + LeaseHolder::kUsableTime;
+  confirm_writes(ask(), 7);
+  now += 100ms;
+  answer(ask(), LeaseVerdict::kGranted, 9);
+
+  CHECK_FALSE(has_lease(6));
+  CHECK(holder.confirms_until() == Deadline());
+  CHECK(has_lease(7));
+  CHECK(holder.confirms_until() == end);
+  CHECK(has_lease(9));
+  CHECK(holder.confirms_until() == Deadline());
+}
+
+TEST(LeaseHolder, A7_a_lease_confirms_no_write_of_the_next_term) {
+  confirm_writes(ask());
+  CHECK(has_lease());
+  LONGS_EQUAL(1, holder.term());
+
+  holder.follow(2, kBoot);
+  LONGS_EQUAL(2, holder.term());
+  CHECK(holder.confirms_until() == Deadline());
+}
+
 TEST(LeaseHolder, reordered_and_repeated_grants_change_nothing) {
   const LeaseReport first = ask();
   now += 100ms;
@@ -94,9 +121,20 @@ TEST(LeaseHolder, a_holder_reports_each_applied_entry_without_asking_again) {
   CHECK(report && report->applied == 3 && report->holds && !report->needs_reply);
 }
 
+TEST(LeaseHolder, a_member_keeps_its_lease_for_a_minute_after_a_read) {
+  const Deadline end = now + 1min;
+  take_lease();
+  while ((now += LeaseHolder::kReportInterval) < end) {
+    CHECK(has_lease());
+    answer(holder.next_report(0, now).value(), LeaseVerdict::kGranted);
+  }
+
+  CHECK_FALSE(holder.next_report(0, now)->holds);
+}
+
 TEST(LeaseHolder, F5_an_idle_member_voids_its_lease_and_uses_no_earlier_grant) {
   take_lease();
-  now += LeaseHolder::kIdleTime - 1ms;
+  now += LeaseHolder::kReadIdleTime - 1ms;
   answer(*holder.next_report(0, now - 100ms), LeaseVerdict::kGranted);
   const LeaseReport unanswered = *holder.next_report(0, now);
   CHECK(has_lease());
@@ -174,7 +212,7 @@ TEST(LeaseHolder, a_member_subscribes_while_it_commits_and_keeps_the_highest_rel
 
   for (const Index released : {9, 7}) holder.handle({.boot = kBoot, .released = released}, now);
   LONGS_EQUAL(9, holder.released());
-  CHECK_FALSE(holder.next_report(0, now + LeaseHolder::kIdleTime).has_value());
+  CHECK_FALSE(holder.next_report(0, now + LeaseHolder::kCommitIdleTime).has_value());
 }
 
 }  // namespace dqlite::raft
