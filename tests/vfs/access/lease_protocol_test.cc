@@ -5,6 +5,7 @@
 #include <array>
 
 #include "codec/command.h"
+#include "codec/read_lease.h"
 
 using namespace dqlite;
 using namespace dqlite::vfs;
@@ -126,6 +127,25 @@ TEST(CommitAdmission, only_a_refusal_by_a_deposed_leader_is_retried) {
   CHECK_TRUE(reply_to_commit(unknown, true, true).code() == Code::kUnknown);
   CHECK_TRUE(reply_to_commit(unknown, false, true).code() == Code::kBusy);
   CHECK_TRUE(reply_to_commit(Status::ok(), false, true).is_ok());
+}
+
+TEST_GROUP(LockPromise){};
+
+// The worst case is a request that arrives at once.
+TEST(LockPromise, A7_it_ends_first_for_a_client_whose_clock_is_slower_by_a_fifth) {
+  for (const int waited_ms : {0, 1, 50, 1599, 1600, 1601, 60000}) {
+    const std::chrono::milliseconds waited(waited_ms);
+    const LockPromise promise = promise_lock(waited);
+    CHECK(promise.held_for * 5 / 4 <= waited + promise.kept_for);
+    CHECK(promise.kept_for <= codec::kReadLeaseTime);
+  }
+}
+
+TEST(LockPromise, a_wait_in_the_queue_leaves_the_client_as_much_time_after_the_grant) {
+  for (const int waited_ms : {0, 1, 50, 1600}) {
+    const std::chrono::milliseconds waited(waited_ms);
+    CHECK(promise_lock(waited).held_for - waited == std::chrono::milliseconds(80));
+  }
 }
 
 TEST_GROUP(OpenProposals) {

@@ -246,7 +246,7 @@ void Session::fill(const std::string& table, int rows, int bytes) {
       " SELECT i, 1, zeroblob(" + std::to_string(bytes) + ") FROM k");
 }
 
-HostAndGuest::HostAndGuest() {
+HostAndGuest::HostAndGuest(bool with_read_leases) : cluster(with_read_leases) {
   Session own(host);
   own.fill("counter", 1, 0);
   own.fill("t", 20);

@@ -207,7 +207,7 @@ inline constexpr const char* kSumOfAll = "SELECT sum(v) FROM t";
 
 // A leader with these tables, and a guest of it.
 struct HostAndGuest : Utest {
-  HostAndGuest();
+  explicit HostAndGuest(bool with_read_leases = false);
 
   Cluster cluster;
   Machine host{cluster};

@@ -14,7 +14,7 @@ bool RoundWriter::keeps_waiting() const {
   return code.wait_for(std::chrono::milliseconds(10)) == std::future_status::timeout;
 }
 
-Rounds::Rounds() {
+Rounds::Rounds(bool with_read_leases) : HostAndGuest(with_read_leases) {
   LockTimings& timings = *cluster.timings;
   timings.round_limit = kLongTime;
   timings.queue_report = timings.retry_reservation = timings.deferred_reservation = kLongTime;

@@ -29,7 +29,7 @@ struct RoundWriter {
 
 struct Rounds : HostAndGuest {
   // No place in a queue and no lease is lost by time.
-  Rounds();
+  explicit Rounds(bool with_read_leases = false);
 
   RoundWriter& writer(size_t number);
   // Lets writer n run text n. The lease is granted when all of them wait.
