@@ -80,6 +80,7 @@ std::optional<Status> FollowerTip::commit(LeaseClient& client, CommitPart& part,
   sent.retry.name = *name;
   sent.retry.sent_term = grant.term;
   sent.retry.sent_after = grant.applied;
+  const std::weak_ptr<Lease> lease = part.grant.lease;
   bool was_sent = false;
   std::optional<Status> outcome;
   try {
@@ -88,7 +89,10 @@ std::optional<Status> FollowerTip::commit(LeaseClient& client, CommitPart& part,
   } catch (const std::exception&) {
     if (was_sent) outcome = Status(Code::kUnknown, "out of memory");  // must not look like a refusal
   }
-  if (!outcome || !*outcome) database_.discard(sent.id);
+  if (!outcome || !*outcome) {
+    if (const std::shared_ptr<Lease> open = lease.lock()) open->end_promise();
+    database_.discard(sent.id);
+  }
   forget(sent.id);
   return outcome;
 }

@@ -61,6 +61,7 @@ class Lease {
   }
   void claim() { call(&LeaseState::claim); }
   void unclaim(Deadline wanted_until) { call(&LeaseState::unclaim, wanted_until); }
+  void end_promise() { call(&LeaseState::end_promise); }
   void touch() { call(&LeaseState::touch); }
   void set_idle_timeout(uint32_t idle_ms) { call(&LeaseState::set_idle_timeout, idle_ms); }
   void finish() { call(&LeaseState::finish, Clock::now()); }

@@ -110,6 +110,8 @@ class LeaseState {
   [[nodiscard]] bool holds(const TipDigest& base, Deadline boot_now) const {
     return boot_now < request_.held_until && base == request_.tip;
   }
+  // Called before such a proposal is taken off, because the content before it may equal that after a later one [G70].
+  void end_promise() { request_.held_until = Deadline::min(); }
   // These two are what `holds` compares.
   [[nodiscard]] Deadline held_until() const { return request_.held_until; }
   [[nodiscard]] TipDigest tip() const { return request_.tip; }
