@@ -306,7 +306,7 @@ step sim full seeds "whole nodes in virtual time, $sim_seeds seeds" nice -n 5 te
 step mixed-short ci tests "clusters with members of the previous release" mixed_tests
 step tutorial ci tests "setup, a failover and the way back, under a real systemd" tests/integration/setup/run --tutorial
 step packages release tests "the wheel, the npm package and the .deb, installed" tests/packages/run
-step model release checks "the model of the read leases and its planted faults, with spin" check_model
+step model release checks "the models of the read leases and their planted faults, with spin" check_model
 step corpus release checks "the fuzzers' corpus and seeded mutations of it" when_idle tests/fuzz/run --replay
 step scripts ci checks "flake8, mypy and shellcheck" check_scripts
 step portable release checks "no source lacks an include or uses a name that musl lacks" check_portability
