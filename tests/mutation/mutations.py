@@ -84,6 +84,40 @@ mutation("leases: an early commit on an earlier leader's word", EARLY, "leader_s
 mutation("leases: a COMMIT stops waiting before the leases end", "raft/node/node.cc",
          "Clock::now() + codec::kReadLeaseTime);", "Clock::now() + codec::kReadLeaseTime / 10);")
 
+# --- write transactions without changes ---
+
+
+def shortcut_mutation(name, file, *texts):
+    mutation("shortcut: " + name, file, *texts, sim_group="SimUnchanged")
+
+
+shortcut_mutation("a new leader writes while older leases last", "raft/pipeline/applier.cc", " || writable_term_ != gaining_->term", "")
+shortcut_mutation("a leader waits for older leases only in its first term", "raft/pipeline/applier.cc",
+                  "writable_term_ != gaining_->term", "writable_term_ == 0")
+shortcut_mutation("writes are allowed before the older leases have ended", LEASES,
+                  "had_older_leases && !grantor_->has_older_leases()", "had_older_leases")
+shortcut_mutation("a lease confirms the locks of the first term", LEASES,
+                  "  store_if_changed(published_.term,", "  if (published_.term.load() == 0) store_if_changed(published_.term,")
+shortcut_mutation("every lease confirms writes", HOLDER, "grants_.front().confirms_writes ? valid_until_ : Deadline()", "valid_until_")
+shortcut_mutation("version 0.37.0 is taken to wait for older leases", "raft/net/peer_version.cc", '"0.40.0") >= 0', '"0.37.0") >= 0')
+shortcut_mutation("only the versions of voters count", LEASES,
+                  "if (member.id == core_.self()) return true;", "if (member.id == core_.self() || member.role != MemberRole::kVoter) return true;")
+shortcut_mutation("a silent voter is ignored", LEASES, "member.role != MemberRole::kVoter && member.id != holder", "member.id != holder")
+shortcut_mutation("a silent standby turns it off", LEASES, "member.role != MemberRole::kVoter && member.id != holder", "false")
+shortcut_mutation("a promise never ends", "vfs/access/lease_state.h", "boot_now < request_.held_until && ", "")
+shortcut_mutation("a promise counts from its grant", "vfs/access/lease_state.cc",
+                  "request_.sent_at + held;", "request_.sent_at + (now - asked_at_) + held;")
+shortcut_mutation("the margin of a promise covers only one of two clocks", "vfs/access/lease_protocol.cc",
+                  "(waited + kept_for) * 4 / 5", "(waited + kept_for) * 9 / 10")
+shortcut_mutation("the margin of a promise omits the wait in the queue", "vfs/access/lease_protocol.cc",
+                  "(waited + kept_for) * 4 / 5", "waited + kept_for * 4 / 5")
+shortcut_mutation("the base is not compared with the server's tip", "vfs/access/lease_state.h", " && base == request_.tip", "")
+shortcut_mutation("a promise outlasts a proposal that has timed out", "vfs/access/lease_state.h",
+                  "{ request_.held_until = Deadline::min(); }", "{}")
+shortcut_mutation("a proposal does not move the server's tip", "vfs/access/lease_state.cc", "  request_.tip = after;\n", "")
+shortcut_mutation("an entry counts as released when it is committed", LEASES,
+                  "published_.released, parts_.shared.releases.released()", "published_.released, core_.commit_index()")
+
 # --- slow members ---
 METER = "raft/reads/delay_meter.cc"
 
@@ -426,7 +460,7 @@ mutation("what was overwritten waits for its own place in the log", "raft/pipeli
          "id.index <= entry.index;")
 mutation("an entry behind a gap is applied", "raft/pipeline/applier.cc", "  if (entry.index != applied_ + 1) {", "  if (false) {")
 mutation("leadership is gained before the term's no-op is applied", "raft/pipeline/applier.cc",
-         "gaining_ && entry.index == gaining_->noop", "gaining_")
+         " || applied_ < gaining_->noop", "")
 ROLL_CALL = "raft/membership/quorum_probe.cc"
 mutation("a member goes on alone while a majority answers", ROLL_CALL,
          "if (!others || answering.members.size() < configuration.quorum()) return", "return")
@@ -598,7 +632,7 @@ mutation("an open statement keeps an older snapshot beyond its COMMIT", UPGRADE,
 mutation("a transaction stays on its snapshot behind a plain database", CONNECTION,
          "return follows_foreign_database(handle(), write_of, write_) ?", "return false ?")
 mutation("a transaction on an older snapshot commits its own size", WRITE,
-         "transaction_.tip ? base.mark.page_count : transaction_.page_count", "transaction_.page_count")
+         "transaction_.tip ? base().mark.page_count : transaction_.page_count", "transaction_.page_count")
 mutation("a writer builds on an overdue proposal", "vfs/access/host_access.cc", "if (replication_.committer().has_overdue(database_) &&", "if (false &&")
 mutation("a fetched page does not count as read", "vfs/sqlite/wal_view.cc",
          "  cached_pages_.add(page_number);\n  return fetched_", "  return fetched_")
@@ -666,8 +700,8 @@ mutation("each wait begins a new request", LEASE_STATE, "phase_ == LeasePhase::k
 mutation("a lost link revives an idle lease", LEASE_STATE, "if (has_link()) change(", "change(")
 mutation("a round begins on the tip of an earlier grant", LEASE_STATE, "&adopted != request_.unadopted_tip.get()", "!request_.unadopted_tip")
 mutation("a proposal is sent to a leader that does not know the message", LEASE_STATE, "head.takes_proposals != 0 ?", "true ?")
-mutation("a round serves writers that came later", LEASE_STATE, "< request_.round_size", "!= 0")
-mutation("a round continues without a writer", LEASE_STATE, " && has_next_writer", "")
+mutation("a round serves writers that came later", LEASE_STATE, "request_.transactions_left <= 1 || ", "")
+mutation("a round continues without a writer", LEASE_STATE, " || !has_next_writer", "")
 mutation("a round has no time limit", LEASE_STATE, "now < granted_at_ + timings_.round_limit.load()", "true")
 mutation("another writer keeps a claimed lease", LEASE_STATE, "has_writer && !use_.is_claimed", "has_writer")
 mutation("a grant that nobody wants is kept", LEASE_STATE, "keeps_place = !is_granted() &&", "keeps_place =")
@@ -1127,7 +1161,7 @@ mutation("fresh reads: a leader without a lease grants the write lock", "vfs/sha
 mutation("fresh reads: a COMMIT does not wait for the readers", "vfs/access/host_access.cc",
          "  if (status && !terms.is_for_follower) await_readers_of(parts);\n", "")
 mutation("fresh reads: a COMMIT without changes does not wait for the readers", "vfs/sqlite/commit_group.cc",
-         "if (has_other_members)", "if (has_other_members && false)")
+         "if (lease->released.load() < index)", "if (false)")
 mutation("fresh reads: a guest uses the lease of an earlier host", "vfs/sharing/shared_state.cc",
          "mapping().is_current() && node_->is_writable(true)", "node_->is_writable(true)")
 mutation("fresh reads: a new host reports before it has raised the generation", "raft/reads/read_leases.cc",

@@ -108,6 +108,12 @@ const char* Counters::name(Count count) {
       "write locks granted after a barrier",
       "slow members",
       "read leases refused to a slow member",
+      "read leases returned by an idle member",
+      "shortcuts taken",
+      "shortcuts refused",
+      "rounds continued after a shortcut",
+      "promised locks kept after their link",
+      "leased transactions without changes acked",
   };
   return kNames.at(static_cast<size_t>(count));
 }

@@ -112,6 +112,12 @@ enum class Count : uint8_t {
   kGrantsAfterBarrier,
   kSlowMembers,
   kSlowMembersRefused,
+  kIdleLeasesReturned,
+  kShortcutsTaken,
+  kShortcutsRefused,
+  kRoundsContinued,
+  kPromisesKept,
+  kUnchangedAcked,
   kEnd,
 };
 

@@ -52,6 +52,7 @@ constexpr std::array<const char*, kFaults> kNames{
     "fresh-read",
     "slow-member",
     "erasure",
+    "suspend",
 };
 
 // Range of the mean time between two events of a class, and how many seeds of a thousand have that class.
@@ -61,7 +62,7 @@ struct Usual {
   Micros most;
   uint64_t seeds;
 };
-constexpr std::array<Usual, 34> kUsual{{
+constexpr std::array<Usual, 35> kUsual{{
     {Fault::kKill, 2 * kSecond, 15 * kSecond, 400},
     {Fault::kPowerLoss, 2 * kSecond, 15 * kSecond, 400},
     {Fault::kCrashInTheMiddle, 2 * kSecond, 15 * kSecond, 500},
@@ -96,6 +97,7 @@ constexpr std::array<Usual, 34> kUsual{{
     {Fault::kSingle, 200 * kMillisecond, 1500 * kMillisecond, 350},
     {Fault::kFreshRead, 100 * kMillisecond, 1500 * kMillisecond, 800},
     {Fault::kSlowMember, 2 * kSecond, 8 * kSecond, 300},
+    {Fault::kSuspend, 2 * kSecond, 8 * kSecond, 800},
 }};
 
 // Faults that a seed with restore-many may have besides. With hosts that are away as well, or members that

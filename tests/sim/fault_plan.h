@@ -54,7 +54,7 @@ enum class Fault : uint8_t {
   // Several disks, or all, go back once: more than the other hosts can make up for.
   kRestoreMany,
   kReplace,        // the next process of the machine takes the node over
-  kLease,          // some transactions want the write lock
+  kLease,          // some transactions want the write lock, and their link may break on the leader's side
   kDrop,           // a database is dropped, mostly after a request to raise the feature level
   kChangeVersion,  // some hosts begin with an older version; a host is upgraded or downgraded
   kLoseFile,       // one file is deleted, emptied, flipped, reverted or made unreadable
@@ -63,6 +63,7 @@ enum class Fault : uint8_t {
   kFreshRead,   // a host reads once or for some seconds, and commits a transaction without changes
   kSlowMember,  // a host that is being read has a slow disk, applier or link, or is often paused
   kErasure,     // drawn once for the whole seed: the period of the erasure is a few seconds
+  kSuspend,     // all machines are suspended for about as long as an idle member keeps its read lease
   kEnd,
 };
 

@@ -17,6 +17,7 @@
 //                              after all that was acknowledged before it began (SimLeaseClient)
 //   readers                    they see what the log has, and no proposal (SimDatabase)
 //   freshness                  a valid read lease covers every COMMIT that has returned (FreshnessChecker)
+//   no changes                 such a write transaction has seen every earlier one that commits (UnchangedChecker)
 //   ReadIndex                  it covers every change that any member had committed when it was asked for (SimReads)
 //   one state                  after the replay of a start, no database is ahead of the others (SimProcess)
 //   a leader's tip             it has only what this leader proposed in this term (SimLeaseServer)

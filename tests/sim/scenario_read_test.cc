@@ -1,71 +1,31 @@
 // The read leases (raft/reads/README.md) in the interleavings that random faults rarely produce. Each scenario brings a holder
 // and a COMMIT into conflict, and the FreshnessChecker judges the result.
-#include "tests/sim/scenario.h"
+#include "tests/sim/read_scenario.h"
 #include "tests/sim/sim_lease_client.h"
 
-TEST_GROUP_BASE(SimFreshReads, SimScenario) {
-  SimHost* leader = nullptr;
-  SimHost* reader = nullptr;
-  SimHost* other = nullptr;
-  SimNetwork& network = cluster.world.network;
-  Counters& counters = cluster.world.counters;
-
-  // Returns when the leases of earlier leaders have ended.
-  void form(int voters) {
-    cluster.form(voters);
-    cluster.run_for(kSecond);
-    leader = cluster.leader();
-    for (const auto& [number, host] : cluster.hosts()) {
-      if (host.get() != leader) other = std::exchange(reader, host.get());
-    }
-  }
-  static bool has_lease(SimHost * host) {
-    return host->process()->reads().has_lease();
-  }
-  static const Core& core_of(SimHost * host) {
-    return host->process()->core();
-  }
-  // Unlike `run_until`, this stops within a fraction of a round trip.
-  void step_until(const std::function<bool()>& condition) {
-    for (int step = 0; step < 100000 && cluster.violation().empty() && !condition(); step++)
-      cluster.run_for(100);
-    STRCMP_EQUAL("", cluster.violation().c_str());
-    CHECK(condition());
-  }
-  void take_lease(SimHost * host) {
-    keep_reading(*host, 50 * kMillisecond, 60 * kSecond);
-    step_until([host] { return has_lease(host); });
-  }
-  void write_for(Micros duration) {
-    const uint64_t acked = cluster.acked();
-    cluster.begin_load(5 * kMillisecond);
-    cluster.run_for(duration);
-    cluster.stop_load();
-    CHECK(cluster.acked() > acked);
-  }
-  void transfer_to(SimHost * host) {
-    cluster.leader()->process()->change_members({MemberAction::kTransfer, host->identity.node_id, ""},
-                                                kSecond);
-    step_until([&] { return cluster.leader() == host; });
-  }
-  void remove_reader() {
-    cluster.leader()->process()->change_members({MemberAction::kRemove, reader->identity.node_id, ""},
-                                                5 * kSecond);
-    step_until([this] {
-      SimHost* leads = cluster.leader();
-      return leads != nullptr &&
-             core_of(leads).committed_configuration().find(reader->identity.node_id) == nullptr;
-    });
-  }
-  // The timeouts of the two followers end early, as if their ticks had piled up.
-  void elect_while_the_leader_has_its_lease() {
-    for (int round = 0; round < 40 && cluster.leader() == leader; round++) {
-      (round % 2 == 0 ? reader : other)->process()->jump_clock(8);
-      cluster.run_for(10 * kMillisecond);
-    }
-    CHECK(cluster.leader() != leader && has_lease(leader));
-  }
-};
+TEST_GROUP_BASE(SimFreshReads,
+                ReadScenario){void write_for(Micros duration){const uint64_t acked = cluster.acked();
+cluster.begin_load(5 * kMillisecond);
+cluster.run_for(duration);
+cluster.stop_load();
+CHECK(cluster.acked() > acked);
+}
+// A new leader proposes no transaction while older leases last, but a forwarded command is committed at once.
+void forward_and_write_for(Micros duration) {
+  cluster.elected()->process()->write_anywhere(0, kSecond);
+  write_for(duration);
+}
+void remove_reader() {
+  cluster.elected()->process()->change_members({MemberAction::kRemove, reader->identity.node_id, ""},
+                                               5 * kSecond);
+  step_until([this] {
+    SimHost* leads = cluster.elected();
+    return leads != nullptr &&
+           core_of(leads).committed_configuration().find(reader->identity.node_id) == nullptr;
+  });
+}
+}
+;
 
 TEST(SimFreshReads, a_healthy_cluster_needs_no_barrier_and_no_timeout) {
   form(3);
@@ -110,10 +70,7 @@ TEST(SimFreshReads, F2_a_grant_that_arrives_late_ends_on_time) {
 }
 
 TEST(SimFreshReads, F2_the_margin_covers_a_slow_holder_and_a_fast_leader) {
-  for (const uint64_t rate : {kFastestBootClock, kSlowestBootClock, kSlowestBootClock}) {
-    cluster.plan.boot_clock_per_thousand = rate;
-    cluster.add_host();
-  }
+  add_a_fast_leader_and_slow_followers();
   form(3);
   LONGS_EQUAL(1, leader->number());
   take_lease(reader);
@@ -155,11 +112,25 @@ TEST(SimFreshReads, F4_the_commit_of_a_follower_waits_for_a_holder_that_is_cut_o
 TEST(SimFreshReads, F5_an_idle_member_voids_its_lease_before_it_returns_it) {
   form(3);
   reader->process()->reads().read();
-  cluster.run_for(2800 * kMillisecond);
+  cluster.run_for(micros_of(LeaseHolder::kReadIdleTime) - 200 * kMillisecond);
   CHECK(has_lease(reader));
 
   write_for(400 * kMillisecond);
   CHECK_FALSE(has_lease(reader));
+  LONGS_EQUAL(1, counters[Count::kIdleLeasesReturned]);
+}
+
+TEST(SimFreshReads, a_lease_and_the_idle_time_run_during_a_suspend) {
+  form(3);
+  reader->process()->reads().read();
+  step_until([this] { return has_lease(reader); });
+
+  cluster.suspend(micros_of(LeaseHolder::kReadIdleTime) - kSecond);
+  CHECK_FALSE(has_lease(reader));
+  step_until([this] { return has_lease(reader); });
+
+  write_for(2 * kSecond);
+  LONGS_EQUAL(1, counters[Count::kIdleLeasesReturned]);
 }
 
 TEST(SimFreshReads, F5_a_clean_stop_delays_no_commit) {
@@ -182,7 +153,7 @@ TEST(SimFreshReads, F5_a_lease_ends_before_the_first_report_to_a_new_leader) {
   cluster.run_for(20 * kMillisecond);
 
   network.heal();
-  write_for(200 * kMillisecond);
+  forward_and_write_for(200 * kMillisecond);
 }
 
 TEST(SimFreshReads, F6_a_transfer_waits_for_a_holder_that_is_cut_off) {
@@ -192,7 +163,7 @@ TEST(SimFreshReads, F6_a_transfer_waits_for_a_holder_that_is_cut_off) {
   transfer_to(other);
 
   CHECK(has_lease(reader));
-  write_for(kSecond);
+  forward_and_write_for(kSecond);
 }
 
 TEST(SimFreshReads, F6_a_new_leader_waits_for_the_lease_of_the_deposed_one) {
@@ -200,8 +171,8 @@ TEST(SimFreshReads, F6_a_new_leader_waits_for_the_lease_of_the_deposed_one) {
   take_lease(leader);
   cluster.isolate(*leader);
 
-  elect_while_the_leader_has_its_lease();
-  write_for(kSecond);
+  elect_while_the_leader_has_its_lease({reader, other});
+  forward_and_write_for(kSecond);
 }
 
 TEST(SimFreshReads, F6_a_restarted_voter_may_have_confirmed_a_lease) {
@@ -213,8 +184,8 @@ TEST(SimFreshReads, F6_a_restarted_voter_may_have_confirmed_a_lease) {
   reader->replace_process(false);
   cluster.run_for(20 * kMillisecond);
 
-  elect_while_the_leader_has_its_lease();
-  write_for(kSecond);
+  elect_while_the_leader_has_its_lease({reader, other});
+  forward_and_write_for(kSecond);
 }
 
 TEST(SimFreshReads, F7_a_holder_is_removed_after_its_lease) {
@@ -279,11 +250,7 @@ TEST(SimFreshReads, F9_a_lease_includes_an_entry_that_only_a_follower_has_commit
 TEST(SimFreshReads, F9_two_of_five_voters_commit_nothing) {
   form(5);
   take_lease(reader);
-  for (const auto& [number, host] : cluster.hosts()) {
-    if (host.get() == leader || host.get() == reader) continue;
-    network.cut(number, leader->number());
-    network.cut(number, reader->number());
-  }
+  cut_off_leader_and_reader();
   leader->process()->write(0, 10);
 
   CHECK(cluster.run_until([this] { return cluster.leader() != leader && cluster.leader() != nullptr; }));
@@ -305,11 +272,7 @@ TEST(SimFreshReads, G71_the_commit_of_a_follower_waits_until_the_leader_has_appl
 
 TEST(SimFreshReads, G46_a_deposed_leader_grants_no_write_lock) {
   form(5);
-  for (const auto& [number, host] : cluster.hosts()) {
-    if (host.get() == leader || host.get() == reader) continue;
-    network.cut(number, leader->number());
-    network.cut(number, reader->number());
-  }
+  cut_off_leader_and_reader();
 
   bool has_run = false;
   const auto client = SimLeaseClient::begin(*reader, {.timeout = 2 * kSecond});

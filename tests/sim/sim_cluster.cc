@@ -25,6 +25,13 @@ bool SimCluster::run_until(const std::function<bool()>& condition, Micros limit)
   return false;
 }
 
+void SimCluster::suspend(Micros duration) {
+  world.suspended += duration;
+  for (auto& [number, each] : hosts_) {
+    if (each->is_up()) each->process()->reads().note_lease();
+  }
+}
+
 // --- hosts ---
 
 SimHost& SimCluster::add_host(int target) {
@@ -59,10 +66,19 @@ void SimCluster::await_voters(size_t count) {
 }
 
 SimHost* SimCluster::leader() {
+  return newest_leader([](const SimProcess& process) { return process.state_machine().leads() != 0; });
+}
+
+SimHost* SimCluster::elected() {
+  return newest_leader([](const SimProcess& process) {
+    return process.state_machine().state().last.term == process.core().term();
+  });
+}
+
+SimHost* SimCluster::newest_leader(const std::function<bool(const SimProcess&)>& is_ready) {
   SimHost* newest = nullptr;
   for (auto& [number, each] : hosts_) {
-    if (!each->is_running() || !each->process()->leads() || each->process()->state_machine().leads() == 0)
-      continue;
+    if (!each->is_running() || !each->process()->leads() || !is_ready(*each->process())) continue;
     if (newest == nullptr || each->process()->core().term() > newest->process()->core().term())
       newest = each.get();
   }

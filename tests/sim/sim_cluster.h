@@ -10,10 +10,12 @@ class SimCluster {
  public:
   explicit SimCluster(uint64_t seed);
 
-  // --- time; both stop at a violation ---
+  // --- time; it stops at a violation ---
   void run_for(Micros duration);
   // False: the condition did not come true within the time.
   bool run_until(const std::function<bool()>& condition, Micros limit = 60 * kSecond);
+  // Suspends all machines at once. Only their boot clocks run meanwhile, so this takes no time on the timeline.
+  void suspend(Micros duration);
 
   // --- hosts ---
   // Adds a host. Host 1 founds the cluster; the others ask the host `target` to take them in.
@@ -25,6 +27,8 @@ class SimCluster {
   [[nodiscard]] std::map<int, std::unique_ptr<SimHost>>& hosts() { return hosts_; }
   // Running leader of the newest term, if it may write, or null.
   [[nodiscard]] SimHost* leader();
+  // Like `leader`, but includes one that has applied its no-op and still waits for older read leases.
+  [[nodiscard]] SimHost* elected();
   SimHost* await_leader(Micros limit = 60 * kSecond);
   SimHost& follower();  // any host that runs and does not lead
   void isolate(SimHost& host);
@@ -57,6 +61,7 @@ class SimCluster {
   HostPlan plan;        // of hosts that are added later
 
  private:
+  SimHost* newest_leader(const std::function<bool(const SimProcess&)>& is_ready);
   void load(uint64_t generation, Micros interval, size_t padding);
 
   const uint64_t seed_;

@@ -41,6 +41,7 @@ void SimDatabase::apply_update(EntryId entry, const Update& update, ProposalId o
   const vfs::ProposalKey key = key_of(outcomes_.name_at(entry.index, entry.term), update);
   if (own != 0 ? !is_drained() : proposals_.shared_with({&key, 1}) != 0) {
     if (proposals_.all().front().waiter != nullptr) world_.counters[Count::kCommitsByName]++;
+    committed_proposals_[proposals_.all().front().id] = entry.index;
     wal_.commit_oldest(entry.index, entry.term);
     return proposals_.commit_oldest(wal_.newest());
   }
@@ -101,6 +102,18 @@ void SimDatabase::put_on_tip(Term term, vfs::TipProposal proposal) {
                    .proposal = proposal.id});
   proposals_.append(std::move(proposal));
   check();
+}
+
+std::optional<Index> SimDatabase::index_of(const vfs::CommitMark& mark) const {
+  if (!mark.is_proposed()) return mark.index;
+
+  const auto found = committed_proposals_.find(mark.proposal);
+  if (found == committed_proposals_.end()) return std::nullopt;
+  return found->second;
+}
+
+bool SimDatabase::is_undecided(const vfs::CommitMark& mark) const {
+  return mark.is_proposed() && std::ranges::contains(proposals_.all(), mark.proposal, &vfs::TipProposal::id);
 }
 
 void SimDatabase::discard(ProposalId id) {

@@ -4,6 +4,7 @@
 // of kContents numbers, and is its own checksum. So equal updates of one base are frequent, and checksums recur.
 #pragma once
 
+#include <map>
 #include <optional>
 #include <span>
 
@@ -59,6 +60,9 @@ class SimDatabase {
   [[nodiscard]] const vfs::CommitMark& tip() const { return wal_.tip(); }
   [[nodiscard]] const vfs::ProposalList& proposals() const { return proposals_; }
   [[nodiscard]] bool is_drained() const { return !wal_.has_proposed(); }
+  // Returns the entry that a former tip has become. Returns nothing if that is still proposed, or was discarded.
+  [[nodiscard]] std::optional<Index> index_of(const vfs::CommitMark& mark) const;
+  [[nodiscard]] bool is_undecided(const vfs::CommitMark& mark) const;
   [[nodiscard]] Term write_term() const { return write_term_; }
   [[nodiscard]] vfs::Outcomes& outcomes() { return outcomes_; }
   [[nodiscard]] vfs::WriteLock& write_lock() { return write_lock_; }
@@ -77,6 +81,7 @@ class SimDatabase {
   vfs::WriteLock write_lock_{sim_timings(), checks_};
   vfs::MemoryWal wal_{checks_};
   vfs::ProposalList proposals_;
+  std::map<ProposalId, Index> committed_proposals_;
   vfs::Outcomes outcomes_;
   Term write_term_ = 0;
   Term follow_term_ = 0;

@@ -195,6 +195,7 @@ void SimHost::end(End how, bool in_the_middle) {
     disk.power_loss(survival, random.next());
   }
   world.freshness.note_lease(number_, 0, 0);
+  world.unchanged.note_lease(number_, 0, 0);
   world.network.detach(*process_, is_stopping_ && how == End::kKill);
   if (std::exchange(has_successor_, false)) world.timeline.after(kOpening, [this] { start(); });
   ended_.push_back(std::move(process_));
@@ -265,14 +266,16 @@ Micros SimHost::disk_latency() {
 }
 
 Deadline SimHost::boot_time() const {
-  return first_boot_time(number_) +
-         std::chrono::microseconds(world.timeline.now() * plan.boot_clock_per_thousand / 1000);
+  const Micros passed = world.timeline.now() + world.suspended;
+  return first_boot_time(number_) + std::chrono::microseconds(passed * plan.boot_clock_per_thousand / 1000);
 }
 
 Micros SimHost::true_time_of(Deadline boot_time) const {
   if (boot_time == Deadline::max()) return UINT64_MAX;
   if (boot_time < first_boot_time(number_)) return 0;
-  return micros_of(boot_time - first_boot_time(number_)) * 1000 / plan.boot_clock_per_thousand;
+
+  const Micros passed = micros_of(boot_time - first_boot_time(number_)) * 1000 / plan.boot_clock_per_thousand;
+  return passed - std::min(passed, world.suspended);
 }
 
 void SimHost::hang_disk(Micros duration) {

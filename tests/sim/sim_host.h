@@ -16,6 +16,7 @@
 #include "tests/sim/lock_checker.h"
 #include "tests/sim/sim_network.h"
 #include "tests/sim/sim_state_machine.h"
+#include "tests/sim/unchanged_checker.h"
 
 namespace dqlite::raft::sim {
 
@@ -32,7 +33,9 @@ struct World {
   InvariantChecker checker;
   LockChecker locks{checker, timeline, counters};
   FreshnessChecker freshness{checker, timeline};
+  UnchangedChecker unchanged{checker, timeline};
   SimNetwork network;
+  Micros suspended = 0;  // has passed on the boot clocks, but not on the timeline
   uint64_t next_generation = 1;
   uint64_t next_lease = 1;
 };
@@ -49,9 +52,11 @@ struct HostPlan {
   size_t snapshot_bytes = 100;
   bool is_older_version = false;                      // which neither sends nor takes proposals under a lease
   uint32_t supported_level = kSupportedFeatureLevel;  // the feature level of its version
-  // The clock of the read leases runs on while the host is paused, and never jumps.
+  // The clock of the read leases runs on while the host is paused or suspended, and never jumps.
   uint64_t boot_clock_per_thousand = 1000;
 };
+
+constexpr char kPreviousRelease[] = "0.37.0";
 
 // The rates of two clocks that differ by as much as the margin of a read lease covers.
 constexpr uint64_t kSlowestBootClock = 889;
@@ -110,6 +115,10 @@ class SimHost {
   void note_sound(Index committed);
   void note_vote_suspended();
   [[nodiscard]] bool is_member() const { return identity.node_id != 0; }
+  // True for each older version. It announces kPreviousRelease, takes no shortcut, and lacks rule 9 of the read leases.
+  [[nodiscard]] bool runs_previous_release() const {
+    return plan.is_older_version || plan.supported_level < kSupportedFeatureLevel;
+  }
 
   // --- faults ---
   // Flips one bit of a segment that is not among the newest. False: there is none.

@@ -36,7 +36,7 @@ void SimLease::send_request() {
   link_->send([request = request_](SimLeaseServer& server, const SimLink::Handle& from) {
     server.acquire(from, request);
   });
-  state_.handle_request(now());
+  state_.handle_request(host_.boot_time(), now());
 }
 
 void SimLease::receive_reply() {

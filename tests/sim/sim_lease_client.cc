@@ -144,10 +144,15 @@ void SimLeaseClient::cancel_lease() {
 }
 
 void SimLeaseClient::run() {
+  const bool is_unchanged = transaction_.kind == Kind::kUnchanged;
+  if (is_unchanged) process()->reads().read();  // as each statement does, so the node asks for a read lease
+  if (lease_ == nullptr) world_.unchanged.granted(term_, UnchangedChecker::kLeadersOwn);
+
+  ran_at_ = now();
   base_ = process()->database().tip();
   change_ = {world_.checker.new_write(),
-             {base_.checksum, (base_.checksum + transaction_.step) % kContents},
-             transaction_.kind == SimTransaction::Kind::kLarge,
+             {base_.checksum, (base_.checksum + (is_unchanged ? 0 : transaction_.step)) % kContents},
+             transaction_.kind == Kind::kLarge,
              lease_ != nullptr};
   world_.trace.note(host_.number(), "transaction", change_.transaction, base_.checksum);
   pause(transaction_.think_time, &SimLeaseClient::commit);
@@ -158,7 +163,13 @@ void SimLeaseClient::run() {
 void SimLeaseClient::commit() {
   if (before_commit) before_commit();
   deadline_ = now() + transaction_.timeout;
-  if (transaction_.kind == SimTransaction::Kind::kRollback) return finish(Status(Code::kNotCommitted, ""));
+  change_.sent_at = now();
+  if (transaction_.kind == Kind::kUnchanged) return commit_unchanged();
+  if (transaction_.kind == Kind::kRollback) {
+    if (is_confirmed_by_read_lease()) pass_lock_on();
+    return finish(Status(Code::kNotCommitted, ""));
+  }
+
   if (process() != nullptr) process()->reads().announce_commit();
   if (lease_ == nullptr) return commit_here();
   lease_->is_active = false;
@@ -192,6 +203,7 @@ bool SimLeaseClient::send_proposal() {
   if (!database.put_on_followers_tip(base_, grant.term, {id, key, nullptr, waiter})) return false;
   proposal_ = id;
   waiter_ = waiter;
+  proposed_under_ = lease_;
   process()->follower().open.add(id, std::chrono::microseconds(transaction_.timeout), now_in(world_));
   retry_ = vfs::CommitRetry(grant.term, grant.applied);
   world_.trace.note(host_.number(), "proposal", change_.transaction, grant.term);
@@ -199,7 +211,15 @@ bool SimLeaseClient::send_proposal() {
   link_->send([change = change_](SimLeaseServer& server, const SimLink::Handle& link) {
     server.propose_remote(link, change);
   });
-  lease_->send(lease.propose(database.write_lock().queue_size().waiting != 0, now_in(world_)));
+  const bool has_next_writer = database.write_lock().queue_size().waiting != 0;
+  lease_->send(lease.propose({.checksum = change_.update.after}, has_next_writer, now_in(world_)));
+  hand_back_lease();
+  unlock();
+  return true;
+}
+
+void SimLeaseClient::hand_back_lease() {
+  vfs::LeaseState& lease = lease_->state();
   if (lease.phase() != vfs::LeasePhase::kIdle && process()->follower().pending == nullptr) {
     lease.unclaim(now_in(world_));
     process()->follower().pending = lease_;
@@ -207,8 +227,6 @@ bool SimLeaseClient::send_proposal() {
     lease_->end();
   }
   lease_.reset();
-  unlock();
-  return true;
 }
 
 bool SimLeaseClient::is_retry_due() {
@@ -249,6 +267,7 @@ void SimLeaseClient::attempt() {
   sharing::Commit request{.name = codec::transaction_name_of(change_.transaction)};
   retry_.describe(request);
   retry_.sent(grant);
+  change_.sent_at = now();
   world_.trace.note(host_.number(), "named commit", change_.transaction, grant.term);
   link_->send([request, change = change_](SimLeaseServer& server, const SimLink::Handle& link) {
     server.commit(link, request, change);
@@ -283,8 +302,13 @@ void SimLeaseClient::finish(Result<Index> outcome) {
   if (is_committed()) outcome = waiter_->mark.index;
   if (lease_ != nullptr) lease_->end();
   unlock();
+  if (outcome && transaction_.kind == Kind::kUnchanged) return await_base();
+
   if (proposal_ != 0 && process() != nullptr) {
-    if (!outcome) process()->database().discard(proposal_);
+    if (!outcome) {
+      if (const std::shared_ptr<SimLease> open = proposed_under_.lock()) open->state().end_promise();
+      process()->database().discard(proposal_);
+    }
     process()->follower().open.remove(proposal_);
   }
   outcome_ = outcome.status().code();
@@ -313,6 +337,84 @@ void SimLeaseClient::await_readers() {
   host_.process()->reads().await_readers(index_, [&checker, index = index_](bool is_released) {
     if (is_released) checker.owe_on_leader(index);
   });
+}
+
+// --- the COMMIT without changes ---
+
+bool SimLeaseClient::is_confirmed_by_read_lease() {
+  if (process() == nullptr) return false;
+
+  SimDatabase& database = process()->database();
+  const SimReads& reads = process()->reads();
+  if (lease_ == nullptr)
+    return reads.confirms(term_) && database.write_term() != 0 && database.write_lock().holder() == this;
+
+  const vfs::LeaseState& lease = lease_->state();
+  return reads.confirms(lease.grant().term) && lease.holds({.checksum = base_.checksum}, host_.boot_time());
+}
+
+void SimLeaseClient::commit_unchanged() {
+  if (process() == nullptr) return finish(Status(Code::kNotCommitted, ""));
+
+  if (is_confirmed_by_read_lease()) {
+    const sharing::Grant grant =
+        lease_ != nullptr ? lease_->state().grant() : sharing::Grant{UnchangedChecker::kLeadersOwn, term_};
+    world_.trace.note(host_.number(), "shortcut", change_.transaction, grant.term);
+    world_.counters[Count::kShortcutsTaken]++;
+    world_.unchanged.check_holder(host_.number(), grant.term, grant.lease);
+    pass_lock_on();
+    return await_base();
+  }
+
+  world_.counters[Count::kShortcutsRefused]++;
+  if (lease_ != nullptr) {
+    lease_->is_active = false;
+    return send_pages();
+  }
+
+  unlock();
+  process()->confirm_leadership(
+      term_, [self = shared_from_this()](const Result<Index>& outcome) { self->reply_ = outcome; });
+  wait([this] { return reply_ || process() == nullptr; }, deadline_, &SimLeaseClient::handle_own_outcome);
+}
+
+void SimLeaseClient::pass_lock_on() {
+  if (lease_ != nullptr) {
+    const bool has_next_writer = process()->database().write_lock().queue_size().waiting != 0;
+    lease_->is_active = false;
+    lease_->send(lease_->state().pass_on(has_next_writer, now_in(world_)));
+    if (lease_->state().phase() != vfs::LeasePhase::kIdle) world_.counters[Count::kRoundsContinued]++;
+    hand_back_lease();
+  }
+  unlock();
+}
+
+void SimLeaseClient::await_base() {
+  wait([this] { return process() == nullptr || !process()->database().is_undecided(base_); }, deadline_,
+       &SimLeaseClient::await_release);
+}
+
+void SimLeaseClient::await_release() {
+  const std::optional<Index> seen =
+      process() != nullptr ? process()->database().index_of(base_) : std::nullopt;
+  if (!seen) return finish(Status(Code::kNotCommitted, ""));
+
+  index_ = *seen;
+  const Index awaited = base_.is_proposed() ? process()->database().committed().index : base_.index;
+  process()->reads().commit_unchanged(awaited,
+                                      [self = shared_from_this()](bool) { self->is_released_ = true; });
+  wait([this] { return is_released_ || process() == nullptr; }, UINT64_MAX,
+       &SimLeaseClient::finish_unchanged);
+}
+
+void SimLeaseClient::finish_unchanged() {
+  if (!is_released_) return finish(Status(Code::kNotCommitted, ""));
+
+  outcome_ = Code::kOk;
+  world_.trace.note(host_.number(), "unchanged", change_.transaction, index_);
+  world_.counters[Count::kUnchangedAcked]++;
+  world_.unchanged.returned({change_.transaction, ran_at_, base_.checksum, index_});
+  world_.freshness.commit_returned(index_);
 }
 
 }  // namespace dqlite::raft::sim

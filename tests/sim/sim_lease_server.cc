@@ -36,9 +36,26 @@ SimLeaseServer::Session* SimLeaseServer::find(const SimLink::Handle& link) {
 }
 
 void SimLeaseServer::end_sessions(const std::function<bool(const Session&)>& ends) {
-  sessions_.remove_if([&](const Session& session) {
-    if (!ends(session)) return false;
-    if (session.grant.lease == 0) session.link->reply(Result<sharing::Grant>(vfs::leader_changed()));
+  for (auto next = sessions_.begin(); next != sessions_.end();) {
+    const auto session = next++;
+    if (!ends(*session)) continue;
+
+    if (session->grant.lease == 0) session->link->reply(Result<sharing::Grant>(vfs::leader_changed()));
+    ended_.splice(ended_.end(), sessions_, session);
+    if (host_.boot_time() >= session->promised_until) continue;
+
+    // If the lock passed on only at the next tick, that delay would hide a margin that is too small.
+    world_.counters[Count::kPromisesKept]++;
+    const Micros true_now = world_.timeline.now();
+    process_.arrive(std::max(host_.true_time_of(session->promised_until), true_now) - true_now + 1, [] {});
+  }
+  release_ended();
+}
+
+// Does what the destructor of LeasedLock does.
+void SimLeaseServer::release_ended() {
+  ended_.remove_if([this](const Session& session) {
+    if (host_.boot_time() < session.promised_until) return false;
     database_.write_lock().release(&session, now());
     return true;
   });
@@ -51,7 +68,17 @@ void SimLeaseServer::heartbeat(const SimLink::Handle& link) {
 }
 
 void SimLeaseServer::release(const SimLink::Handle& link) {
+  if (Session* session = find(link)) session->promised_until = {};
+  end_link(link);
+}
+
+void SimLeaseServer::end_link(const SimLink::Handle& link) {
   end_sessions([&link](const Session& session) { return session.link == link; });
+}
+
+void SimLeaseServer::break_links() {
+  end_sessions([](const Session& session) { return session.grant.lease != 0; });
+  process_.request_iteration();
 }
 
 void SimLeaseServer::shut_down(const SimLink::Handle& link) {
@@ -68,9 +95,10 @@ void SimLeaseServer::acquire(const SimLink::Handle& link, const sharing::Acquire
   Session& session = sessions_.emplace_back();
   session.link = link;
   session.reported_at = now();
+  session.arrived_at = host_.boot_time();
   session.owed = world_.freshness.owed();
   heartbeat(link);
-  session.takes_tip = request.takes_tip != 0 && !is_older_version_;
+  session.takes_tip = request.takes_tip != 0 && !host_.plan.is_older_version;
   vfs::WriteLock& lock = database_.write_lock();
   if (lock.acquire(&session, now(), true)) lock.reserve(&session, Deadline::max());
   lock.begin_wait(&session, now());
@@ -123,8 +151,21 @@ void SimLeaseServer::grant(Session& session) {
     for (const vfs::TipProposal& each : database_.proposals().all())
       grant.proposals.push_back({each.key.name, *each.entry});
   }
+  promise(session);
+  world_.unchanged.granted(grant.term, grant.lease);
   process_.tell_commit();
   session.link->reply(Result<sharing::Grant>(grant));
+}
+
+// Does what LeaseSession::promise does on a leader.
+void SimLeaseServer::promise(Session& session) {
+  if (!process_.reads().confirms(session.grant.term)) return;
+
+  const Deadline granted_at = host_.boot_time();
+  const vfs::LockPromise promised = vfs::promise_lock(granted_at - session.arrived_at);
+  session.grant.tip_checksum = database_.tip().checksum;
+  session.grant.held_us = micros_of(promised.held_for);
+  session.promised_until = granted_at + promised.kept_for;
 }
 
 void SimLeaseServer::check() {
@@ -156,7 +197,7 @@ void SimLeaseServer::propose_remote(const SimLink::Handle& link, const Change& c
       !propose(change, database_.tip(), session->grant.term, on_decided, true)) {
     world_.counters[Count::kProposalsRefused]++;
     link->shut_down();
-    return release(link);
+    return end_link(link);
   }
   if (++session->proposal_count == 2) world_.counters[Count::kRoundsOfSeveral]++;
   heartbeat(link);
@@ -177,13 +218,14 @@ void SimLeaseServer::commit(const SimLink::Handle& link, const sharing::Commit& 
   const Term term = database_.write_term();
   const Result<Index> admitted =
       vfs::admit_commit(request, {&leased, 1}, database_.outcomes(), term, is_in_grace());
-  count(request, admitted);
+  if (!change.is_empty()) count(request, admitted);
   if (admitted) grace_.prolong(now());
   if (!admitted || *admitted != 0) return link->reply(admitted);
-  const auto on_decided = [this, link, term](const Result<Index>& outcome) {
-    link->reply(outcome ? outcome
-                        : vfs::reply_to_commit(outcome.status(), true, term != database_.write_term()));
+  const auto on_decided = [this, link, term, has_changes = !change.is_empty()](const Result<Index>& outcome) {
+    const bool is_deposed = term != database_.write_term();
+    link->reply(outcome ? outcome : vfs::reply_to_commit(outcome.status(), has_changes, is_deposed));
   };
+  if (change.is_empty()) return process_.confirm_leadership(term, on_decided);
   propose(change, database_.tip(), term, on_decided, request.sent_term != 0);
 }
 
@@ -213,6 +255,7 @@ bool SimLeaseServer::propose(const Change& change, const vfs::CommitMark& base, 
           base, term, {write.id, key_of(name, change.update), change.is_large ? nullptr : proposal.payload}))
     return false;
   proposed_[write.id] = {term, now(), std::move(on_decided)};
+  world_.unchanged.proposed(write.id, change.sent_at);
   process_.propose(proposal);
   return true;
 }

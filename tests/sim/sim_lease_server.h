@@ -1,6 +1,6 @@
 // Runs the leader's side of leases for one database, in one process. The decisions are those of the production code:
-// WriteLock, FailoverGrace, CommitTimer, admit_commit and Outcomes. This class replaces the threads and sockets of
-// LeaseSession, and the Committer.
+// WriteLock, FailoverGrace, CommitTimer, promise_lock, admit_commit and Outcomes. This class replaces the threads and
+// sockets of LeaseSession, and the Committer.
 #pragma once
 
 #include <functional>
@@ -22,20 +22,26 @@ class SimLeaseServer {
     Update update{};
     bool is_large = false;  // true if no Grant can carry it
     bool is_named = true;
+    Micros sent_at = 0;  // of this attempt
+
+    [[nodiscard]] bool is_empty() const { return update.before == update.after; }
   };
 
-  // `is_older_version`: it knows no proposals of followers.
-  SimLeaseServer(World& world, SimProcess& process, SimDatabase& database, bool is_older_version)
-      : world_(world), process_(process), database_(database), is_older_version_(is_older_version) {}
+  SimLeaseServer(SimHost& host, SimProcess& process, SimDatabase& database)
+      : host_(host), world_(host.world), process_(process), database_(database) {}
 
   // --- the messages of a link ---
   void acquire(const SimLink::Handle& link, const sharing::Acquire& request);
   void heartbeat(const SimLink::Handle& link);
   void release(const SimLink::Handle& link);
+  // Unlike `release` and `commit`, this keeps a promised lock.
+  void end_link(const SimLink::Handle& link);
   void propose_remote(const SimLink::Handle& link, const Change& change);
   void commit(const SimLink::Handle& link, const sharing::Commit& request, const Change& change);
   // Lets the sessions run. Called in each iteration of the loop.
   void serve_queue();
+  // Ends the links that have a lease on this side only. Their clients do not notice.
+  void break_links();
 
   // --- the leader's own writers ---
   // Returns false, and has no effect, if `base` is not the tip or `term` has ended.
@@ -55,6 +61,8 @@ class SimLeaseServer {
     sharing::Grant grant;  // without a lease while it is queued
     Deadline ends_at;      // unless the client is heard before
     Deadline reported_at;  // that it is queued
+    Deadline arrived_at;   // these two are on the boot clock, which drifts
+    Deadline promised_until;
     bool is_shut_down = false;
     size_t proposal_count = 0;
     Index owed = 0;  // see FreshnessChecker; as of its request
@@ -70,19 +78,22 @@ class SimLeaseServer {
   [[nodiscard]] Deadline now() const { return now_in(world_); }
   Session* find(const SimLink::Handle& link);
   void end_sessions(const std::function<bool(const Session&)>& ends);
+  void release_ended();
   bool confirm_read_lease(Session& session);
   void grant(Session& session);
+  void promise(Session& session);
   void shut_down(const SimLink::Handle& link);
   void check();
   void count(const sharing::Commit& request, const Result<Index>& admitted);
 
+  SimHost& host_;
   World& world_;
   SimProcess& process_;
   SimDatabase& database_;
-  const bool is_older_version_;
   vfs::FailoverGrace grace_{sim_timings()};
   vfs::CommitTimer timer_{sim_timings().min_overdue};
   std::list<Session> sessions_;
+  std::list<Session> ended_;               // these keep the lock until their promise ends
   std::map<uint64_t, Proposed> proposed_;  // by write
 };
 

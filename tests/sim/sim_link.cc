@@ -58,7 +58,7 @@ void SimLink::send(std::function<void(SimLeaseServer&, const Handle&)> message) 
 }
 
 void SimLink::close() {
-  send(&SimLeaseServer::release);
+  send(&SimLeaseServer::end_link);
   is_closed_ = true;
 }
 

@@ -40,7 +40,7 @@ std::string describe(const Message& message) {
   } else if (const auto* reply = std::get_if<LeaseReply>(&message.body)) {
     text += " reply " + std::to_string(reply->sequence) + " verdict " +
             std::to_string(static_cast<int>(reply->verdict)) + " index " + std::to_string(reply->index) +
-            " released " + std::to_string(reply->released);
+            " released " + std::to_string(reply->released) + (reply->confirms_writes ? " confirms" : "");
   } else {
     text += " something else";
   }
@@ -255,7 +255,7 @@ bool SimProcess::send(const Message& message) {
   host_.world.checker.sent(host(), message, *log_);
   if (std::holds_alternative<ReturnedEntries>(message.body)) host_.world.counters[Count::kEntriesReturned]++;
   if (host_.world.trace.is_printed()) host_.world.trace.line(host(), describe(message));
-  host_.world.network.send(*this, peer->second, message.to, net::encode(message), false);
+  host_.world.network.send(*this, peer->second, message.to, encode_in_own_version(message), false);
   return true;
 }
 
@@ -314,6 +314,7 @@ void SimProcess::arrive(Micros delay, std::function<void()> job) {
 net::Hello SimProcess::make_hello(NodeId peer) {
   net::Hello hello = handshake_.make_hello(peer);
   hello.feature_level = host_.plan.supported_level;
+  if (host_.runs_previous_release() && !hello.release.empty()) hello.release = kPreviousRelease;
   return hello;
 }
 
@@ -369,7 +370,23 @@ void SimProcess::link_lost(NodeId peer) {
   if (member_ && !poisoned_ && peer != 0) member_->link_lost(peer);
 }
 
-// --- feature levels ---
+// --- older versions ---
+
+Bytes SimProcess::encode_in_own_version(const Message& message) const {
+  if (!host_.runs_previous_release() || !std::holds_alternative<LeaseReply>(message.body))
+    return net::encode(message);
+
+  Message older = message;
+  std::get<LeaseReply>(older.body).confirms_writes = false;
+  return net::encode(older);
+}
+
+// Called at an election. Rule 10 cannot take back a lease that was granted before this process was started or became a voter. So the
+// simulation assumes that a lease time passes between that and the election, and otherwise lets this leader wait.
+void SimProcess::maybe_skip_older_leases() {
+  if (!host_.runs_previous_release() || !votes_since_) return;
+  if (host_.world.timeline.now() >= *votes_since_ + kLeaseTime) applier_.allow_writes(core().term());
+}
 
 // Checks the verdict on a hello, and returns it.
 Status SimProcess::check_level(const net::Hello& hello, Status judged) {

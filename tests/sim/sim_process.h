@@ -98,6 +98,8 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   // Does what extension/server/admin/lock_commands.cc does for a launcher. `done` is not called if the process ends first.
   void ask_about_lock(const codec::LockRequest& request, Micros timeout, LockCallback done);
   void confirm_leadership();
+  // `done` gets index 0 or a failure. It is not called if the process ends or fails first.
+  void confirm_leadership(Term term, SimLeaseServer::OnDecided done);
   IndexCompletion read_index();
   [[nodiscard]] SimReads& reads() { return fresh_reads_; }
   void hand_over();
@@ -151,6 +153,7 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   struct Read {
     Index acked_before;
     StatusCompletion completion;
+    SimLeaseServer::OnDecided done;
   };
 
   std::unique_ptr<SimExecutor> executor(SimExecutor*& kept, const SimExecutor::Latency& latency);
@@ -163,6 +166,8 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   void poison(const Status& reason);
   Status check_level(const net::Hello& hello, Status judged);
   [[nodiscard]] bool understands(const Message& message) const;
+  [[nodiscard]] Bytes encode_in_own_version(const Message& message) const;
+  void maybe_skip_older_leases();
   void check_lease_reply(const Message& message);
   Status raise_directory_level(uint32_t level);
   void check_directory_level(uint32_t needed);
@@ -231,6 +236,7 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   Index seen_applied_ = 0;
   uint32_t seen_level_ = kFirstFeatureLevel;  // of the committed configuration
   Role seen_role_ = Role::kFollower;
+  std::optional<Micros> votes_since_;
 
   // --- the production code ---
   SharedNodeState shared_;
@@ -247,7 +253,7 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
 
   // --- the leased database ---
   SimDatabase database_{host_.world, state_machine_};
-  SimLeaseServer lease_server_{host_.world, *this, database_, host_.plan.is_older_version};
+  SimLeaseServer lease_server_{host_, *this, database_};
   SimFollower follower_;
 
   SimReads fresh_reads_{host_, *this};

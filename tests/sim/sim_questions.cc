@@ -121,10 +121,13 @@ void SimProcess::end_stream(uint64_t stream, Micros timeout, const codec::Fence&
 }
 
 void SimProcess::confirm_leadership() {
-  const Term term = state_machine_.leads();
+  confirm_leadership(state_machine_.leads(), [](const Result<Index>&) {});
+}
+
+void SimProcess::confirm_leadership(Term term, SimLeaseServer::OnDecided done) {
   if (!member_ || poisoned_ || term == 0) return;
   auto completion = std::make_shared<Completion<Status>>();
-  reads_.push_back({host_.world.checker.owed_by_leader(), completion});
+  reads_.push_back({host_.world.checker.owed_by_leader(), completion, std::move(done)});
   post([this, term, completion] {
     if (!poisoned_) member_->confirm_leadership(term, completion);
   });
@@ -273,15 +276,16 @@ void SimProcess::handle_applied(const Entry& entry, ProposalId own) {
   host_.world.checker.committed(host(), entry.id(), core().term());
   host_.world.checker.applied(host(), entry, state_machine_.state().hash);
   host_.world.locks.applied(entry);
-  if (entry.kind == EntryKind::kCommand && decode_write(entry.payload).kind == Write::Kind::kCreate)
-    host_.world.counters[Count::kRecreations]++;
+  const Write write = entry.kind == EntryKind::kCommand ? decode_write(entry.payload) : Write{};
+  host_.world.unchanged.applied(entry.index, write);
+  if (write.kind == Write::Kind::kCreate) host_.world.counters[Count::kRecreations]++;
   database_.applied(entry, own);
   check_replay();
 
   // A node updates a single file at any time, as when the last writer of that database closes.
   constexpr uint64_t kCommitsPerFileUpdate = 4;
   if (entry.kind == EntryKind::kCommand && mix(entry.index, generation_) % kCommitsPerFileUpdate == 0)
-    state_machine_.update_file(decode_write(entry.payload).stream);
+    state_machine_.update_file(write.stream);
 }
 
 // The open of a real node returns when its replay ends. Readers must then find all databases at the same entry [C5].
@@ -300,6 +304,7 @@ void SimProcess::check_replay() {
 
 void SimProcess::handle_leadership() {
   if (const Term term = state_machine_.leads(); term != 0) {
+    host_.world.unchanged.granted(term, UnchangedChecker::kLeadersOwn);
     database_.leadership_gained(term);
   } else {
     database_.leadership_lost();
@@ -335,6 +340,7 @@ void SimProcess::settle_questions() {
   std::erase_if(reads_, [this](const Read& read) {
     const auto answer = answer_of(read.completion);
     if (!answer) return false;
+    read.done(answer->is_ok() ? Result<Index>(Index{0}) : Result<Index>(*answer));
     if (!*answer) return true;
     host_.world.counters[Count::kReadsConfirmed]++;
     const Index applied = state_machine_.state().last.index;
@@ -396,6 +402,11 @@ void SimProcess::observe() {
   if (!host_.may_vote && self != nullptr &&
       (self->role == MemberRole::kVoter || self->promote || !self->pinned))
     checker.fail(who + "a replica votes, or may be promoted");
+  if (self == nullptr || self->role != MemberRole::kVoter) {
+    votes_since_.reset();
+  } else if (!votes_since_) {
+    votes_since_ = host_.world.timeline.now();
+  }
   const bool is_new_term = core.term() != seen_term_;
   seen_term_ = core.term();
   seen_applied_ = core.applied_index();
@@ -403,6 +414,7 @@ void SimProcess::observe() {
     host_.world.counters[Count::kElections]++;
     host_.world.trace.note(host(), "leads", core.term());
     checker.became_leader(host(), core.term(), *log_);
+    maybe_skip_older_leases();
   }
   if (core.role() != seen_role_ || is_new_term)
     host_.world.trace.note(host(), "role", static_cast<uint64_t>(core.role()), core.term());

@@ -33,9 +33,19 @@ bool SimReads::has_lease() const {
   return process_.boot_time() < lease().valid_until.load();
 }
 
+Deadline SimReads::confirms_until() const {
+  if (host_.runs_previous_release()) return {};
+  return std::min(lease().valid_until.load(), lease().confirms_until.load());
+}
+
+bool SimReads::confirms(Term term) const {
+  return process_.boot_time() < confirms_until() && lease().term.load() == term;
+}
+
 // --- reads ---
 
 void SimReads::read(Confirmed done) {
+  read_at_ = process_.boot_time();
   if (process_.member() != nullptr) lease().was_read.store(true);
   if (!has_lease()) return begin_barrier(std::move(done));
 
@@ -89,10 +99,16 @@ void SimReads::await_readers(Index index, Returned done) {
 }
 
 void SimReads::commit_unchanged() {
-  if (process_.member() == nullptr) return;
+  if (process_.member() != nullptr) commit_unchanged(applied(), {});
+}
 
+void SimReads::commit_unchanged(Index index, Returned done) {
   world_.counters[Count::kUnchangedCommits]++;
-  await_readers(applied());
+  const bool is_only_member = lease().valid_until.load() == Deadline::max();
+  if (!is_only_member && lease().released.load() < index) return await_readers(index, std::move(done));
+
+  world_.freshness.commit_returned(index);
+  if (done) done(true);
 }
 
 bool SimReads::try_end(const Commit& commit) {
@@ -116,12 +132,23 @@ bool SimReads::try_end(const Commit& commit) {
 
 void SimReads::note_lease() {
   world_.freshness.note_lease(host_.number(), host_.true_time_of(lease().valid_until.load()), applied());
+  world_.unchanged.note_lease(host_.number(), lease().term.load(), host_.true_time_of(confirms_until()));
+}
+
+void SimReads::count_idle_return() {
+  const Deadline previous = std::exchange(seen_valid_until_, lease().valid_until.load());
+  const Deadline boot_now = process_.boot_time();
+  const bool was_voided =
+      seen_valid_until_ == Deadline() && boot_now < previous && previous != Deadline::max();
+  if (was_voided && boot_now >= read_at_ + LeaseHolder::kReadIdleTime)
+    world_.counters[Count::kIdleLeasesReturned]++;
 }
 
 void SimReads::advance() {
   if (process_.member() == nullptr) return;
 
   note_lease();
+  count_idle_return();
 
   const Core& core = process_.core();
   const bool is_first = world_.freshness.note_commit(core.commit_index(), core.role() == Role::kLeader);

@@ -132,6 +132,7 @@ void Simulation::happen(Fault fault, Random& random) {
   if (fault == Fault::kSingle) return disturb_launcher(host, random);
   if (fault == Fault::kFreshRead) return begin_reads(host, random);
   if (fault == Fault::kSlowMember) return slow_down(host, random);
+  if (fault == Fault::kSuspend) return suspend(random);
   if (fault == Fault::kRestoreMany) return restore_many(random);
   if (fault == Fault::kReplace) return host.replace_process(random.below(3) == 0);
   if (fault == Fault::kChangeVersion) {
@@ -329,17 +330,26 @@ void Simulation::maybe_downgrade(const SimHost& dropping, Random& random) {
 void Simulation::begin_transactions(SimHost& first, Random& random) {
   using Kind = SimTransaction::Kind;
   SimHost* host = &first;
-  for (uint64_t count = 1 + random.below(6); count > 0; count--) {
+  for (uint64_t count = 1 + random.below(8); count > 0; count--) {
     SimTransaction transaction;
     const uint64_t kind = random.below(12);
     transaction.kind = kind == 0 ? Kind::kRollback : kind <= 2 ? Kind::kLarge : Kind::kSmall;
+    if (random.below(3) == 0) transaction.kind = Kind::kUnchanged;
     transaction.step = 1 + random.below(kContents - 1);
     transaction.think_time = random.below(random.below(10) == 0 ? 300 * kMillisecond : kMillisecond);
     transaction.is_active = random.below(2) == 0;
-    transaction.timeout = random.below(kStillUnderWay);
+    // Only a short timeout can end within the promise of a round.
+    transaction.timeout = random.below(random.below(10) == 0 ? 50 * kMillisecond : kStillUnderWay);
     transactions_.push_back(SimLeaseClient::begin(*host, transaction));
     if (random.below(3) == 0) host = &any_host(random);
   }
+  if (random.below(6) == 0) break_links_after(random.below(10 * kMillisecond));
+}
+
+void Simulation::break_links_after(Micros delay) {
+  cluster_.world.timeline.after(delay, [this] {
+    if (SimHost* leads = cluster_.leader()) leads->process()->lease_server().break_links();
+  });
 }
 
 // True if all members know each other's addresses. They find each other by these, so one moves only when all
@@ -466,6 +476,7 @@ void Simulation::calm() {
   network.heal();
   network.unclog();
   network.set_plan({});
+  if (plan_.interval_of(Fault::kSuspend) != 0) suspend(client_random_);
   for (const auto& [number, host] : cluster_.hosts()) {
     host->empty_disk();
     host->hang_disk(0);
@@ -526,6 +537,7 @@ void Simulation::live() {
   if (!cluster_.settle(limit)) return cluster_.world.checker.fail("not settled:" + cluster_.describe());
   if (SimHost* leads = cluster_.leader())
     cluster_.world.checker.check_acked_are_there(leads->process()->state_machine().state().last.index);
+  cluster_.world.unchanged.check_all_were_seen();
   check_loss_is_told();
 }
 

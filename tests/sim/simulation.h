@@ -45,6 +45,7 @@ class Simulation {
   void change_members(Fault fault, SimHost& asked, Random& random);
   void maybe_downgrade(const SimHost& dropping, Random& random);
   void begin_transactions(SimHost& first, Random& random);
+  void break_links_after(Micros delay);
   bool everybody_knows_the_addresses();
   bool knows_the_cluster(SimHost& host);
   void take_care();
@@ -58,6 +59,7 @@ class Simulation {
   SimLauncher& any_launcher(Random& random);
   void disturb_launcher(SimHost& host, Random& random);
   void begin_reads(SimHost& host, Random& random);
+  void suspend(Random& random);
   void slow_down(SimHost& host, Random& random);
   void draw_boot_clock();
   [[nodiscard]] bool is_whole();

@@ -67,6 +67,7 @@ void Simulation::note_loss(const std::set<int>& gone_back) {
   if (heard <= ends.front().index) kept = std::max(kept, heard);
   checker.lose(kept, ends.front(), term);
   cluster_.world.freshness.lose(checker.highest_commit());
+  cluster_.world.unchanged.lose();
   is_loss_known_ = heard > kept;
   for (const int number : gone_back) cluster_.host(number).give_up_behind(kept);
 }

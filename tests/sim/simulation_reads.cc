@@ -1,4 +1,4 @@
-// Part of the simulation in which the hosts read under leases: the classes `fresh-read` and `slow-member`.
+// Part of the simulation in which the hosts read under leases: the classes `fresh-read`, `suspend` and `slow-member`.
 #include <algorithm>
 #include <array>
 
@@ -6,13 +6,19 @@
 
 namespace dqlite::raft::sim {
 
-// A host keeps its lease for LeaseHolder::kIdleTime after its last read. So most phases are short, or it would never be idle.
+// Most phases are short, because a host becomes idle only if it does not read after the next `suspend`.
 void Simulation::begin_reads(SimHost& host, Random& random) {
   if (host.is_running() && random.below(2) == 0) host.process()->reads().commit_unchanged();
 
   const Micros interval = (20 + random.below(400)) * kMillisecond;
   const Micros duration = random.below(3) == 0 ? random.below(4 * kSecond) : 0;
   keep_reading(host, interval, duration);
+}
+
+// A run is shorter than LeaseHolder::kReadIdleTime. So most of that time passes at once, and a host that was read lately takes a lease
+// again, and returns it within the next seconds.
+void Simulation::suspend(Random& random) {
+  cluster_.suspend(micros_of(LeaseHolder::kReadIdleTime) - random.below(3 * kSecond));
 }
 
 // Most hosts are slow for long enough to be refused a lease.
