@@ -102,7 +102,7 @@ class Summary:
         self._show(*self._between(TPCC_DEFERRED, TPCC, "rate", Result.rate))
         self._want(*self._beside(INSERT, "etcd"), at_least=1)
         self._show(*self._beside(INSERT, "postgres"))
-        self._show(f"{LONE_WRITER}: p50 of one writer on a follower, ms", [result.p50() for result in self._of(LONE_WRITER)])
+        self._show(f"{LONE_WRITER}: p50 of one writer that starts on a follower, ms", [result.p50() for result in self._of(LONE_WRITER)])
 
     def _of(self, case: Case, name: str = THIS) -> list[Result]:
         return self._results.get(case, {}).get(name, [])

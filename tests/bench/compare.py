@@ -25,7 +25,7 @@ from subjects import INSERT, READ_THEN_WRITE, READ_WORK_WRITE, SELECT, Extension
 
 THIS = "this"
 LOWEST_RATIO = 0.9
-PAUSE_SECONDS = 4  # longer than a node stays prepared for reads after the last one
+PAUSE_SECONDS = 61  # longer than a node keeps its read lease after the last read
 
 
 class Build:
