@@ -39,7 +39,8 @@ void ErrorDelivery::fail_unconfirmed() {
   // A reset or a close cannot be made to fail. Its handle may be closed already, and then runs no statement.
   if (handle() == nullptr || next_running(handle()) == nullptr || is_inside_reset()) return;
   // A write that has found another schema has read nothing else, and SQLite runs it again.
-  if (has_expired_writer(handle())) return;
+  sqlite3_stmt* writer = running_statements(handle()).only_writer;
+  if (writer != nullptr && sqlite3_expired != nullptr && sqlite3_expired(writer) != 0) return;
 
   // The error comes first, because the message needs memory.
   force_step_error(handle());

@@ -28,17 +28,6 @@ uint32_t sum_of_counters(sqlite3* handle) {
   return sum;
 }
 
-// Returns how many attempts in a row of the running statement have found another schema. `earlier` is the previous result, which
-// may be that of another statement. SQLite's own counter covers all runs of a cached statement.
-uint32_t count_expired_attempts(sqlite3* handle, uint32_t earlier) {
-  if (!has_expired_writer(handle)) return 0;
-
-  sqlite3_stmt* writer = running_statements(handle).only_writer;
-  const auto prepared_again =
-      static_cast<uint32_t>(sqlite3_stmt_status(writer, SQLITE_STMTSTATUS_REPREPARE, 0));
-  return std::min(earlier, prepared_again) + 1;
-}
-
 }  // namespace
 
 // If SQLite was built without mutexes, sqlite3_db_mutex returns an invalid address.
@@ -254,7 +243,7 @@ int PendingWrite::end_phase_two() {
   if (phase_ == Phase::kSealed) abandon();
   // Statements such as PRAGMA optimize expire themselves, and then commit.
   if (std::exchange(transaction_.keeps_lock, false)) pass_lock_on();
-  expired_attempts_ = 0;
+  expired_attempts_.reset();
 
   transaction_.was_locked = false;
   // After a change of hosts, the snapshot never shows that its base was committed, although this transaction was.
@@ -289,7 +278,7 @@ void PendingWrite::unseal() {
 // Ends a transaction that was not proposed, and releases the write lock unless its statement will run again.
 void PendingWrite::abandon() {
   transaction_.is_confirmed = !transaction_.has_conflict && is_confirmed_by_read_lease();
-  expired_attempts_ = count_expired_attempts(handle_.get(), expired_attempts_);
+  const uint32_t attempts = expired_attempts_.count(handle_.get());
 
   if (!frames_.empty() || transaction_.proposed_frames != 0 || is_committed_early())
     view_.discard_own_frames();
@@ -302,8 +291,8 @@ void PendingWrite::abandon() {
   if (transaction_.has_conflict) {
     drop_lease();
     lock_.queue_next_transaction();
-  } else if (expired_attempts_ > 1) {
-    keep_lock();
+  } else if (attempts > 1) {
+    keep_lock(attempts);
   } else if (transaction_.is_confirmed) {
     pass_lock_on();
   } else {
@@ -328,9 +317,9 @@ bool PendingWrite::is_confirmed_by_read_lease() const {
 
 // Reserves the lock while SQLite prepares the statement again. Otherwise a series of migrations could change the schema before each
 // attempt, and SQLite gives up after 50. The time doubles with each attempt, because a large schema takes long to read.
-void PendingWrite::keep_lock() {
+void PendingWrite::keep_lock(uint32_t attempts) {
   constexpr uint32_t kMostDoublings = 4;
-  const uint32_t doublings = std::min(expired_attempts_ - 2, kMostDoublings);
+  const uint32_t doublings = std::min(attempts - 2, kMostDoublings);
 
   access_.write->write_lock().reserve(&lock_,
                                       access_.node->timings().deferred_reservation * (1 << doublings));

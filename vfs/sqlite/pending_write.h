@@ -22,6 +22,7 @@
 
 #include "vfs/commit/outcomes.h"
 #include "vfs/os/sqlite_api.h"
+#include "vfs/sqlite/expired_attempts.h"
 #include "vfs/sqlite/lock_client.h"
 #include "vfs/sqlite/wal_view.h"
 
@@ -205,7 +206,7 @@ class PendingWrite {
   void committed(const CommitMark& mark);
   void abandon();
   [[nodiscard]] bool is_confirmed_by_read_lease() const;
-  void keep_lock();
+  void keep_lock(uint32_t attempts);
   void pass_lock_on();
   void finish_lease();
   int write_header(const FrameHeader& header, bool& is_complete);
@@ -231,7 +232,7 @@ class PendingWrite {
   Transaction transaction_;
   FrameList frames_;
   uint64_t committed_index_ = 0;
-  uint32_t expired_attempts_ = 0;  // the writes in a row that have found another schema
+  ExpiredAttempts expired_attempts_;
 };
 
 }  // namespace dqlite::vfs

@@ -84,13 +84,6 @@ RunningStatements running_statements(sqlite3* handle) {
   return running;
 }
 
-bool has_expired_writer(sqlite3* handle) {
-  if (handle == nullptr || sqlite3_expired == nullptr) return false;
-
-  sqlite3_stmt* writer = running_statements(handle).only_writer;
-  return writer != nullptr && sqlite3_expired(writer) != 0;
-}
-
 // Only the statement of a blob has no text.
 bool is_writable_blob(sqlite3_stmt* statement) {
   return statement != nullptr && sqlite3_sql(statement) == nullptr && sqlite3_stmt_readonly(statement) == 0;

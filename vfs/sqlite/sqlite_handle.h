@@ -23,8 +23,6 @@ struct RunningStatements {
 };
 // Returns the first running statement and the only writer, from one pass over the handle's statements.
 RunningStatements running_statements(sqlite3* handle);
-// True if the only running writer has expired, as one does that finds another schema. SQLite then prepares it again.
-bool has_expired_writer(sqlite3* handle);
 // True for the statement behind a blob that is open for writing.
 bool is_writable_blob(sqlite3_stmt* statement);
 // Returns the first word of a statement in upper case. Skips blanks, semicolons and comments.

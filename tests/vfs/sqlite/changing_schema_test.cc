@@ -27,6 +27,18 @@ TEST_GROUP_BASE(ChangingSchema, ConfirmingLeases) {
     }
   };
 
+  // Imitates SQLITE_OMIT_DEPRECATED.
+  struct WithoutDeprecatedRoutines {
+    const sqlite3_api_routines* const real = sqlite3_api;
+    sqlite3_api_routines changed = *real;
+
+    WithoutDeprecatedRoutines() {
+      changed.expired = nullptr;
+      set_sqlite_api(&changed);
+    }
+    ~WithoutDeprecatedRoutines() { set_sqlite_api(real); }
+  };
+
   Session own{host};
 
   // A reservation that is left behind outlasts the busy timeout.
@@ -43,11 +55,7 @@ TEST_GROUP_BASE(ChangingSchema, ConfirmingLeases) {
     for (Process* process : std::array<Process*, 2>{&place.process, &host})
       LONGS_EQUAL_TEXT(SQLITE_OK, Session(*process).attempt("BEGIN IMMEDIATE; ROLLBACK"), place.name);
   }
-};
-
-TEST(ChangingSchema, a_write_succeeds_beside_a_connection_that_migrates_whenever_it_gets_the_lock) {
-  for (const bool confirms : {true, false}) {
-    if (!confirms) host.read_lease().confirms_until = Deadline();
+  void write_beside_migrations() {
     for (const Place& place : places) {
       Migrator migrator{Session(host)};
       Session sql(place.process);
@@ -58,8 +66,34 @@ TEST(ChangingSchema, a_write_succeeds_beside_a_connection_that_migrates_whenever
       check_lock_is_free(place);
     }
   }
+};
+
+TEST(ChangingSchema, a_write_succeeds_beside_a_connection_that_migrates_whenever_it_gets_the_lock) {
+  write_beside_migrations();
+  host.read_lease().confirms_until = Deadline();
+  write_beside_migrations();
+
   await_applied();
   LONGS_EQUAL(28, own.number(kSumOfAll));
+}
+
+TEST(ChangingSchema, a_write_succeeds_if_sqlite_does_not_say_that_it_has_expired) {
+  const WithoutDeprecatedRoutines sqlite;
+  write_beside_migrations();
+}
+
+TEST(ChangingSchema,
+     repeated_failures_of_a_statement_keep_no_lock_if_sqlite_does_not_say_that_it_has_expired) {
+  const WithoutDeprecatedRoutines sqlite;
+  own.run("CREATE TABLE u(x NOT NULL)");
+  await_applied();
+  for (const Place& place : places) {
+    Session sql(place.process);
+    for (int run = 0; run < 3; run++) {
+      LONGS_EQUAL_TEXT(SQLITE_CONSTRAINT_NOTNULL, sql.attempt("INSERT INTO u VALUES(NULL)"), place.name);
+      check_lock_is_free(place);
+    }
+  }
 }
 
 // For the VFS, the last attempt of such a statement looks like a second one that has found another schema.
