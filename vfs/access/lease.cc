@@ -92,7 +92,9 @@ bool Lease::send(const LeaseState::Output& output, Clock::duration timeout) noex
   bool is_sent = false;
   try {
     if (output.heartbeat) link_->queue(*output.heartbeat);
-    if (output.link == LinkAction::kRelease) link_->queue(sharing::Release{});
+    // After a mere close, the server would keep the lock promise of a grant that is on its way.
+    if (output.link == LinkAction::kRelease || output.link == LinkAction::kClose)
+      link_->queue(sharing::Release{});
     is_sent = !link_->has_output() || link_->flush(Clock::now() + timeout).is_ok();
   } catch (const std::bad_alloc&) {
     // Closing the link releases the lease, too.

@@ -198,3 +198,17 @@ TEST(UnchangedCommit, A7_a_server_keeps_a_promised_lock_when_the_link_is_cut) {
     CHECK(Clock::now() >= sent_at + std::chrono::microseconds(grant->held_us));
   }
 }
+
+TEST(UnchangedCommit, a_client_that_stops_waiting_gives_up_the_promise_of_a_grant_that_may_be_on_its_way) {
+  Session holder(host);
+  holder.run("BEGIN IMMEDIATE");
+  const int releases = follower.route.count(Kind::kRelease);
+  {
+    Session sql(follower);
+    sql.busy_timeout(1);
+    LONGS_EQUAL(SQLITE_BUSY, sql.attempt("BEGIN IMMEDIATE"));
+  }
+
+  eventually([&] { return follower.route.count(Kind::kRelease) > releases; });
+  holder.run("ROLLBACK");
+}
