@@ -447,8 +447,9 @@ CommitCounts LeaseServer::commit_counts() {
 }
 
 bool LeaseServer::hold_write_locks(std::list<LeasedLock>& locks, Deadline deadline) {
-  if (codec::ReadLease* lease = node_.hosted_read_lease())
-    lease->leader_changes_until = boot_time() + (deadline - Clock::now()) + node_.timings().transfer_timeout;
+  codec::ReadLease* lease = node_.hosted_read_lease();
+  Deadline changes_until = boot_time() + (deadline - Clock::now()) + node_.timings().transfer_timeout;
+  if (lease != nullptr) lease->leader_changes_until = changes_until;
 
   std::vector<SharedDatabase> leased = node_.databases().active_databases();
   if (leased.size() > kMostHeldLeases) leased.resize(kMostHeldLeases);
@@ -468,6 +469,11 @@ bool LeaseServer::hold_write_locks(std::list<LeasedLock>& locks, Deadline deadli
       has_all &= hold(held, node_.leads_here() || std::ranges::contains(leased, database), deadline);
     }
   }
+
+  // Otherwise the writers behind a long transaction would go on ignoring their busy timeouts.
+  if (lease != nullptr && !has_all)
+    lease->leader_changes_until.compare_exchange_strong(changes_until,
+                                                        boot_time() + node_.timings().first_reply);
   return has_all;
 }
 

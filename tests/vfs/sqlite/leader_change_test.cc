@@ -1,6 +1,7 @@
 // A writer outlasts its busy timeout while the leader changes.
 #include <atomic>
 #include <future>
+#include <list>
 
 #include "tests/vfs/sharing/confirming_leases.h"
 
@@ -38,4 +39,15 @@ TEST(LeaderChange, a_writer_waits_beyond_its_busy_timeout_only_while_the_leader_
     LONGS_EQUAL_TEXT(SQLITE_OK, write_during_transfer(place.process), place.name);
     place.machine.read_lease().leader_changes_until = Deadline();
   }
+}
+
+TEST(LeaderChange, a_transfer_that_gets_no_lock_prolongs_no_further_wait) {
+  cluster.timings->transfer_timeout = 10 * kLongTime;
+  Session holder(guest);
+  holder.run("BEGIN IMMEDIATE");
+
+  std::list<LeasedLock> locks;
+  CHECK_FALSE(host.lease_server().hold_write_locks(locks, Clock::now()));
+  CHECK(host.read_lease().leader_changes_until.load() < boot_time() + kLongTime);
+  holder.run("ROLLBACK");
 }
