@@ -374,7 +374,7 @@ bool LeaderDatabase::may_be_retried(const Status& status) const {
   if (code == kNotLeaderFailure) {
     return !was_asked_ || !has_several_statements(sql_) || status.message() == not_leader().message;
   }
-  // A node that has named itself as the leader only pretends to open the database if it cannot serve (ClientSession::open).
+  // A node that cannot serve acknowledges the open but opens nothing (ClientSession::open), so the request has not run.
   if (code == kNotFoundFailure) return true;
   if (code != 0) return !was_asked_ && code == SQLITE_BUSY;
   return is_temporary(status) && !(was_asked_ && may_write_);
@@ -383,7 +383,8 @@ bool LeaderDatabase::may_be_retried(const Status& status) const {
 RemoteFailure LeaderDatabase::failure_of(const Status& status) {
   if (was_interrupted_) return {SQLITE_INTERRUPT, "interrupted"};
   const uint64_t code = node_ ? node_->failure_code() : 0;
-  const bool is_lost = code == 0 ? is_temporary(status) : code == kNotLeaderFailure;
+  const bool is_lost =
+      code == 0 ? is_temporary(status) : code == kNotLeaderFailure || code == kNotFoundFailure;
   const std::string earlier = is_lost && is_continued_
                                   ? " (earlier statements took effect, except those of an open transaction)"
                                   : "";
