@@ -8,7 +8,7 @@
 //      with the lowest weight leads
 //   3. a candidate of this node's weight has a burst (burst_meter.h): it leads at once, if its delay is measured and has given it
 //      no mark of slowness, and no other voter is less than half as far from this node. The transfer is not made while a
-//      remote client is connected or a long transaction is open
+//      remote client is connected, a long transaction is open, or a member runs a release before 0.40.0
 //   4. this node has led for `leader_cooldown`, and the candidate of its weight with the most transactions in the last
 //      `locality_window` has waited for this node during a tenth of that time: it leads, if it has three times as many
 //      transactions as the members that would then be farther from the leader. Unlike rule 3, this also takes
@@ -22,23 +22,17 @@
 // that fails whenever it leads, is tried less and less often.
 #pragma once
 
-#include <atomic>
-#include <functional>
 #include <map>
 #include <optional>
 #include <string>
-#include <thread>
 
 #include "codec/base/clock.h"
-#include "codec/base/threads/mutex.h"
 #include "extension/node/burst_meter.h"
 #include "raft/node.h"
 #include "vfs/lock/lock_timings.h"
 #include "vfs/sharing/lease_server.h"
 
 namespace dqlite::extension {
-
-class ClientCounts;
 
 struct LeaderChoice {
   raft::Member member;
@@ -106,44 +100,6 @@ class LeaderPolicy {
   vfs::CommitCounts last_counts_;    // at the previous check
   std::map<raft::NodeId, Peer> peers_;
   Deadline next_burst_check_;  // `note_commit` returns false until then
-};
-
-// Makes the leadership transfers that LeaderPolicy chooses, between transactions so that none fails.
-//
-// A transfer runs on a thread of its own, `dqlite-transfer`, because it waits for writers. After a burst, the thread of the follower's
-// link starts that thread, which then also makes the choice. One thread at a time calls the methods.
-class LeaderBalancer {
- public:
-  // All three must outlive this object.
-  LeaderBalancer(raft::Node& consensus, vfs::LeaseServer& lease_server, const ClientCounts& clients);
-  ~LeaderBalancer() { join(); }
-  LeaderBalancer(const LeaderBalancer&) = delete;
-  LeaderBalancer& operator=(const LeaderBalancer&) = delete;
-
-  // Called about once a second. Never waits. Throws if there is no memory or no thread.
-  void check(const raft::NodeStatus& status);
-  // Follows no further burst, and waits for the end of a transfer, which takes at most twice `transfer_timeout`.
-  void join();
-
- private:
-  void note_commit(const vfs::FollowerCommit& commit);
-  bool is_thread_running() DQLITE_REQUIRES(mutex_);
-  void start_thread(std::function<void()> work) DQLITE_REQUIRES(mutex_);
-
-  // These three run on the thread.
-  void follow_burst(raft::NodeId id);
-  void transfer_and_log(const LeaderChoice& choice, raft::Term term);
-  Status transfer(const LeaderChoice& choice, raft::Term term);
-
-  raft::Node& consensus_;
-  vfs::LeaseServer& lease_server_;
-  const ClientCounts& clients_;
-  const vfs::LockTimings& timings_;
-  // Each transaction of a follower takes it, so it is never held during a call of the consensus or of the lease server.
-  Mutex mutex_;
-  LeaderPolicy policy_ DQLITE_GUARDED_BY(mutex_){timings_};
-  std::atomic<bool> has_finished_{false};  // the thread
-  std::thread thread_ DQLITE_GUARDED_BY(mutex_);
 };
 
 }  // namespace dqlite::extension

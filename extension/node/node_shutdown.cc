@@ -11,7 +11,7 @@
 #include "codec/base/log/log_queue.h"
 #include "codec/base/threads/worker.h"
 #include "extension/node/health/node_condition.h"
-#include "extension/node/leader_policy.h"
+#include "extension/node/leader_balancer.h"
 #include "extension/node/local_node.h"
 #include "extension/node/node_archive.h"
 #include "extension/node/replicated_databases.h"

@@ -1,4 +1,4 @@
-// Every time constant of the write path, each with what it trades off.
+// The time constants of the write path, each with what it trades off. Those of a lock promise are in vfs/access/lease_protocol.cc.
 //
 // These times affect liveness only: they decide who waits and for how long, and never what is committed. The
 // algorithm that uses them is in vfs/lock/README.md. The product uses kLockTimings. Tests pass
@@ -143,8 +143,8 @@ struct LockTimings {
   // Earlier bursts are remembered for one to two times this long. If shorter, chance moves leadership under a light load.
   Duration burst_memory = Millis(300000);
   // Replaces transfer_timeout in the wait for open transactions after a burst, to which two round trips are added. If shorter,
-  // a follower's round outlasts it (round_limit). If longer, a long transaction makes writers with a short busy timeout fail.
-  Duration burst_lock_wait = Millis(100);
+  // ordinary transactions outlast it. Near first_reply, a long transaction makes a follower's writer without a busy handler fail.
+  Duration burst_lock_wait = Millis(25);
   // Steady writes are counted over this time. If shorter, chance moves leadership.
   Duration locality_window = Millis(10000);
   // What a transaction on a follower is taken to wait beyond its round trips. Without it, leadership would not follow a

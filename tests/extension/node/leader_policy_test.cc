@@ -303,14 +303,14 @@ TEST(LeaderPolicy, a_slow_sole_writer_leads_only_if_its_distance_explains_its_ma
 TEST(LeaderPolicy, a_burst_moves_leadership_when_it_has_lost_100_ms) {
   await_candidates();
   LONGS_EQUAL(34, commits_until_chosen());
-  CHECK(lock_wait == 103ms);
+  CHECK(lock_wait == 28ms);
 }
 
 TEST(LeaderPolicy, a_burst_between_distant_members_needs_ten_commits_and_waits_less_than_a_deadlock) {
-  member(2).round_trip = member(3).round_trip = 200ms;
+  member(2).round_trip = member(3).round_trip = 300ms;
   await_candidates();
   LONGS_EQUAL(10, commits_until_chosen());
-  CHECK(lock_wait == 400ms);
+  CHECK(lock_wait == 475ms);
 }
 
 TEST(LeaderPolicy, a_slow_round_trip_does_not_shorten_a_burst) {
@@ -353,6 +353,15 @@ TEST(LeaderPolicy, a_burst_that_cannot_be_followed_asks_for_a_status_ten_times_a
     requests +=
         policy.note_commit({.member = 2, .begins_lease = true, .total = counts.total++}, now += 4ms) ? 1 : 0;
   LONGS_EQUAL(10, requests);
+}
+
+TEST(LeaderPolicy, a_burst_moves_nothing_during_a_rolling_upgrade) {
+  await_candidates();
+  member(3).version = "0.37.0";
+  LONGS_EQUAL(kNever, commits_until_chosen());
+
+  member(3).version = "0.40.0";
+  CHECK(commits_until_chosen(25) != kNever);
 }
 
 TEST(LeaderPolicy, a_burst_never_outweighs_the_weights) {
