@@ -108,24 +108,26 @@ void LeaseSession::promise(LeasedLock& leased, sharing::Grant& grant, Clock::dur
   if (link_.wait_ended(Clock::now())) return;
 
   LockPromise promised = promise_lock(waited);
+  TipDigest tip{grant.tip_checksum, grant.tip_page_count};
   if (Lease* upstream = leased.grant.lease.get()) {
     const Deadline held_until = upstream->held_until();
     const Deadline now = boot_time();
     if (held_until <= now) return;
 
     promised.held_for = std::min(promised.held_for, waited + (held_until - now));
-    const TipDigest tip = upstream->tip();
-    grant.tip_checksum = tip.checksum;
-    grant.tip_page_count = tip.page_count;
-  } else if (grant.takes_proposals == 0) {
-    const CommitMark tip = leased.writer.database().tip().mark;
-    grant.tip_checksum = tip.checksum;
-    grant.tip_page_count = tip.page_count;
+    tip = upstream->tip();
+  } else {
+    if (grant.takes_proposals == 0) {
+      const CommitMark mark = leased.writer.database().tip().mark;
+      tip = {mark.checksum, mark.page_count};
+    }
+    // The end of a term takes proposals off the tip that the next leader may commit. The write term is cleared first, so an
+    // unchanged term shows that the tip is complete.
+    if (replication_.leadership().write_term() != grant.term) return;
   }
 
-  // The end of a term takes proposals off the tip that the next leader may commit. It clears the term before that.
-  if (leased.grant.lease == nullptr && replication_.leadership().write_term() != grant.term) return;
-
+  grant.tip_checksum = tip.checksum;
+  grant.tip_page_count = tip.page_count;
   grant.held_us = static_cast<uint64_t>(promised.held_for / std::chrono::microseconds(1));
   leased.promised_until = Clock::now() + promised.kept_for;
 }

@@ -14,7 +14,7 @@ namespace dqlite::vfs {
 class LeaseTable;
 
 // A place in the queue for another process, and later its write lock. The destructor releases the lock, but not before
-// `promised_until`.
+// `promised_until`. It sleeps until then, so the caller must hold no mutex.
 struct LeasedLock : LockOwner {
   LeasedLock(LeaseTable& leases, std::shared_ptr<HostWriter> database, LockOwner client);
   ~LeasedLock();

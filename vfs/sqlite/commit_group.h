@@ -60,8 +60,8 @@ class CommitGroup {
   [[nodiscard]] bool has_changes() const;
   // Commits these changes, and sets the outcome of every database that the transaction has locked for writing.
   int commit();
-  // Ends a write transaction without changes. It needs no entry, but what it read is true only if the node still
-  // leads [A7], and if that is committed.
+  // Ends a write transaction without changes. It needs no entry, but what it read is true only if the read lease or
+  // a majority confirms its write lock [A7], and if that state is committed.
   int confirm_leadership();
   // Called at the commit frame if COMMIT_PHASETWO is too late. Commits now if that is possible. Otherwise refuses the
   // transaction if an error would be lost.
