@@ -46,7 +46,7 @@ class Disk:
         self._file.touch()
         self._file.chmod(0o644)  # PostgreSQL may run as another user
         self.set_sync_delay(0)
-        self.before = ("env", f"LD_PRELOAD={REPOSITORY}/build/slow_sync.so", f"SYNC_DELAY_FILE={self._file}")
+        self.before: tuple[str, ...] = ("env", f"LD_PRELOAD={REPOSITORY}/build/slow_sync.so", f"SYNC_DELAY_FILE={self._file}")
 
     def set_sync_delay(self, delay_ms: float) -> None:
         with open(self._file, "r+b") as file:  # truncating it would crash the processes that have mapped it

@@ -8,6 +8,7 @@ import pathlib
 import statistics
 import sys
 import time
+from collections.abc import Callable
 
 import cluster_machines
 from framework_django import Site, run_task
@@ -142,7 +143,9 @@ class JobQueue(Row):
             self.violations.append(f"{name} lost {jobs.lost} jobs, and ran {jobs.repeated} twice")
 
 
-ROWS = {"migrations": Migrations, "site": Requests, "queue": JobQueue}
+ROWS: dict[str, Callable[[dict[str, Subject], argparse.Namespace, contextlib.ExitStack], Row]] = {
+    "migrations": Migrations, "site": Requests, "queue": JobQueue,
+}
 
 
 def parse_options() -> argparse.Namespace:
