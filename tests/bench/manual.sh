@@ -1,13 +1,16 @@
 #!/bin/bash
-# Measures all figures of README.md and docs/performance.md, in one run of about 29 minutes. See README.md here.
+# Measures all figures of README.md and docs/performance.md, in one run of about an hour. See README.md here.
 set -u
 cd "$(dirname "${BASH_SOURCE[0]}")" || exit
 
 # A missed target does not end the run, because the manual also reports the workloads that are slower.
 code=0
+../released/build cbb191dc || exit
 ./cluster.sh tpcc tpcc_deferred tpcb insert update web --rounds 5 --seconds 1.5 || code=1
 ./cluster.sh mix atomic atomic_log --rounds 3 --seconds 15 || code=1  # shorter rounds end before its conflicts have made it slower
 ./cluster.sh mix/single mix/tenants={6,100}/reconnect --rounds 5 || code=1
+./everyday.sh || code=1
+./frameworks.sh --old ../../build/released/cbb191dc || code=1
 ./sick_member.sh || code=1
 ./program.sh --only writer --only open --only idle || code=1
 ./run.sh --only latency --only writers --only guest_writes --only read_first --only selects --only encryption --rounds 5 --seconds 0.4 || code=1

@@ -23,6 +23,7 @@ THIS, OLD, POSTGRES, FULL, NORMAL = "this", "old", "PostgreSQL", "SQLite, FULL",
 WORKER = (sys.executable, pathlib.Path(__file__).with_name("program_worker.py"))
 SECONDS_BEFORE_WRITES = 30
 IDLE_SECONDS = 5
+READ_LEASE_SECONDS = 60  # a machine renews its lease for this long after a read
 
 Figures = dict[str, list[float]]
 
@@ -171,7 +172,7 @@ class Benchmark:
             time.sleep(IDLE_SECONDS)
             return (self._clusters[name].wake_ups() - before) / IDLE_SECONDS / len(MACHINES)
 
-        time.sleep(IDLE_SECONDS)
+        time.sleep(READ_LEASE_SECONDS + IDLE_SECONDS)
         wake_ups = self._measure("wake-ups a second of an idle machine", list(self._clusters), once)
         self.table.require("wake-ups", wake_ups[THIS], at_most=60)
 
