@@ -318,8 +318,8 @@ bool PendingWrite::is_confirmed_by_read_lease() const {
 // Reserves the lock while SQLite prepares the statement again. Otherwise a series of migrations could change the schema before each
 // attempt, and SQLite gives up after 50. The time doubles with each attempt, because a large schema takes long to read.
 void PendingWrite::keep_lock(uint32_t attempts) {
-  constexpr uint32_t kMostDoublings = 4;
-  const uint32_t doublings = std::min(attempts - 2, kMostDoublings);
+  constexpr uint32_t kMostReservationDoublings = 4;
+  const uint32_t doublings = std::min(attempts - 2, kMostReservationDoublings);
 
   access_.write->write_lock().reserve(&lock_,
                                       access_.node->timings().deferred_reservation * (1 << doublings));
