@@ -307,7 +307,7 @@ TEST(LeaderPolicy, a_burst_moves_leadership_when_it_has_lost_100_ms) {
 }
 
 TEST(LeaderPolicy, a_burst_between_distant_members_needs_ten_commits_and_waits_less_than_a_deadlock) {
-  member(2).round_trip = member(3).round_trip = 300ms;
+  member(2).round_trip = member(3).round_trip = 240ms;
   await_candidates();
   LONGS_EQUAL(10, commits_until_chosen());
   CHECK(lock_wait == 475ms);
