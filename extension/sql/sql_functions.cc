@@ -28,6 +28,7 @@
 #include "extension/sql/tables.h"
 #include "vfs/sqlite/connection_registry.h"
 #include "vfs/sqlite/error_codes.h"
+#include "vfs/sqlite/planned_failure.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
 namespace dqlite::extension {
@@ -336,6 +337,21 @@ Status exec_on_leader(sqlite3_context* context, Arguments arguments) {
   return Status::ok();
 }
 
+// Every database of the handle gets the plan, so that it outlasts a DETACH.
+Status fail_next_commit(sqlite3_context* context, ConnectionNode&, Arguments arguments) {
+  const std::string how = text_at(row_of_arguments(arguments), 0);
+  const auto* planned = std::ranges::find(vfs::kPlannedFailures, how, &vfs::PlannedFailure::name);
+  if (planned == std::end(vfs::kPlannedFailures)) {
+    return {
+        Code::kInvalid,
+        "invalid argument to dqlite_fail_commit(): expected 'not committed', 'unknown' or 'unknown but committed'"};
+  }
+
+  for (vfs::Connection* each : vfs::ConnectionRegistry::of(sqlite3_context_db_handle(context)))
+    each->plan_failure(*planned);
+  return Status::ok();
+}
+
 Status stop(sqlite3_context*, ConnectionNode& node, Arguments) {
   NodeEntry& entry = node_registry().entry_of(node.connection->node());
   node_registry().stopper().stop_until_restart(entry, Clock::now() + kExitTime);
@@ -435,6 +451,7 @@ constexpr Function kFunctions[] = {
     {"dqlite_wait", 1, 1, kWithNode<interruptible<wait_for_position>>},
     {"dqlite_transaction", 0, 0, kWithNode<interruptible<name_of_transaction>>},
     {"dqlite_outcome", 1, 1, kWithNode<interruptible<outcome_of_transaction>>},
+    {"dqlite_fail_commit", 1, 1, kWithNode<fail_next_commit>},
     {"dqlite_start", 1, 2, guarded<start>},
     {"dqlite_exec", -1, -1, guarded<exec_on_leader>},
     {"dqlite_serve", 0, 0, kWithNode<serve_node>},

@@ -109,6 +109,7 @@ int CommitGroup::commit() {
   for (PendingWrite* write : all_) {
     if (is_member(write)) (write->is_sealed() ? changed : unchanged).push_back(write);
   }
+  take_planned_failure();
   std::vector<CommitPart> parts;
   Status status = prepare(changed);
   if (status) {
@@ -148,10 +149,19 @@ Status CommitGroup::prepare(const std::vector<PendingWrite*>& changed) {
                                      " from an earlier transaction that failed or timed out"};
   }
   for (const PendingWrite* write : changed) DQLITE_TRY(write->verify_frames());
-  return await_earlier_files();
+  return await_proposal();
 }
 
-Status CommitGroup::await_earlier_files() const {
+// The plan is the handle's, so it is taken from all its databases, whichever of them this transaction changes.
+void CommitGroup::take_planned_failure() {
+  for (PendingWrite* write : all_) {
+    if (const PlannedFailure* planned = write->take_planned_failure()) planned_failure_ = planned;
+  }
+}
+
+// The last step before any proposal. Waits until the files that the program has written earlier are stored.
+Status CommitGroup::await_proposal() const {
+  if (planned_failure_ != nullptr && !planned_failure_->commits) return planned_failure_->status();
   return fence_.is_set() ? await_files(timeout_ms_) : Status::ok();
 }
 
@@ -161,7 +171,7 @@ Status CommitGroup::propose(std::span<CommitPart> parts, const TransactionName& 
       parts, {.timeout_ms = timeout_ms_, .name = named.name, .named_after = named.after, .fence = fence_});
   // A named transaction gets kBusy while leadership is handed over, and only a LeaseClient retries it.
   if (named.name != 0 && status.code() == Code::kBusy) return {Code::kNotCommitted, status.message()};
-  return status;
+  return status.is_ok() && planned_failure_ != nullptr ? planned_failure_->status() : status;
 }
 
 int CommitGroup::confirm_leadership() {
@@ -192,7 +202,8 @@ int CommitGroup::confirm_leadership() {
 
 int CommitGroup::commit_early(const PlainDatabases& plain) {
   if (std::ranges::count_if(all_, [this](const PendingWrite* write) { return is_member(write); }) == 1) {
-    if (const Status stored = await_earlier_files(); !stored.is_ok()) return handle_.fail_commit(stored);
+    take_planned_failure();
+    if (const Status ready = await_proposal(); !ready.is_ok()) return handle_.fail_commit(ready);
 
     // `own_` keeps its frames, because SQLite may read some of them again (walRewriteChecksums).
     CommitPart part = own_.part_with(own_.frames());

@@ -73,7 +73,8 @@ class CommitGroup {
   [[nodiscard]] NodeAccess& node() const { return *own_.database().node; }
   [[nodiscard]] bool is_member(const PendingWrite* write) const;
   Status prepare(const std::vector<PendingWrite*>& changed);
-  [[nodiscard]] Status await_earlier_files() const;
+  void take_planned_failure();
+  [[nodiscard]] Status await_proposal() const;
   Status propose(std::span<CommitPart> parts, const TransactionName& named);
 
   PendingWrite& own_;
@@ -82,6 +83,7 @@ class CommitGroup {
   SqliteHandle& handle_;
   const int timeout_ms_;
   const codec::Fence fence_;
+  const PlannedFailure* planned_failure_ = nullptr;
 };
 
 }  // namespace dqlite::vfs

@@ -23,6 +23,7 @@
 #include "codec/options/parameters.h"
 #include "vfs/options/open_request.h"
 #include "vfs/sqlite/commit_group.h"
+#include "vfs/sqlite/connection_settings.h"
 #include "vfs/sqlite/error_delivery.h"
 #include "vfs/sqlite/joining_schema.h"
 #include "vfs/sqlite/open_mark.h"
@@ -30,21 +31,6 @@
 #include "vfs/sqlite/snapshot_upgrade.h"
 
 namespace dqlite::vfs {
-
-// Frame numbers in the private wal-index begin again from 1 when this many frames are in the file. The numbers have 32
-// bits, and each 4096 of them take another region of memory [V-D2].
-constexpr uint64_t kRenumberAfter = 32768;
-
-struct ConnectionOptions {
-  int timeout_ms = 5000;   // timeout of COMMIT, of founding a cluster, and of catching up
-  uint32_t page_size = 0;  // wanted for a database without pages; 0: SQLite chooses
-  // The limit for the pages that a transaction changes in this database.
-  uint64_t max_transaction_mb = parameter::kMaxTransaction.default_amount;
-  uint64_t renumber_after = kRenumberAfter;
-  uint32_t idle_ms = 0;  // idle timeout of a write transaction on a follower; 0: that of the host
-  // Replaces `timeout_ms` for COMMIT, and for the waits of a write and of a read for a leader.
-  int write_timeout_ms = timeout_ms;
-};
 
 class Connection {
  public:
@@ -94,10 +80,17 @@ class Connection {
   [[nodiscard]] NodeAccess& node() { return *access_.node; }
   [[nodiscard]] const std::string& name() const { return access_.write->name(); }
   [[nodiscard]] const DatabaseAccess& access() const { return access_; }
-  // Makes writes fail unless this node leads, as the clients of the gateway expect.
-  void write_on_leader_only() { lock_.forbid_leases(); }
+  // Makes writes fail unless this node leads, as the clients of the gateway expect. A client cannot change its settings.
+  void write_on_leader_only() {
+    lock_.forbid_leases();
+    serves_client_ = true;
+  }
   [[nodiscard]] ErrorDelivery& errors() { return errors_; }
-  [[nodiscard]] const ConnectionOptions& options() const { return options_; }
+  [[nodiscard]] const ConnectionSettings& settings() const { return settings_; }
+  [[nodiscard]] const ConnectionOptions& options() const { return settings_.options(); }
+  // Calls ConnectionSettings::set, and needs no node. kRefused: a transaction is open, or the connection serves a client.
+  Status change_setting(const parameter::Declaration& declared, const std::string& typed);
+  void plan_failure(const PlannedFailure& failure) { write_.plan_failure(failure); }
   [[nodiscard]] const codec::Fence& fence() const { return fence_; }
   // Replaces the fence of this process, on a connection that serves another process.
   void set_fence(const codec::Fence& fence) { fence_ = fence; }
@@ -130,7 +123,7 @@ class Connection {
   [[nodiscard]] bool is_inherited() const { return is_inherited_.load(std::memory_order_relaxed); }
   // Returns the ID of the database as of the last transaction; 0: it had none.
   [[nodiscard]] uint64_t database_id() const { return database_id_; }
-  [[nodiscard]] const OpenRequest& request() const { return request_; }
+  [[nodiscard]] const OpenRequest& request() const { return settings_.request(); }
   // kRefused, with what to do, while a transaction of the parent is open.
   [[nodiscard]] Status check_reopen() const;
   void reopen(std::shared_ptr<void> node_owner, DatabaseAccess access);
@@ -151,7 +144,6 @@ class Connection {
   CommitGroup commit_group(sqlite3* writer);
   [[nodiscard]] Deadline deadline() const;
   [[nodiscard]] uint32_t page_size() const;
-  int pragma(char** arguments);
   int lock_read(bool is_first_slot);
   int move_snapshot();
   int check_available();
@@ -181,7 +173,7 @@ class Connection {
   DatabaseAccess access_;
   std::atomic<bool> is_inherited_{false};
   std::atomic<uint64_t> database_id_{access_.write->id()};  // a forked child cannot ask `access_`
-  const ConnectionOptions options_;
+  ConnectionSettings settings_;
   SqliteHandle handle_;
   std::atomic<std::thread::id> last_thread_;  // that took or released a lock
 
@@ -194,13 +186,13 @@ class Connection {
   uint32_t first_page_size_ = 0;     // from SQLite's WAL header, for a database without pages
   int delayed_refusal_ = SQLITE_OK;  // see `lock_read`
   bool lacks_own_write_ = false;
+  bool serves_client_ = false;
   bool has_seen_content_ = false;
   std::atomic<bool> has_written_{false};
   CheckpointState checkpoint_;
-  const OpenRequest request_;  // with which a forked child opens the database again
   ErrorDelivery errors_;
-  codec::Fence fence_ = request_.fence;
-  std::optional<OpenMark> open_mark_{std::in_place, request_.path};
+  codec::Fence fence_ = request().fence;
+  std::optional<OpenMark> open_mark_{std::in_place, request().path};
 };
 
 }  // namespace dqlite::vfs

@@ -245,15 +245,15 @@ LockClient::Attempt LockClient::acquire_at_once() {
 // A grant is late if another process writes, or if the leader or the host is gone. Only in the second case is a read barrier
 // slow, too. Neither wait depends on a lock of the application, so neither can be a deadlock [V-B1].
 Result<WriteGrant> LockClient::request_grant() {
-  Result<WriteGrant> grant = access_.write->request_grant({}, timeout_ms_);
+  Result<WriteGrant> grant = access_.write->request_grant({}, timeout_ms());
   if (!outlasts_failover_ || grant.status().code() != Code::kTimeout) return grant;
 
   const Deadline begin = Clock::now();
-  const Deadline end = begin + std::chrono::milliseconds(timeout_ms_);
+  const Deadline end = begin + std::chrono::milliseconds(timeout_ms());
   const bool has_leader =
       access_.node->read_barrier(end, [this] { return handle_.is_interrupted(); }).is_ok();
   if (!has_leader || Clock::now() < begin + timings().first_reply) return grant;
-  return access_.write->request_grant(Clock::now() + timings().grace_for_guests, timeout_ms_);
+  return access_.write->request_grant(Clock::now() + timings().grace_for_guests, timeout_ms());
 }
 
 // SQLite calls no busy handler within a transaction, because with stock SQLite a wait could not help [V-B2].
@@ -354,7 +354,7 @@ int LockClient::refuse_busy(const Status& reason) {
 
 // Makes xSleep on this thread wait for this database's write lock, and then for a grant if that may take time.
 void LockClient::expect_lock() {
-  awaited = {access_.node, access_.write, this, timeout_ms_, may_lease_};
+  awaited = {access_.node, access_.write, this, timeout_ms(), may_lease_};
 }
 
 // True if a transfer or an election may be what keeps the lock from this connection.
@@ -429,7 +429,7 @@ Status LockClient::become_writable() {
     expect_nothing();
     return retries;
   };
-  return access_.node->become_writable(may_lease_, timeout_ms_,
+  return access_.node->become_writable(may_lease_, timeout_ms(),
                                        other_holders().empty() ? wait_for_leader : NodeAccess::BusyHandler(),
                                        [this] { return handle_.is_interrupted(); });
 }
@@ -522,7 +522,7 @@ bool LockClient::acquire_lock(WaitLimit& limit) {
 // gives up. After a grant the reservation may be unlimited, so the caller must acquire the lock or call `renew`.
 Result<WriteGrant> LockClient::wait_for_grant(WaitLimit& limit, Deadline end) {
   if (access_.node->leads_here()) {
-    Result<WriteGrant> at_once = access_.write->request_grant({}, timeout_ms_);
+    Result<WriteGrant> at_once = access_.write->request_grant({}, timeout_ms());
     if (at_once.status().code() != Code::kTimeout) return at_once;
   }
 
@@ -538,7 +538,7 @@ Result<WriteGrant> LockClient::wait_for_grant(WaitLimit& limit, Deadline end) {
       if (!writable) {
         grant = writable;
       } else if (limit.is_optional()) {
-        grant = access_.write->request_grant(Clock::now(), timeout_ms_);
+        grant = access_.write->request_grant(Clock::now(), timeout_ms());
       } else {
         grant = request_grant();
       }

@@ -31,6 +31,7 @@
 #include <vector>
 
 #include "vfs/access/node_access.h"
+#include "vfs/sqlite/connection_settings.h"
 #include "vfs/sqlite/sqlite_handle.h"
 
 namespace dqlite::vfs {
@@ -53,14 +54,14 @@ class LockClient : public LockOwner {
     Clock::duration think_time{};  // from the first read of a deferred transaction to its request
   };
 
-  // With `outlasts_failover`, the wait for a leader or a host does not count against the busy timeout.
-  LockClient(const DatabaseAccess& access, SqliteHandle& handle, int timeout_ms,
-             PartsOf<LockClient> clients_of, bool outlasts_failover = false)
+  // For a program with a fence, the wait for a leader or a host does not count against the busy timeout.
+  LockClient(const DatabaseAccess& access, SqliteHandle& handle, const ConnectionSettings& settings,
+             PartsOf<LockClient> clients_of)
       : access_(access),
         handle_(handle),
-        timeout_ms_(timeout_ms),
+        settings_(settings),
         clients_of_(clients_of),
-        outlasts_failover_(outlasts_failover) {}
+        outlasts_failover_(settings.request().fence.is_set()) {}
   ~LockClient();
   LockClient(const LockClient&) = delete;
   LockClient& operator=(const LockClient&) = delete;
@@ -165,10 +166,11 @@ class LockClient : public LockOwner {
   bool wait_for_lock(WaitLimit& limit);
   bool acquire_lock(WaitLimit& limit);
   Result<WriteGrant> wait_for_grant(WaitLimit& limit, Deadline end);
+  [[nodiscard]] int timeout_ms() const { return settings_.options().write_timeout_ms; }
 
   const DatabaseAccess& access_;
   SqliteHandle& handle_;
-  const int timeout_ms_;
+  const ConnectionSettings& settings_;
   const PartsOf<LockClient> clients_of_;
   const bool outlasts_failover_;
   bool may_lease_ = true;

@@ -35,7 +35,7 @@ ActivityProbe::ActivityProbe(sqlite3* handle)
     : handle_(handle), mutex_(handle == nullptr || lacks_mutexes() ? nullptr : sqlite3_db_mutex(handle)) {}
 
 bool ActivityProbe::was_active() {
-  if (mutex_ == nullptr) return false;
+  if (is_blind()) return false;
   // A forked child must not inherit the handle's mutex from a thread that it does not have.
   const MutexLock no_fork(ConnectionRegistry::fork_mutex());
   if (sqlite3_mutex_try(mutex_) != SQLITE_OK) return true;
@@ -59,8 +59,8 @@ bool PendingWrite::change_phase(Phase to) {
 void PendingWrite::watch() {
   Lease* lease = transaction_.grant.lease.get();
   if (lease == nullptr) return;
-  lease->set_idle_timeout(idle_ms_);
   probe_ = ActivityProbe(handle_.get());
+  lease->set_idle_timeout(static_cast<uint32_t>(settings_.idle_ms(!probe_.is_blind()).value_or(0)));
   lease->watch([this] { return probe_.was_active(); });
 }
 
@@ -157,10 +157,11 @@ int PendingWrite::write_page(FramePage page, bool& is_complete) {
 
 int PendingWrite::append_frame(const FrameHeader& header, Bytes image, bool& is_complete) {
   if (const int rc = prepare_page(header.page_number, image); rc != SQLITE_OK) return rc;
-  if ((uint64_t{header.slot} + 1) * image.size() > max_mb_ << 20) {
+  if ((uint64_t{header.slot} + 1) * image.size() > settings_.options().max_transaction_mb << 20) {
     transaction_.is_too_large = true;
     return handle_.fail(SQLITE_FULL,
-                        "transaction too large: it changes more than " + std::to_string(max_mb_) +
+                        "transaction too large: it changes more than " +
+                            std::to_string(settings_.options().max_transaction_mb) +
                             " MB of pages, the limit set by max_transaction; raise it in the URI, or set "
                             "DQLITE_MAX_TRANSACTION; for remote clients, set that variable on every voter");
   }
@@ -307,7 +308,7 @@ void PendingWrite::abandon() {
 // True if the transaction has seen every proposal that can still be committed. Its COMMIT then needs no message [A7].
 bool PendingWrite::is_confirmed_by_read_lease() const {
   const WriteGrant& grant = transaction_.grant;
-  if (read_mode_ == ReadMode::kLinearizable || !access_.state->read_lease().confirms(grant.term))
+  if (settings_.read_mode() == ReadMode::kLinearizable || !access_.state->read_lease().confirms(grant.term))
     return false;
   if (grant.lease == nullptr)
     return access_.node->leads_here() && access_.write->write_lock().is_holder(&lock_);
@@ -412,6 +413,7 @@ void PendingWrite::leak_inherited() {
   std::construct_at(&transaction_.grant.lease);
   transaction_ = {};
   frames_.clear();
+  planned_failure_ = nullptr;
 }
 
 }  // namespace dqlite::vfs

@@ -19,11 +19,14 @@
 #include <cstdint>
 #include <optional>
 #include <span>
+#include <utility>
 
 #include "vfs/commit/outcomes.h"
 #include "vfs/os/sqlite_api.h"
+#include "vfs/sqlite/connection_settings.h"
 #include "vfs/sqlite/expired_attempts.h"
 #include "vfs/sqlite/lock_client.h"
+#include "vfs/sqlite/planned_failure.h"
 #include "vfs/sqlite/wal_view.h"
 
 namespace dqlite::vfs {
@@ -42,6 +45,7 @@ class ActivityProbe {
   // True if a call of SQLite is running, or the counters have changed since the last call. Never waits for SQLite.
   // One thread at a time, while the handle is open.
   bool was_active();
+  [[nodiscard]] bool is_blind() const { return mutex_ == nullptr; }
 
  private:
   sqlite3* handle_ = nullptr;
@@ -54,14 +58,12 @@ class PendingWrite {
   enum class Phase : uint8_t { kNone, kOpen, kSealed, kCommitted };
 
   PendingWrite(const DatabaseAccess& access, SqliteHandle& handle, WalView& view, LockClient& lock,
-               uint64_t max_mb, uint32_t idle_ms = 0, ReadMode read_mode = ReadMode::kByRole)
+               const ConnectionSettings& settings)
       : access_(access),
         handle_(handle),
         view_(view),
         lock_(lock),
-        max_mb_(max_mb),
-        idle_ms_(idle_ms),
-        read_mode_(read_mode),
+        settings_(settings),
         frames_(access.node->frame_list()) {}
   ~PendingWrite() { unwatch(); }
   PendingWrite(const PendingWrite&) = delete;
@@ -160,6 +162,10 @@ class PendingWrite {
   }
   [[nodiscard]] std::optional<int> outcome() const { return transaction_.outcome; }
 
+  // --- for dqlite_fail_commit(): the plan outlasts transactions, but not a fork ---
+  void plan_failure(const PlannedFailure& failure) { planned_failure_ = &failure; }
+  const PlannedFailure* take_planned_failure() { return std::exchange(planned_failure_, nullptr); }
+
   // --- in a forked child: neither uses the parent's node ---
   void unlock_inherited() {
     phase_ = Phase::kNone;
@@ -223,9 +229,7 @@ class PendingWrite {
   SqliteHandle& handle_;
   WalView& view_;
   LockClient& lock_;
-  const uint64_t max_mb_;
-  const uint32_t idle_ms_;
-  const ReadMode read_mode_;
+  const ConnectionSettings& settings_;
   ActivityProbe probe_;  // used by the lease's thread between `watch` and `unwatch`
   Phase phase_ = Phase::kNone;
   std::atomic<const sqlite3*> writer_{nullptr};  // only compared; null in the phase none
@@ -233,6 +237,7 @@ class PendingWrite {
   FrameList frames_;
   uint64_t committed_index_ = 0;
   ExpiredAttempts expired_attempts_;
+  const PlannedFailure* planned_failure_ = nullptr;
 };
 
 }  // namespace dqlite::vfs

@@ -385,7 +385,7 @@ Status open_main(const char* name, sqlite3_file* file, int flags, int attempts =
   if (request.fence.is_set() && !request.parameters.timeout_ms)
     options.write_timeout_ms = codec::kMaxTakeoverMs;
   options.renumber_after = node->renumber_after;
-  options.idle_ms = static_cast<uint32_t>(request.parameters.values.amount(parameter::kIdle).value_or(0));
+  options.host_idle_ms = node->idle_ms;
   if (request.max_transaction_mb) {
     options.max_transaction_mb = static_cast<uint64_t>(*request.max_transaction_mb);
   }

@@ -24,8 +24,9 @@ namespace dqlite::vfs {
 struct OpenedNode {
   NodeAccess* node = nullptr;
   int timeout_ms = 5000;
-  uint64_t renumber_after = kRenumberAfter;  // only tests change it
-  std::shared_ptr<void> owner{};             // keeps the node from being destroyed
+  uint64_t renumber_after = kRenumberAfter;       // only tests change it
+  std::shared_ptr<void> owner{};                  // keeps the node from being destroyed
+  int idle_ms = parameter::kIdle.default_amount;  // of the host
 };
 
 // Finds and starts nodes. The extension implements this (extension/server/process/node_registry.h). Any thread.

@@ -13,6 +13,7 @@
 
 #include "vfs/access/node_access.h"
 #include "vfs/pages/wal_index.h"
+#include "vfs/sqlite/connection_settings.h"
 #include "vfs/sqlite/sqlite_handle.h"
 
 namespace dqlite::vfs {
@@ -36,8 +37,8 @@ std::string unsupported_wal_access(const std::string& action);
 
 class WalView {
  public:
-  WalView(const DatabaseAccess& access, SqliteHandle& handle, int timeout_ms, uint64_t renumber_after)
-      : access_(access), handle_(handle), timeout_ms_(timeout_ms), renumber_after_(renumber_after) {}
+  WalView(const DatabaseAccess& access, SqliteHandle& handle, const ConnectionSettings& settings)
+      : access_(access), handle_(handle), settings_(settings) {}
 
   // --- the wal-index ---
   void* map(size_t region);
@@ -76,7 +77,7 @@ class WalView {
   [[nodiscard]] bool is_exact() const;
   [[nodiscard]] bool is_tip() const { return !hides_pages_ && access_.state->is_tip(view_.mark); }
   // Waits until all that SQLite was given is committed. Returns false if it is not, or not in time.
-  bool wait_until_committed() const { return wait_until_committed(timeout_ms_); }
+  bool wait_until_committed() const { return wait_until_committed(settings_.options().timeout_ms); }
   bool wait_until_committed(int timeout_ms) const;
 
   // --- pages ---
@@ -125,7 +126,7 @@ class WalView {
  private:
   [[nodiscard]] bool needs_new_header() const { return must_rebuild_ || drops_cache_ || has_own_frames_; }
   [[nodiscard]] bool is_renumbering_due(const DatabaseView& view) const {
-    return view.backfill > offset_ + renumber_after_;
+    return view.backfill > offset_ + settings_.options().renumber_after;
   }
   [[nodiscard]] uint32_t private_number(uint64_t sequence) const {
     return static_cast<uint32_t>(sequence - offset_);
@@ -139,8 +140,7 @@ class WalView {
 
   const DatabaseAccess& access_;
   SqliteHandle& handle_;
-  const int timeout_ms_;
-  const uint64_t renumber_after_;
+  const ConnectionSettings& settings_;
 
   WalIndex index_;
   bool is_mapped_ = false;

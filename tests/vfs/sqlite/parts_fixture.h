@@ -14,7 +14,8 @@ struct Parts {
 
   explicit Parts(TestNode& node, const std::string& name = "app.db", uint64_t renumber_after = kRenumberAfter)
       : access(std::move(*node.access().access(name, kTimeoutMs))),
-        view(access, handle, kTimeoutMs, renumber_after) {
+        settings({.timeout_ms = kTimeoutMs, .max_transaction_mb = 1, .renumber_after = renumber_after},
+                 OpenRequest()) {
     handle.set_handle(&raw);
     index = static_cast<WalIndexHeader*>(view.map(0));
   }
@@ -108,10 +109,11 @@ struct Parts {
   sqlite3* raw = sql.handle();
   DatabaseAccess access;
   SqliteHandle handle{file_of(raw, "main")};
-  WalView view;
+  ConnectionSettings settings;
+  WalView view{access, handle, settings};
   JoiningSchema schema{access, handle, view, no_others};
-  LockClient lock{access, handle, kTimeoutMs, no_others};
-  PendingWrite write{access, handle, view, lock, 1};
+  LockClient lock{access, handle, settings, no_others};
+  PendingWrite write{access, handle, view, lock, settings};
   SnapshotUpgrade upgrade{access, handle, view, lock, write};
   WalIndexHeader* index = nullptr;
   bool is_complete = false;

@@ -1,0 +1,45 @@
+#include "vfs/sqlite/connection_settings.h"
+
+#include <algorithm>
+
+#include "codec/file_store.h"
+#include "codec/options/settings.h"
+
+namespace dqlite::vfs {
+namespace {
+
+ReadMode chosen_read_mode(const std::optional<std::string>& word, const std::string& database) {
+  if (word == "linearizable") return ReadMode::kLinearizable;
+  return word == "local" || codec::is_file_store(database) ? ReadMode::kLocal : ReadMode::kFresh;
+}
+
+}  // namespace
+
+std::optional<int> ConnectionSettings::idle_ms(bool is_observed) const {
+  if (own_idle_ms_ || is_observed) return own_idle_ms_;
+  return std::max(kUnobservedIdleMs, options_.host_idle_ms);
+}
+
+Status ConnectionSettings::set(const parameter::Declaration& declared, const std::string& typed) {
+  const std::string value = codec::clean_value(typed);
+  if (value.empty())
+    return {Code::kInvalid, "the value is empty; give one, such as '" + codec::default_text(declared) + "'"};
+  DQLITE_TRY(codec::check_stray_characters(value));
+  if (const std::string mistake = codec::mistake_in_value(declared, value); !mistake.empty())
+    return {Code::kInvalid, mistake};
+
+  // `idle` stays out of the request, where it would become the default of a node that a forked child starts.
+  codec::ParameterValues parsed;
+  parsed.set(declared, value);
+  if (&declared == &parameter::kRead) {
+    request_.read_mode = chosen_read_mode(parsed.text(declared), request_.path.name);
+  } else if (&declared == &parameter::kTimeout) {
+    options_.timeout_ms = options_.write_timeout_ms = parsed.amount_or_default(declared);
+    request_.parameters.timeout_ms = options_.timeout_ms;
+  } else {
+    own_idle_ms_ = parsed.amount(declared);
+  }
+  return Status::ok();
+}
+
+}  // namespace dqlite::vfs
