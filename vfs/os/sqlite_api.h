@@ -20,6 +20,7 @@ void set_sqlite_api(const sqlite3_api_routines* api);
 
 // True if SQLite was built for a single thread.
 bool lacks_mutexes();
+bool lacks_progress_callback();
 // Return why dqlite can have no tables in this SQLite, or no clients. Empty if it can.
 std::string why_no_tables();
 std::string why_no_clients();

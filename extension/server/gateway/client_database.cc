@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <cctype>
+#include <exception>
 #include <string>
 #include <thread>
 #include <utility>
@@ -153,20 +154,47 @@ Failure ClientDatabase::set_up() {
   if (limit_rights(handle_, rights_) != SQLITE_OK) return failure_of(handle_);
   if (register_foreign_key_switch(handle_) != SQLITE_OK) return failure_of(handle_);
   if (register_fence_function(handle_) != SQLITE_OK) return failure_of(handle_);
-  const auto progress = [](void* self) -> int {
-    return static_cast<ClientDatabase*>(self)->may_continue() ? 0 : 1;
-  };
-  sqlite3_progress_handler(handle_, kProgressSteps, progress, this);
   const auto committing = [](void* self) -> int {
-    static_cast<ClientDatabase*>(self)->is_committing_ = true;
-    return 0;
+    ClientDatabase& database = *static_cast<ClientDatabase*>(self);
+    database.is_committing_ = database.watch_ == nullptr || database.watch_->begin_commit();
+    return database.is_committing_ ? 0 : 1;
   };
   sqlite3_commit_hook(handle_, committing, this);
   const auto busy = [](void* self, int attempt) -> int {
     return static_cast<ClientDatabase*>(self)->wait_for_write_lock(attempt);
   };
   sqlite3_busy_handler(handle_, busy, this);
+  return watch_statements();
+}
+
+Failure ClientDatabase::watch_statements() {
+  if (!vfs::lacks_progress_callback()) {
+    const auto progress = [](void* self) -> int {
+      return static_cast<ClientDatabase*>(self)->may_continue() ? 0 : 1;
+    };
+    sqlite3_progress_handler(handle_, kProgressSteps, progress, this);
+    return {};
+  }
+
+  try {
+    watch_ = std::make_unique<StatementWatch>(
+        handle_, [this] { return socket_.poll_interest() == ClientSocket::Interest::kAnswer; });
+  } catch (const std::exception& error) {
+    return ClientFailure{SQLITE_BUSY, std::string("cannot start a thread: ") + error.what()};
+  }
   return {};
+}
+
+int ClientDatabase::first_step(sqlite3_stmt* statement) {
+  is_committing_ = returns_rows_ = false;
+  if (watch_ != nullptr) watch_->begin_statement();
+  return statement == nullptr ? SQLITE_DONE : step(statement);
+}
+
+// `may_continue` says why a statement must complete in these two states.
+int ClientDatabase::step(sqlite3_stmt* statement) {
+  const bool must_complete = is_committing_ || returns_rows_;
+  return watch_ == nullptr || must_complete ? sqlite3_step(statement) : watch_->step(statement);
 }
 
 // The busy handler. Like SQLite's own it sleeps in the VFS, which waits for the write lock there. But a client that
@@ -189,9 +217,12 @@ bool ClientDatabase::may_continue() {
 
 // Called while a statement runs or waits. It is ended if this returns false.
 bool ClientDatabase::is_wanted() {
+  const bool was_watched = watch_ != nullptr && watch_->set_watching(false);
   const ClientSocket::Interest interest = socket_.poll_interest();
   if (interest == ClientSocket::Interest::kNodeStops && service_.phase() == Service::Phase::kProcessExits)
     stop_for_good();
+
+  if (was_watched) watch_->set_watching(true);
   return interest == ClientSocket::Interest::kAnswer;
 }
 
@@ -211,7 +242,9 @@ ClientFailure ClientDatabase::for_client(const ClientFailure& failure) const {
 }
 
 ClientFailure ClientDatabase::reason() const {
-  const ClientFailure failure = failure_of(handle_);
+  const bool was_cancelled = watch_ != nullptr && watch_->has_cancelled();
+  const ClientFailure failure =
+      was_cancelled ? ClientFailure{SQLITE_INTERRUPT, "interrupted"} : failure_of(handle_);
   const bool was_stopped = failure.code == SQLITE_INTERRUPT || failure.code == SQLITE_BUSY;
   return was_stopped && service_.is_over() ? not_leader() : failure;
 }

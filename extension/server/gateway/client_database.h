@@ -11,6 +11,7 @@
 
 #include <chrono>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 
@@ -18,6 +19,7 @@
 #include "extension/server/gateway/client_rights.h"
 #include "extension/server/gateway/client_socket.h"
 #include "extension/server/gateway/failure.h"
+#include "extension/server/gateway/statement_watch.h"
 
 namespace dqlite::extension {
 
@@ -88,6 +90,7 @@ class ClientDatabase {
   Failure query_sql(const codec::ClientRequest& request);
   Failure do_request(const codec::ClientRequest& request);
   Failure set_up();
+  Failure watch_statements();
   Failure check(const codec::ClientRequest& request);
   Failure check_leader();
   Failure check_access();
@@ -95,6 +98,8 @@ class ClientDatabase {
   Failure compile(std::string_view sql, unsigned flags, sqlite3_stmt** statement, std::string_view& tail);
   Failure find(const codec::ClientRequest& request, sqlite3_stmt** statement);
   Failure bind(sqlite3_stmt* statement, Parameters parameters);
+  int first_step(sqlite3_stmt* statement);
+  int step(sqlite3_stmt* statement);
   // Runs a statement to its end. Drops the rows of one that changes something.
   Failure run(sqlite3_stmt* statement, Parameters parameters);
   Failure send_rows(sqlite3_stmt* statement, Parameters parameters);
@@ -117,6 +122,7 @@ class ClientDatabase {
   std::string name_;  // of the database, with links resolved
   sqlite3* handle_ = nullptr;
   sqlite3_vfs* vfs_ = nullptr;
+  std::unique_ptr<StatementWatch> watch_;  // null if SQLite has the progress callback
   ClientRights rights_;
   std::chrono::steady_clock::time_point busy_deadline_;
   std::map<uint32_t, sqlite3_stmt*> statements_;

@@ -1,6 +1,7 @@
 // Carries out the requests of a client to its database: compiles, runs and prepares statements, and
 // sends their results.
 #include <algorithm>
+#include <functional>
 #include <memory>
 #include <optional>
 
@@ -87,7 +88,7 @@ class ResultStream {
   // SQLITE_DONE if everything was sent, and SQLITE_INTERRUPT if the client wants no more or is gone.
   // Any other value is an error of the statement; the unfinished message is not sent, so that a
   // FAILURE may follow.
-  int run(int first_step);
+  int run(int first_step, const std::function<int()>& step);
 
  private:
   void read_row();
@@ -132,7 +133,7 @@ bool ResultStream::flush() {
 }
 
 // Only the last message may have no row: clients read one from each of the others without checking.
-int ResultStream::run(int first_step) {
+int ResultStream::run(int first_step, const std::function<int()>& step) {
   int rc = first_step;
   bool is_last = false;
   const bool writes = sqlite3_stmt_readonly(statement_) == 0;
@@ -143,7 +144,7 @@ int ResultStream::run(int first_step) {
     while (rc == SQLITE_ROW && (rows.row_count() == 0 || message.size() < kMessageSize)) {
       read_row();
       rows.add(row_);
-      rc = sqlite3_step(statement_);
+      rc = step();
     }
     if (rc != SQLITE_ROW && rc != SQLITE_DONE) return rc;
     is_last = rc == SQLITE_DONE;
@@ -226,12 +227,11 @@ Failure ClientDatabase::bind(sqlite3_stmt* statement, Parameters parameters) {
 Failure ClientDatabase::run(sqlite3_stmt* statement, Parameters parameters) {
   Run running(statement);
   if (Failure failure = bind(statement, parameters)) return failure;
-  is_committing_ = returns_rows_ = false;
-  int rc = sqlite3_step(statement);
+  int rc = first_step(statement);
   if (rc == SQLITE_ROW && sqlite3_stmt_readonly(statement) != 0 && !sets_something(sqlite3_sql(statement))) {
     return ClientFailure{SQLITE_ERROR, "rows yielded when none expected for EXEC request"};
   }
-  while (rc == SQLITE_ROW) rc = sqlite3_step(statement);
+  while (rc == SQLITE_ROW) rc = step(statement);
   if (rc != SQLITE_DONE) return reason();
   has_effect_ = has_effect_ || is_committing_;
   return {};
@@ -282,11 +282,10 @@ Failure ClientDatabase::exec_sql(const ClientRequest& request) {
 Failure ClientDatabase::send_rows(sqlite3_stmt* statement, Parameters parameters) {
   Run running(statement);
   if (Failure failure = bind(statement, parameters)) return failure;
-  is_committing_ = returns_rows_ = false;
-  int rc = statement == nullptr ? SQLITE_DONE : sqlite3_step(statement);
+  int rc = first_step(statement);
   if (rc != SQLITE_ROW && rc != SQLITE_DONE) return reason();
   returns_rows_ = rc == SQLITE_ROW && sqlite3_stmt_readonly(statement) == 0;
-  rc = ResultStream(statement, socket_).run(rc);
+  rc = ResultStream(statement, socket_).run(rc, [this, statement] { return step(statement); });
   if (rc == SQLITE_DONE) return {};
   if (rc != SQLITE_INTERRUPT) return reason();
   if (returns_rows_) end_changes(statement);
