@@ -14,6 +14,15 @@ void note_failed_request(MemberReport& member, const Status& failure) {
   member.add_problem(failure.message());
 }
 
+// Release 0.37.0 refuses the request whenever it refuses clients.
+void note_missing_report(MemberReport& member) {
+  if (member.is_ready.has_value()) return;  // Raft knows more
+
+  member.add_problem(
+      "its health is unknown, because it has refused the request for a report; if this lasts, run dqlite-ctl status on its "
+      "machine, and upgrade it if it is older");
+}
+
 // The node at the member's address is a replacement, or a member of another cluster with the same id.
 void note_other_node(MemberReport& member, const MemberReport& answer) {
   const bool is_joining = answer.state == ReportedState::kJoining;
@@ -69,7 +78,7 @@ void merge_view(ClusterReport& report, MemberReport& member, const Result<Cluste
   if (!view) return note_failed_request(member, view.status());
 
   const MemberReport* answer = view->self();
-  if (answer == nullptr) return;
+  if (answer == nullptr) return note_missing_report(member);
   if (member.state == ReportedState::kRefused || answer->id != member.id)
     return note_other_node(member, *answer);
 

@@ -59,8 +59,8 @@ std::optional<Failover> judge_failover(const ClusterReport& report) {
 
 bool is_healthy(const ClusterReport& report) {
   return std::ranges::all_of(report.members, [](const MemberReport& member) {
-    // A spare is never ready.
-    if (member.is_ready == false && member.role != ReportedRole::kSpare) return false;
+    // A spare is never ready. A member that has sent no report may be unable to write.
+    if (member.is_ready != true && member.role != ReportedRole::kSpare) return false;
     return member.state != ReportedState::kNew && std::ranges::none_of(member.advice(), &Advice::is_failure);
   });
 }

@@ -20,7 +20,7 @@ std::string quorum_obstacle(const std::vector<QuorumMember>& members);
 
 // Returns nothing if no member has answered.
 std::optional<Failover> judge_failover(const ClusterReport& report);
-// True if all members are ready, and none of them reports a failure.
+// True if all members are known to be ready, and none of them reports a failure.
 bool is_healthy(const ClusterReport& report);
 // True if the members' answers together show that the advice is not needed. The member that gives it may be cut off.
 bool is_needless(const MemberAdvice& advice, const ClusterReport& report);

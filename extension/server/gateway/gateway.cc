@@ -191,6 +191,10 @@ Failure ClientSession::handle(const ClientRequest& request) {
   return ClientFailure{kUnknownRequest, "unrecognized request type"};
 }
 
+// The limits of connections that may only ask for the node's health. A member sends that request at once, and then disconnects.
+constexpr int kMostHealthThreads = 16;
+constexpr int kHealthRequestMs = 2000;
+
 // A client's TCP may delay the acknowledgement of an answer for 200 ms.
 constexpr std::chrono::milliseconds kLongestAcknowledgement{250};
 
@@ -222,25 +226,27 @@ bool Gateway::may_call_sqlite() {
 }
 
 void Gateway::begin() {
-  if (node_.settings().client_limits.clients == 0) return;
-  if (const std::string reason = why_no_service(); !reason.empty())
-    return node_.health().clients().set_problem("cannot serve clients: " + reason);
-  remove_old_dumps(node_.databases().paths().node_directory);
+  int most_clients = node_.settings().client_limits.clients;
+  if (const std::string reason = why_no_service(); most_clients != 0 && !reason.empty()) {
+    node_.health().clients().set_problem("cannot serve clients: " + reason);
+    most_clients = 0;
+  }
+  if (most_clients != 0) remove_old_dumps(node_.databases().paths().node_directory);
+
   const MutexLock lock(mutex_);
+  most_clients_ = most_clients;
   accepts_ = true;
 }
 
 void Gateway::client_arrived(raft::net::ClientArrival arrival) {
   const MutexLock lock(mutex_);
-  if (!accepts_) return refuse(arrival);
-  if (threads_ >= node_.settings().client_limits.clients) {
-    node_.health().clients().set_problem("too many clients: a connection was refused because the limit of " +
-                                         std::to_string(threads_) +
-                                         " was reached; raise clients= in the URI that starts the node");
-    return refuse(arrival);
-  }
+  const bool has_room = client_threads_ < most_clients_;
+  const bool may_ask_health =
+      arrival.rights == raft::tls::Rights::kNode && health_threads_ < kMostHealthThreads;
+  if (!accepts_ || (!has_room && !may_ask_health)) return refuse(arrival);
+
   try {
-    start(arrival);
+    start(arrival, has_room ? Admission::kClient : Admission::kHealthOnly);
   } catch (const std::exception& error) {
     node_.health().clients().set_problem(std::string("client connection refused: cannot start a thread: ") +
                                          error.what());
@@ -249,15 +255,17 @@ void Gateway::client_arrived(raft::net::ClientArrival arrival) {
 }
 
 // Throws if no thread can be started, and leaves `arrival` as it was then.
-void Gateway::start(raft::net::ClientArrival& arrival) {
+void Gateway::start(raft::net::ClientArrival& arrival, Admission admission) {
   const auto shared = std::make_shared<raft::net::ClientArrival>(std::move(arrival));
   try {
-    base::start_thread("dqlite-client", [this, shared] { serve(std::move(*shared)); }).detach();
+    base::start_thread("dqlite-client", [this, shared, admission] {
+      serve(std::move(*shared), admission);
+    }).detach();
   } catch (const std::exception&) {
     arrival = std::move(*shared);
     throw;
   }
-  threads_++;
+  threads_of(admission)++;
 }
 
 Result<int> connect_in_process(const std::function<void(int)>& start_thread) {
@@ -282,43 +290,87 @@ Result<int> Gateway::connect_own() {
   return connect_in_process([this](int descriptor) {
     const MutexLock lock(mutex_);
     raft::net::ClientArrival arrival{descriptor};
-    start(arrival);
+    start(arrival, Admission::kClient);
   });
+}
+
+// Returns the answer for a client that is refused. It is empty if the node has no problem with clients.
+Bytes Gateway::note_refusal(bool is_for_limit) {
+  if (is_for_limit && most_clients_ != 0) {
+    node_.health().clients().set_problem("too many clients: a connection was refused because the limit of " +
+                                         std::to_string(most_clients_) +
+                                         " was reached; raise clients= in the URI that starts the node");
+  }
+  const std::string reason = node_.health().clients().problem();
+  return reason.empty() ? Bytes() : codec::encode_failure({SQLITE_BUSY, reason});
 }
 
 // Clients take whatever they find for the answer to their first request.
 void Gateway::refuse(raft::net::ClientArrival& arrival) {
-  if (const std::string reason = node_.health().clients().problem(); !reason.empty()) {
-    const Bytes answer = codec::encode_failure({SQLITE_BUSY, reason});
+  if (const Bytes answer = note_refusal(accepts_ && client_threads_ >= most_clients_); !answer.empty())
     (void)arrival.stream.send(arrival.descriptor, answer, [] { return false; });
-  }
   base::close_descriptor(arrival.descriptor);
 }
 
-void Gateway::serve(raft::net::ClientArrival arrival) {
+void Gateway::list(ClientSocket& socket, Admission admission) {
+  const MutexLock lock(mutex_);
+  sockets_.emplace(&socket, admission);
+  if (admission == Admission::kClient) node_.health().clients().set_connected(++connected_);
+}
+
+void Gateway::unlist(ClientSocket& socket) {
+  const MutexLock lock(mutex_);
+  if (sockets_.extract(&socket).mapped() == Admission::kClient)
+    node_.health().clients().set_connected(--connected_);
+}
+
+void Gateway::serve(raft::net::ClientArrival arrival, Admission admission) {
   try {
-    ClientSocket socket(std::move(arrival), descriptors_, service_, node_.settings().client_limits.idle_ms);
-    {
-      const MutexLock lock(mutex_);
-      sockets_.insert(&socket);
-      node_.health().clients().set_connected(sockets_.size());
-    }
+    const bool is_client = admission == Admission::kClient;
+    ClientSocket socket(std::move(arrival), descriptors_, service_,
+                        is_client ? node_.settings().client_limits.idle_ms : kHealthRequestMs);
+    list(socket, admission);
     struct Listed {
-      ~Listed() {
-        const MutexLock lock(gateway.mutex_);
-        gateway.sockets_.erase(&socket);
-        gateway.node_.health().clients().set_connected(gateway.sockets_.size());
-      }
+      ~Listed() { gateway.unlist(socket); }
       Gateway& gateway;
       ClientSocket& socket;
     } listed{*this, socket};
-    if (!service_.is_over()) ClientSession(node_, socket, service_, member_numbers_).run();
+
+    if (!service_.is_over())
+      is_client ? ClientSession(node_, socket, service_, member_numbers_).run() : serve_health(socket);
   } catch (const std::exception& error) {
     base::queue_log(std::string("client connection closed after an error: ") + error.what());
   }
   const MutexLock lock(mutex_);
-  threads_--;
+  threads_of(admission)--;
   changed_.notify_all();
+}
+
+// Answers requests for the node's health, and refuses the connection at any other. Never calls SQLite.
+void Gateway::serve_health(ClientSocket& socket) {
+  uint64_t protocol = 0;
+  if (socket.receive_protocol(protocol) != Arrival::kWhole) return;
+
+  ClusterRequests cluster(node_, socket, member_numbers_);
+  bool has_asked = false;
+  while (protocol == codec::kClientProtocol) {
+    const Arrival arrival = socket.receive(kHealthRequestMs);
+    if (arrival == Arrival::kClosed || (arrival == Arrival::kIdle && has_asked)) return;
+    if (arrival != Arrival::kWhole) break;
+
+    const Result<ClientRequest> request = codec::decode_request(socket.header(), socket.body());
+    if (!request || request->type != RequestType::kHealth) break;
+
+    has_asked = true;
+    if (const Failure failure = cluster.health(*request)) socket.send(codec::encode_failure(*failure));
+  }
+
+  Bytes answer;
+  {
+    const MutexLock lock(mutex_);
+    answer = note_refusal(true);
+  }
+  if (!answer.empty()) socket.send(answer);
 }
 
 void Gateway::end_service(Deadline deadline) {
@@ -334,7 +386,7 @@ void Gateway::end_service(Deadline deadline) {
 bool Gateway::end_by_reset() {
   const MutexLock lock(mutex_);
   bool has_all = true;
-  for (ClientSocket* socket : sockets_) has_all &= socket->end_by_reset();
+  for (const auto& [socket, admission] : sockets_) has_all &= socket->end_by_reset();
   return has_all;
 }
 
@@ -347,8 +399,8 @@ void Gateway::stop(Deadline deadline) {
   // When the process exits, requests are answered to the last, and the exit closes the sockets.
   if (service_.phase() == Service::Phase::kProcessExits) return;
   const MutexLock lock(mutex_);
-  for (ClientSocket* socket : sockets_) socket->hang_up();
-  while (threads_ != 0 && changed_.wait_until(mutex_, deadline)) {
+  for (const auto& [socket, admission] : sockets_) socket->hang_up();
+  while (client_threads_ + health_threads_ != 0 && changed_.wait_until(mutex_, deadline)) {
   }
 }
 

@@ -4,9 +4,11 @@
 // Each client has a thread of its own (ClientSession says why), up to a number that the URI sets. These
 // threads call SQLite, as the application's threads do, so no client is served if SQLite was made for a
 // single thread. Like all threads of the node they block every signal.
+//
+// Members ask each other for their health in the same protocol. That needs no SQLite, and is served even while clients are refused.
 #pragma once
 
-#include <set>
+#include <map>
 
 #include "codec/base/clock.h"
 #include "codec/base/status.h"
@@ -51,9 +53,18 @@ class Gateway {
   void close_after_fork() { descriptors_.close_all(); }
 
  private:
-  void start(raft::net::ClientArrival& arrival) DQLITE_REQUIRES(mutex_);
-  void serve(raft::net::ClientArrival arrival);
-  void refuse(raft::net::ClientArrival& arrival);
+  enum class Admission : uint8_t { kClient, kHealthOnly };
+
+  void start(raft::net::ClientArrival& arrival, Admission admission) DQLITE_REQUIRES(mutex_);
+  void serve(raft::net::ClientArrival arrival, Admission admission);
+  void serve_health(ClientSocket& socket);
+  void list(ClientSocket& socket, Admission admission);
+  void unlist(ClientSocket& socket);
+  Bytes note_refusal(bool is_for_limit) DQLITE_REQUIRES(mutex_);
+  void refuse(raft::net::ClientArrival& arrival) DQLITE_REQUIRES(mutex_);
+  int& threads_of(Admission admission) DQLITE_REQUIRES(mutex_) {
+    return admission == Admission::kClient ? client_threads_ : health_threads_;
+  }
   bool end_by_reset();
 
   LocalNode& node_;
@@ -63,8 +74,11 @@ class Gateway {
   Mutex mutex_;
   Condition changed_;
   bool accepts_ DQLITE_GUARDED_BY(mutex_) = false;  // true between `begin` and `end_service`
-  int threads_ DQLITE_GUARDED_BY(mutex_) = 0;
-  std::set<ClientSocket*> sockets_ DQLITE_GUARDED_BY(mutex_);
+  int most_clients_ DQLITE_GUARDED_BY(mutex_) = 0;  // 0 also if SQLite can serve none
+  int client_threads_ DQLITE_GUARDED_BY(mutex_) = 0;
+  int health_threads_ DQLITE_GUARDED_BY(mutex_) = 0;
+  size_t connected_ DQLITE_GUARDED_BY(mutex_) = 0;  // the clients among `sockets_`
+  std::map<ClientSocket*, Admission> sockets_ DQLITE_GUARDED_BY(mutex_);
 };
 
 // Makes a pair of sockets, and returns the client's. `start_thread` takes the other one, unless it throws.
