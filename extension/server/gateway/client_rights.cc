@@ -18,15 +18,26 @@ using raft::tls::Rights;
 thread_local const sqlite3* client_connection = nullptr;
 thread_local Rights rights_of_client = Rights::kReader;
 
-enum class Caller : uint8_t { kWriter, kNode, kNobody };
+enum class Caller : uint8_t { kAnyone, kWriter, kNode, kNobody };
 
 struct LimitedFunction {
   const char* name;
   Caller least;
 };
 
-// Nobody may call those that write files, reach other machines, stop the node, or never return.
-constexpr LimitedFunction kLimitedFunctions[] = {{"dqlite_checkpoint", Caller::kWriter},
+// Nobody may call those that write files, reach other machines, stop the node, or never return. Nor those that need a connection
+// which outlasts its leader. The authorizer also denies every function of dqlite that is missing here.
+constexpr LimitedFunction kLimitedFunctions[] = {{"dqlite_version", Caller::kAnyone},
+                                                 {"dqlite_leader", Caller::kAnyone},
+                                                 {"dqlite_last_error", Caller::kAnyone},
+                                                 {"dqlite_position", Caller::kAnyone},
+                                                 {"dqlite_wait", Caller::kAnyone},
+                                                 {"dqlite_transaction", Caller::kAnyone},
+                                                 {"dqlite_outcome", Caller::kAnyone},
+                                                 {"dqlite_fail_step", Caller::kAnyone},
+                                                 {"dqlite_run_fence", Caller::kAnyone},
+                                                 {"dqlite_ctl_foreign_keys", Caller::kAnyone},
+                                                 {"dqlite_checkpoint", Caller::kWriter},
                                                  {"dqlite_drop", Caller::kWriter},
                                                  {"dqlite_join", Caller::kNode},
                                                  {"dqlite_found", Caller::kNode},
@@ -51,7 +62,11 @@ constexpr LimitedFunction kLimitedFunctions[] = {{"dqlite_checkpoint", Caller::k
                                                  {"dqlite_archive_base", Caller::kNobody},
                                                  {"dqlite_archive_choose", Caller::kNobody},
                                                  {"dqlite_archive_check", Caller::kNobody},
-                                                 {"dqlite_archive_prune", Caller::kNobody}};
+                                                 {"dqlite_archive_prune", Caller::kNobody},
+                                                 {"dqlite_lock", Caller::kNobody},
+                                                 {"dqlite_unlock", Caller::kNobody},
+                                                 {"dqlite_replace", Caller::kNobody},
+                                                 {"dqlite_fail_commit", Caller::kNobody}};
 constexpr int kMostLimitedArguments = 5;
 constexpr const char* kDeniedTables[] = {"dqlite_query", "dqlite_archive", "dqlite_history"};
 
@@ -67,16 +82,22 @@ bool is_among(const char* given, std::span<const char* const> names) {
   return std::ranges::any_of(names, [given](const char* each) { return is_named(given, each); });
 }
 
+bool is_of_dqlite(const char* name) {
+  constexpr std::string_view kPrefix = "dqlite_";
+  return name != nullptr && ::strncasecmp(name, kPrefix.data(), kPrefix.size()) == 0;
+}
+
 bool may_call(const LimitedFunction& function, Rights rights) {
+  if (function.least == Caller::kAnyone) return true;
   if (function.least == Caller::kWriter) return rights != Rights::kReader;
   return function.least == Caller::kNode && rights == Rights::kNode;
 }
 
 int judge_function(const char* name, Rights rights) {
   for (const LimitedFunction& function : kLimitedFunctions) {
-    if (is_named(name, function.name) && !may_call(function, rights)) return SQLITE_DENY;
+    if (is_named(name, function.name)) return may_call(function, rights) ? SQLITE_OK : SQLITE_DENY;
   }
-  return SQLITE_OK;
+  return is_of_dqlite(name) ? SQLITE_DENY : SQLITE_OK;
 }
 
 int judge_pragma(ClientRights& client, const char* name, const char* value) {
@@ -84,9 +105,13 @@ int judge_pragma(ClientRights& client, const char* name, const char* value) {
     client.busy_timeout_ms = std::atoi(value);  // as SQLite, which also sets it while it compiles
     return SQLITE_IGNORE;
   }
+  // EXCLUSIVE would take a lock of the cluster. For a value that it does not know, SQLite only returns the present mode, whereas
+  // SQLITE_IGNORE would return no row. The string is SQLite's own copy, which the VFS gets next.
+  if (is_named(name, "locking_mode") && value != nullptr && *value != '\0') *const_cast<char*>(value) = '?';
+
   // SQLite allows this one on a read-only connection.
   if (client.rights == Rights::kReader && is_named(name, "wal_checkpoint")) return SQLITE_DENY;
-  return is_among(name, kDeniedPragmas) ? SQLITE_DENY : SQLITE_OK;
+  return is_of_dqlite(name) || is_among(name, kDeniedPragmas) ? SQLITE_DENY : SQLITE_OK;
 }
 
 int judge_action(void* rights, int action, const char* first, const char* second, const char*, const char*) {

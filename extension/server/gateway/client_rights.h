@@ -5,6 +5,9 @@
 // SQLITE_AUTH, "not authorized". With a client's key it may not change the members either, and with a key for
 // reading nothing at all. Neither key reaches a store of --files (extension/node/file_stores.h).
 //
+// A client's connection ends with each leader, so it gets no lock of the cluster, and none of dqlite's pragmas. PRAGMA locking_mode
+// has no effect.
+//
 // Many applications begin with PRAGMA busy_timeout. It would replace the busy handler, which also notices
 // that a client has gone, so here it sets `busy_timeout_ms` instead.
 #pragma once
