@@ -21,6 +21,10 @@ groups:
         expr: dqlite_warnings > 0
         for: 5m
         annotations: {summary: "{{ $labels.instance }} reports a warning; see its status page"}
+      # Raise this limit if your migrations or imports take longer.
+      - alert: DqliteWriteLockHeld
+        expr: dqlite_write_lock_seconds > 60
+        annotations: {summary: "A transaction has blocked other writers on {{ $labels.instance }} for over a minute; dqlite-ctl status names its process"}
       - alert: DqliteMemberSilent
         expr: dqlite_member_silence_seconds > 10
         for: 1m

@@ -26,14 +26,14 @@ constexpr std::chrono::milliseconds kScanPausePerFile{1};
 // So many messages of a long list are shown: see `abridged`.
 constexpr size_t kMostLostDatabases = 3;
 
-// Returns the message without its seconds and sizes, so that a lasting warning is logged only once.
+// Returns the message without its seconds, sizes and numbers of waiters, so that a lasting warning is logged only once.
 std::string without_amounts(const std::string& message) {
   std::string kept;
   for (size_t at = 0; at < message.size();) {
     const size_t end = std::min(message.find_first_not_of("0123456789", at), message.size());
     const std::string_view rest = std::string_view(message).substr(end);
     const bool is_amount = rest.starts_with(" s") || rest.starts_with(" ms") || rest.starts_with(" MB") ||
-                           rest.starts_with(" KB");
+                           rest.starts_with(" KB") || rest.starts_with(" waiting");
     const size_t from = is_amount ? end : at;
     kept += message.substr(from, end + 1 - from);
     at = end + 1;
@@ -101,13 +101,13 @@ void NodeMonitor::add_facts(vfs::DatabaseDirectory& databases, vfs::Repairer& re
     if (fault.is_ok() && !facts.has_sound_database) facts.has_sound_database = database->id() != 0;
     if (std::string wait = database->long_wait(now); !wait.empty()) warnings.push_back(std::move(wait));
     if (std::string notice = watcher.notice(); !notice.empty()) warnings.push_back(std::move(notice));
+    if (const std::optional<vfs::BlockingWriteLock::Hold> hold = database->write_lock().hold())
+      facts.open_writes.push_back({database->name(), hold->holder, hold->held_for, hold->waiters});
   }
   if (examined.size() < databases.catalog().size()) facts.has_sound_database = true;
   facts.do_others_share_faults = !has_own_fault;
   facts.database_faults = abridged(std::move(faults));
   for (std::string& warning : abridged(std::move(warnings))) facts.warnings.push_back(std::move(warning));
-  if (const std::string writers = long_writers(databases); !writers.empty())
-    facts.notices.push_back("a long write transaction is blocking other writers: " + writers);
 }
 
 void NodeMonitor::scan_names(vfs::Catalog& catalog, Deadline deadline) {

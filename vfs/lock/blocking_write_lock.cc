@@ -14,6 +14,10 @@ Deadline end_of_reservation(Clock::duration reservation) {
   return reservation == BlockingWriteLock::kUnlimited ? Deadline::max() : Clock::now() + reservation;
 }
 
+std::string name_of_owner(const LockOwner& owner) {
+  return owner.is_remote() ? owner.remote_name : "process " + std::to_string(::getpid());
+}
+
 }  // namespace
 
 BlockingWriteLock::Sleeper* BlockingWriteLock::sleeper_of(Owner owner) {
@@ -150,14 +154,18 @@ WriteLock::QueueSize BlockingWriteLock::queue_size() {
   return lock_.queue_size();
 }
 
+std::optional<BlockingWriteLock::Hold> BlockingWriteLock::hold() {
+  MutexLock lock(mutex_);
+  if (lock_.state(lock_.holder()) != LockState::kHolding) return std::nullopt;
+  return Hold{name_of_owner(*lock_.holder()), lock_.held_for(Clock::now()), lock_.queue_size().owners};
+}
+
 std::string BlockingWriteLock::long_holder(bool for_member) {
   MutexLock lock(mutex_);
   const Clock::duration time = lock_.held_for(Clock::now());
   if (time < timings_.long_hold) return "";
   const LockOwner& owner = *lock_.holder();
-  return formatted("{}, for {} s{}",
-                   owner.is_remote() ? owner.remote_name : "process " + std::to_string(::getpid()),
-                   time / std::chrono::seconds(1),
+  return formatted("{}, for {} s{}", name_of_owner(owner), time / std::chrono::seconds(1),
                    for_member && owner.is_on_this_machine ? " (on the leader's machine)" : "");
 }
 

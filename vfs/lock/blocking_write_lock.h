@@ -5,6 +5,7 @@
 // waiter sleeps only until then. Any thread; nothing else is locked under the mutex.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <thread>
 #include <vector>
@@ -29,6 +30,12 @@ class BlockingWriteLock {
     bool is_writing = false;  // false if the lock is only reserved
   };
 
+  struct Hold {
+    std::string holder;  // such as "process 4711"
+    Clock::duration held_for{};
+    size_t waiters = 0;
+  };
+
   BlockingWriteLock(const LockTimings& timings, Checks& checks) : timings_(timings), lock_(timings, checks) {}
 
   // Never blocks. After a refusal `owner` is in the queue.
@@ -46,6 +53,8 @@ class BlockingWriteLock {
   [[nodiscard]] bool is_holder(Owner owner);
   [[nodiscard]] Holder holder();
   [[nodiscard]] WriteLock::QueueSize queue_size();
+  // Returns nothing if the lock is free, or only reserved.
+  [[nodiscard]] std::optional<Hold> hold();
   // Returns "process 4711, for 3 s" if an owner has been holding for `long_hold`, and otherwise nothing. With
   // `for_member` the text also says on which machine that process runs.
   [[nodiscard]] std::string long_holder(bool for_member = false);

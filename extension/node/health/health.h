@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "extension/node/health/long_writes.h"
 #include "extension/node/report/cluster_report.h"
 #include "raft/node.h"
 
@@ -46,6 +47,8 @@ struct HealthFacts {
   std::vector<std::string> archive_failures;
   // The warnings of `dqlite-run --files`. They never affect readiness.
   std::vector<Advice> files_warnings;
+  // The holders of write locks. They never affect readiness.
+  std::vector<OpenWrite> open_writes;
   // Conditions that are shown, but are no warnings, because each has a row of its own in dqlite_status.
   std::vector<std::string> notices;
   // The names of the first few databases of which no reachable member has a copy.
@@ -78,7 +81,8 @@ struct Health {
   // The texts of the advice that needs attention. They name the cause whenever the node is not ready, unless that is
   // normal: while it starts, as a spare, and after dqlite_stop().
   std::vector<std::string> warnings;
-  Failover failover;  // see failover.h
+  Clock::duration longest_write{};  // the age of the oldest write lock that is held
+  Failover failover;                // see failover.h
   bool is_stop_only_obstacle = false;
   std::vector<ServiceVerdict> services;  // in the order of NodeStatus::locks
 };

@@ -124,6 +124,10 @@ void write_node(Exposition& out, LocalNode& node, const raft::NodeStatus& status
               status.leader_changes);
   out.gauge("warnings", "Number of active warnings. Their text is in the warning field of /status.",
             health.warnings.size());
+  out.family("write_lock_seconds", Type::kGauge,
+             "Time for which the oldest write lock on this node has been held; 0 if none is held. "
+             "The holder is in the writer field of /status.");
+  out.sample(seconds_of_us(static_cast<uint64_t>(health.longest_write / std::chrono::microseconds(1))));
   out.gauge("clients", "Number of connected clients.", node.health().clients().connected());
   out.gauge("guests", "Number of guest processes that use this node.", node.lease_server().guest_count());
   out.family("errors", Type::kCounter,
