@@ -92,14 +92,6 @@ Result<SqlRows> rows_of(sqlite3*, const ConnectionNode& node) {
   return node.call(kCommand());
 }
 
-Result<SqlRows> rows_of_databases(sqlite3*, const ConnectionNode& node) {
-  // SQLite has taken a snapshot for this table, unless the replicated database is an attached one.
-  const vfs::Connection& connection = *node.connection;
-  if (!connection.has_snapshot())
-    vfs::refresh_names(connection.access(), connection.request().read_mode, connection.options().timeout_ms);
-  return node.call(admin::kDatabases());
-}
-
 // Returns the value of `name`, which is added as NULL if it is missing.
 SqlValue& status_value(SqlRows& rows, const std::string& name) {
   for (SqlRow& row : rows) {
@@ -151,8 +143,6 @@ constexpr RowTable kTables[] = {
      "failure_domain TEXT, weight INTEGER, problem TEXT, key TEXT, url TEXT, version TEXT, "
      "is_replica INTEGER, remove_after_ms INTEGER)",
      rows_of<admin::kCluster>},
-    {"dqlite_databases", "CREATE TABLE dqlite_databases(name TEXT, size INTEGER, state TEXT, problem TEXT)",
-     rows_of_databases},
     {"dqlite_single",
      "CREATE TABLE dqlite_single(name TEXT, holder INTEGER, address TEXT, is_self INTEGER, since TEXT, epoch INTEGER, "
      "takeover_ms INTEGER, waiting INTEGER, waiting_on TEXT, state TEXT, forward_problem TEXT, "
@@ -184,18 +174,94 @@ struct Table : ReadOnlyTable {
   const RowTable& definition;
 };
 
-struct Cursor : RowCursor {
-  int filter(int, sqlite3_value**) {
-    auto& table = *static_cast<Table*>(pVtab);
+// A cursor whose rows come from the node of the connection.
+struct NodeCursor : RowCursor {
+  int start_from_node(const auto& compute_rows) {
+    auto& table = *static_cast<ReadOnlyTable*>(pVtab);
     vfs::pass_on_log_lines();
     const Result<ConnectionNode> node = node_of_connection(table.handle);
-    Result<SqlRows> computed = node ? table.definition.rows(table.handle, *node) : node.status();
+    Result<SqlRows> computed = node ? compute_rows(*node) : node.status();
     if (!computed) {
       const Status& status = computed.status();
       return table.fail(status.code() == Code::kBusy ? SQLITE_INTERRUPT : result_code(status),
                         status.message());
     }
     return start_with(std::move(*computed));
+  }
+};
+
+struct Cursor : NodeCursor {
+  int filter(int, sqlite3_value**) {
+    const auto& table = *static_cast<Table*>(pVtab);
+    return start_from_node(
+        [&](const ConnectionNode& node) { return table.definition.rows(table.handle, node); });
+  }
+};
+
+// last_index is hidden, so that SELECT * still works if the host is of 0.37.0.
+constexpr const char* kDatabasesDeclaration =
+    "CREATE TABLE dqlite_databases(name TEXT, size INTEGER, state TEXT, problem TEXT, last_index INTEGER HIDDEN)";
+constexpr int kLastIndexColumn = 4;
+
+struct DatabasesTable : ReadOnlyTable {
+  DatabasesTable(sqlite3* connection, void*) : ReadOnlyTable(connection) {}
+
+  int declare() const { return sqlite3_declare_vtab(handle, kDatabasesDeclaration); }
+
+  // Passes on the operand of `last_index > ?`. SQLite still tests each row, so the host may send too many.
+  static int best_index(sqlite3_index_info* info) {
+    info->estimatedCost = 100;
+    info->estimatedRows = 30;
+    for (int i = 0; i < info->nConstraint; i++) {
+      const auto& constraint = info->aConstraint[i];
+      if (constraint.iColumn != kLastIndexColumn || constraint.op != SQLITE_INDEX_CONSTRAINT_GT) continue;
+      if (constraint.usable == 0) continue;
+
+      info->aConstraintUsage[i].argvIndex = 1;
+      // At half the cost or less, SQLite would answer an OR with several scans, and merge them by row IDs, which are only positions.
+      info->estimatedCost = 90;
+      break;
+    }
+    return SQLITE_OK;
+  }
+};
+
+// Returns an index such that `last_index > operand` implies `last_index > index`, or nothing if the operand is negative or no number.
+std::optional<uint64_t> index_bound_of(sqlite3_value* operand) {
+  // The comparison converts a text such as '7', too. This converts a copy, because the statement may use the value again.
+  sqlite3_value* copy = sqlite3_value_dup(operand);
+  if (copy == nullptr) return std::nullopt;
+
+  std::optional<uint64_t> bound;
+  const int type = sqlite3_value_numeric_type(copy);
+  const bool is_number = type == SQLITE_INTEGER || type == SQLITE_FLOAT;
+  if (is_number && sqlite3_value_double(copy) >= 0) bound = static_cast<uint64_t>(sqlite3_value_int64(copy));
+  sqlite3_value_free(copy);
+  return bound;
+}
+
+struct DatabasesCursor : NodeCursor {
+  int filter(int count, sqlite3_value** values) {
+    const std::optional<uint64_t> after = count == 0 ? std::nullopt : index_bound_of(values[0]);
+    return start_from_node([&](const ConnectionNode& node) {
+      // SQLite has taken a snapshot for this table, unless the replicated database is an attached one.
+      const vfs::Connection& connection = *node.connection;
+      if (!connection.has_snapshot())
+        vfs::refresh_names(connection.access(), connection.request().read_mode,
+                           connection.options().timeout_ms);
+      return node.call(admin::kDatabases(after));
+    });
+  }
+
+  // NULL would tell a poller that nothing ever changes.
+  int column(sqlite3_context* context, int number) const {
+    if (number != kLastIndexColumn || value_at<int64_t>(row(), kLastIndexColumn) != nullptr)
+      return RowCursor::column(context, number);
+
+    return static_cast<ReadOnlyTable*>(pVtab)->fail(
+        SQLITE_ERROR,
+        "cannot read dqlite_databases.last_index: the process that runs the node has an older version of dqlite; "
+        "restart that process (host_process in dqlite_status) with this version");
   }
 };
 
@@ -298,6 +364,9 @@ int register_tables(sqlite3* handle) {
         ReadOnlyModule<Table, Cursor>::register_as(handle, table.name, const_cast<RowTable*>(&table));
     if (rc != SQLITE_OK) return rc;
   }
+
+  const int rc = ReadOnlyModule<DatabasesTable, DatabasesCursor>::register_as(handle, "dqlite_databases");
+  if (rc != SQLITE_OK) return rc;
 
   return ReadOnlyModule<HealthTable, HealthCursor>::register_as(handle, "dqlite_health");
 }

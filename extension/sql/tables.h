@@ -37,13 +37,15 @@ class RowCursor : public sqlite3_vtab_cursor {
   [[nodiscard]] bool is_at_end() const { return position_ >= rows_.size(); }
 
   int column(sqlite3_context* context, int number) const {
-    return_column(context, rows_[position_], static_cast<size_t>(number));
+    return_column(context, row(), static_cast<size_t>(number));
     return SQLITE_OK;
   }
 
   [[nodiscard]] sqlite3_int64 row_id() const { return static_cast<sqlite3_int64>(position_) + 1; }
 
  protected:
+  [[nodiscard]] const SqlRow& row() const { return rows_[position_]; }
+
   int start_with(SqlRows rows) {
     rows_ = std::move(rows);
     position_ = 0;

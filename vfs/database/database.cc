@@ -71,6 +71,7 @@ void Database::report_pending() {
 }
 
 void Database::changed() {
+  newest_index_ = wal_.newest().index;
   report_pending();
   readers_.state_changed();
   tell_observer();

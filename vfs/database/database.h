@@ -115,6 +115,9 @@ class Database : public std::enable_shared_from_this<Database> {
   PinnedVersion begin_file_read(ReadSnapshot& reader, uint64_t& index, uint64_t& term);
   void remove_reader(ReadSnapshot& reader);
   DatabaseView committed();
+  // Returns the log index of the newest commit, without taking the mutex. A quarantined copy may lack any commit, so
+  // it returns the highest index there is.
+  [[nodiscard]] uint64_t last_index() const { return is_quarantined_ ? UINT64_MAX : newest_index_.load(); }
   // Waits until the log entry `index` of this database is published. False: it is not by `deadline`.
   bool wait_published(uint64_t index, Deadline deadline);
   // Returns the state after that entry; only its index if it is not published, or a checkpoint has passed it.
@@ -307,6 +310,7 @@ class Database : public std::enable_shared_from_this<Database> {
   uint64_t epoch_ DQLITE_GUARDED_BY(mutex_) = 1;
   std::atomic<bool> is_quarantined_{false};  // read without the mutex for speed, changed under it
   std::atomic<bool> is_dropped_{false};      // likewise, and also under FileWatcher::file_mutex
+  std::atomic<uint64_t> newest_index_{0};    // repeats the index of wal_.newest()
   std::atomic<uint64_t> awaited_entry_{0};
   std::atomic<uint64_t> shared_entry_{0};
   std::atomic<bool> expects_first_commit_{false};

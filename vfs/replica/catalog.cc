@@ -214,6 +214,15 @@ Catalog::Listing Catalog::list_with_drops() {
   return all;
 }
 
+std::vector<SharedDatabase> Catalog::changed_after(uint64_t index) {
+  std::vector<SharedDatabase> changed;
+  MutexLock lock(mutex_);
+  for (const auto& [name, database] : by_name_) {
+    if (database->last_index() > index) changed.push_back(database);
+  }
+  return changed;
+}
+
 size_t Catalog::size() {
   MutexLock lock(mutex_);
   return by_name_.size();

@@ -109,6 +109,8 @@ class Catalog {
   };
   [[nodiscard]] Listing list();
   [[nodiscard]] Listing list_with_drops();
+  // Returns the databases whose Database::last_index is above `index`, in the order of their names. They do not become recent.
+  [[nodiscard]] std::vector<SharedDatabase> changed_after(uint64_t index);
   [[nodiscard]] size_t size();
   // Returns the databases whose files, side files included, need a name that `name` needs for a directory, or the reverse.
   [[nodiscard]] std::vector<SharedDatabase> colliding_with(const std::string& name);

@@ -47,6 +47,8 @@ class LogApplier {
   // Returns the index of the last successful `apply`. Unlike the applied point, it changes under
   // DatabaseDirectory::applying.
   [[nodiscard]] uint64_t newest_command() const { return newest_command_; }
+  // Returns the index of the last `apply` that has begun. Its COMMIT may return before the entry counts as applied.
+  [[nodiscard]] uint64_t begun_command() const { return begun_command_; }
   // Returns the index of the last `installing`. Until that entry is applied, the node may have a mix of two states.
   [[nodiscard]] uint64_t newest_snapshot() const { return newest_snapshot_; }
   // The applied point, but never within a transaction whose fragments are still arriving: whoever has the
@@ -102,6 +104,7 @@ class LogApplier {
   std::map<uint64_t, std::string> void_creates_;  // CREATE entries whose name was taken
   std::atomic<uint64_t> others_transactions_{0};
   std::atomic<uint64_t> applied_bytes_{0};
+  std::atomic<uint64_t> begun_command_{0};
   std::atomic<uint64_t> newest_command_{0};
   std::atomic<uint64_t> newest_snapshot_{0};
   Mutex mutex_;

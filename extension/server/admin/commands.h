@@ -69,7 +69,8 @@ inline constexpr Command<void()> kArchiveFlush{"archive_flush"};
 // --- table_rows.cc and health_rows.cc ---
 
 inline constexpr Command<SqlRows()> kCluster{"dqlite_cluster"};
-inline constexpr Command<SqlRows()> kDatabases{"dqlite_databases"};
+// `after` selects the rows whose last_index is higher. A host of 0.37.0 ignores it, and sends no such column.
+inline constexpr Command<SqlRows(std::optional<uint64_t> after)> kDatabases{"dqlite_databases"};
 inline constexpr Command<SqlRows()> kStatus{"dqlite_status"};
 inline constexpr Command<SqlRows()> kVerify{"dqlite_verify"};
 // These two return the parts of a ClusterReport in its encoding (extension/node/report/report_rows.h).

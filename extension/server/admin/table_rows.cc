@@ -2,6 +2,8 @@
 
 #include <unistd.h>
 
+#include <algorithm>
+
 #include "extension/archive/archiver.h"
 #include "extension/node/advice/files_status.h"
 #include "extension/node/health/node_condition.h"
@@ -20,7 +22,7 @@ Result<SqlRows> list_members(LocalNode& node, const CommandCall&) {
   return all;
 }
 
-SqlRow database_row(vfs::Database& database) {
+SqlRow database_row(vfs::Database& database, uint64_t applied) {
   const vfs::DatabaseView view = database.committed();
   const Status served = database.readability();
   const Status placed = database.file_watcher().lasting_error();
@@ -32,10 +34,40 @@ SqlRow database_row(vfs::Database& database) {
     problem = served ? placed.message() : served.message();
   }
   return {database.name(), static_cast<int64_t>(uint64_t{view.mark.page_count} * view.page_size), state,
-          text_or_null(problem)};
+          text_or_null(problem), static_cast<int64_t>(std::min(database.last_index(), applied))};
 }
 
-Result<SqlRows> list_databases(LocalNode& node, const CommandCall&) {
+// A scan is not atomic, and a file may be ahead of the Raft log. So no last_index exceeds `applied`, which the caller has read before
+// it listed the databases. Otherwise a poller could take a high value from one database, and miss a lower commit of another.
+SqlRows rows_as_of(uint64_t applied, const std::vector<vfs::SharedDatabase>& databases) {
+  SqlRows rows;
+  for (const vfs::SharedDatabase& database : databases) {
+    if (database->id() != 0 && !database->is_dropped()) rows.push_back(database_row(*database, applied));
+  }
+  return rows;
+}
+
+Result<SqlRows> changed_database_rows(LocalNode& node, uint64_t after) {
+  if (node.consensus().replays_history()) return SqlRows{};
+
+  const uint64_t applied = node.storage().applier().known_applied_index();
+  if (after >= applied) return SqlRows{};
+
+  // The poller would advance beyond the commits of a database that has no name yet.
+  vfs::Catalog& catalog = node.databases().catalog();
+  if (const Status complete = catalog.check_complete(); !complete.is_ok())
+    return Status(Code::kRefused, "cannot tell which databases have changed: " + complete.message());
+  return rows_as_of(applied, catalog.changed_after(after));
+}
+
+// A longer wait would delay the diagnosis of a node that cannot apply an entry.
+constexpr std::chrono::milliseconds kEntryCompletionTime{100};
+
+Result<SqlRows> list_databases(LocalNode& node, const CommandCall&, std::optional<uint64_t> after) {
+  // Without this wait, last_index could briefly lack a COMMIT that has just returned. The next poll would still find it.
+  (void)node.consensus().wait_applied(node.storage().applier().begun_command(),
+                                      Clock::now() + kEntryCompletionTime);
+  if (after) return changed_database_rows(node, *after);
   return database_rows(node);
 }
 
@@ -239,12 +271,10 @@ SqlRow cluster_row(const raft::MemberStatus& status) {
 }
 
 SqlRows database_rows(LocalNode& node) {
-  SqlRows all;
-  if (node.consensus().replays_history()) return all;
-  for (const vfs::SharedDatabase& database : node.databases().all()) {
-    if (database->id() != 0 && !database->is_dropped()) all.push_back(database_row(*database));
-  }
-  return all;
+  if (node.consensus().replays_history()) return {};
+
+  const uint64_t applied = node.storage().applier().known_applied_index();
+  return rows_as_of(applied, node.databases().all());
 }
 
 const char* role_of(const raft::MemberStatus& status) {

@@ -16,7 +16,7 @@ const char* role_of(const raft::MemberStatus& status);
 // value; `database` has one row for each database.
 SqlRows status_rows(LocalNode& node, const raft::NodeStatus& status, const Health& health);
 
-// Returns the rows of dqlite_databases: name, size, state and problem.
+// Returns the rows of dqlite_databases: name, size, state, problem and last_index.
 SqlRows database_rows(LocalNode& node);
 
 }  // namespace dqlite::extension
