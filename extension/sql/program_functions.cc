@@ -17,7 +17,7 @@
 #include "extension/sql/connection_node.h"
 #include "extension/sql/import_functions.h"
 #include "extension/sql/interrupt_probe.h"
-#include "extension/sql/restore_file.h"
+#include "extension/sql/replace_function.h"
 #include "extension/sql/script_table.h"
 #include "extension/sql/tables.h"
 #include "raft/log/directory_lock.h"
@@ -122,7 +122,6 @@ const auto kBackUpFunction = ProgramFunction::of<library::kBackUp, back_up_for_c
 const auto kCheckNewestFunction = ProgramFunction::of<library::kCheckNewest, check_newest_for_ctl>();
 const auto kCheckPagesFunction = ProgramFunction::of<library::kCheckPages, vfs::check_pages>();
 const auto kLastWarningFunction = ProgramFunction::of<library::kLastWarning, vfs::last_warning>();
-const auto kRestoreFunction = ProgramFunction::of<library::kRestore, restore_file>();
 
 // --- dqlite-run ---
 
@@ -203,6 +202,8 @@ void program_function(sqlite3_context* context, int count, sqlite3_value** value
 }  // namespace
 
 int register_program_functions(sqlite3* handle) {
+  if (const int rc = register_replace_function(handle); rc != SQLITE_OK) return rc;
+
   for (const ProgramFunction* each = ProgramFunction::first; each != nullptr; each = each->next) {
     const bool is_for_ctl = std::string_view(each->command.name).starts_with("dqlite_ctl_");
     if (!(is_for_ctl ? kIsCtlProcess : kIsClaimingProcess)) continue;

@@ -69,8 +69,6 @@ inline constexpr Command<void()> kCheckNewest{"dqlite_ctl_newest"};
 inline constexpr Command<void()> kCheckPages{"dqlite_ctl_check"};
 // Returns the last message if that is only a warning, and otherwise an empty text.
 inline constexpr Command<std::string()> kLastWarning{"dqlite_ctl_warning"};
-// See restore_file.h.
-inline constexpr Command<void(std::string path, std::string checked_version)> kRestore{"dqlite_ctl_restore"};
 
 // --- the child processes of dqlite-run ---
 // A launcher that outlasts an upgrade loads the new library in its next child, so names and positions must stay.
@@ -104,7 +102,7 @@ constexpr const char* kClaimVariable = "_DQLITE_CLAIMS";
 constexpr const char* kScriptLacksCommit =
     "the last transaction was rolled back: the statements end without COMMIT; add it";
 
-// Does nothing in other programs.
+// Also registers dqlite_replace(), with which dqlite-ctl restores. In other programs, it registers only that function.
 int register_program_functions(sqlite3* handle);
 
 }  // namespace dqlite::extension

@@ -1,28 +1,69 @@
-// The work of dqlite_ctl_restore(path, version): replaces the main database of a connection with a plain SQLite file
-// (vfs/access/page_restore.h). dqlite-ctl has checked the file, which has no WAL and no journal.
+// A plain file from which a database is to be restored, as its directory shows it. dqlite_replace() and `dqlite-ctl restore` share these
+// checks, which are inline because dqlite-ctl does not link this module.
 //
-// Reports its progress to the SQL function dqlite_progress(), whose failure cancels the restore. Called on an
-// application thread, inside a call of SQLite.
+// Any thread; calls block on the disk. A message gives the cause and the remedy, and the caller names the file.
 #pragma once
 
 #include <sys/stat.h>
 
+#include <cerrno>
 #include <string>
+#include <system_error>
 
+#include "codec/base/formatted.h"
+#include "codec/base/io/database_path.h"
+#include "codec/base/io/node_names.h"
 #include "codec/base/status.h"
-
-struct sqlite3;
 
 namespace dqlite::extension {
 
-// Returns a text that changes when the file is written or replaced. Inline, because dqlite-ctl does not link this module.
-inline std::string file_version(const struct stat& file) {
-  return std::to_string(file.st_dev) + ":" + std::to_string(file.st_ino) + ":" +
-         std::to_string(file.st_size) + ":" + std::to_string(file.st_mtim.tv_sec) + "." +
-         std::to_string(file.st_mtim.tv_nsec);
+// True if `path` is the copy of a dropped database (vfs/replica/dropped_copies.h).
+inline bool is_dropped_copy(const std::string& path) {
+  return base::split_path(path).directory.ends_with(base::node_file_in("", base::kDroppedDirectory));
 }
 
-// Fails unless the file has `checked_version` until its last page has been read.
-Status restore_file(sqlite3* handle, const std::string& path, const std::string& checked_version);
+// True if `path` has the name of a file that a node has kept, and no longer writes.
+inline bool was_kept(const std::string& path) {
+  return is_dropped_copy(path) || !base::name_before_move(path).empty();
+}
+
+struct RestoreFile {
+  std::string path;
+  uint64_t size_bytes = 0;
+  std::string version;  // changes when the file is written or replaced
+
+  // Fails unless `path` can be a database. It does not open the file, because that would block on a FIFO.
+  static Result<RestoreFile> inspect(const std::string& path) {
+    struct stat found {};
+    if (::stat(path.c_str(), &found) != 0)
+      return Status(Code::kNotFound, std::generic_category().message(errno));
+    if (S_ISDIR(found.st_mode))
+      return Status(Code::kRefused, "it is a directory; give the path of a database file");
+    if (!S_ISREG(found.st_mode))
+      return Status(Code::kRefused, "it is not a regular file; save the database to a file first");
+
+    // SQLite regards a file of 0 or 1 bytes as an empty database, whose restore would delete all data.
+    constexpr off_t kSmallestDatabase = 512;
+    if (found.st_size < kSmallestDatabase)
+      return Status(Code::kRefused, "the file is empty or too short for a database");
+
+    return RestoreFile{path, static_cast<uint64_t>(found.st_size),
+                       formatted("{}:{}:{}:{}.{}", found.st_dev, found.st_ino, found.st_size,
+                                 found.st_mtim.tv_sec, found.st_mtim.tv_nsec)};
+  }
+
+  Status check_unchanged() const {
+    const Result<RestoreFile> present = inspect(path);
+    if (present.is_ok() && present->version == version) return Status::ok();
+    return {Code::kRefused, "the file has changed since it was checked; try again when nothing writes to it"};
+  }
+};
+
+// Returns the refusal of a file whose page size is not that of the database.
+inline Status other_page_size(const std::string& of_file, const std::string& of_database) {
+  return {Code::kRefused, formatted("its page size is {}, and the database's is {}; convert it with: PRAGMA "
+                                    "page_size = {}; VACUUM INTO 'converted.db'",
+                                    of_file, of_database, of_database)};
+}
 
 }  // namespace dqlite::extension

@@ -22,15 +22,8 @@
 namespace dqlite::ctl {
 namespace {
 
-// True if `path` is the copy of a dropped database (vfs/replica/dropped_copies.h).
-bool is_dropped_copy(const std::string& path) {
-  return base::split_path(path).directory.ends_with(base::node_file_in("", base::kDroppedDirectory));
-}
-
-// True if `path` has the name of a file that a node has kept, and no longer writes.
-bool was_kept(const std::string& path) {
-  return is_dropped_copy(path) || !base::name_before_move(path).empty();
-}
+using extension::is_dropped_copy;
+using extension::was_kept;
 
 std::string stem_of_copy(std::filesystem::path file) {
   if (file.extension() == ".incomplete") file.replace_extension();
@@ -106,25 +99,15 @@ Result<std::string> find_backup(const std::string& typed) {
 }
 
 // A file that is to be restored.
-struct Backup {
-  std::string path;
-  std::string version;       // see extension::file_version
+struct Backup : extension::RestoreFile {
   bool is_complete = false;  // true if it has no WAL and no journal
   SqlConnection connection;
 };
 
-// Opens the file that is to be restored, in a read transaction that lasts, so that the pages that are checked here are
-// those that are copied. SQLite regards a file of 0 or 1 bytes as an empty database, whose restore deletes all data.
+// Opens the file that is to be restored, in a read transaction that lasts. dqlite_replace() checks it again, but the operator
+// should not confirm a useless file, a lost database must not be dropped for one, and that function refuses a file with a WAL.
 Result<Backup> open_backup(const std::string& path) {
-  constexpr uint64_t kSmallestDatabase = 512;
-  std::error_code failure;
-  const uint64_t size = std::filesystem::file_size(path, failure);
-  if (failure) return Status(Code::kNotFound, failure.message());
-  if (size < kSmallestDatabase)
-    return Status(Code::kRefused, "the file is empty or too short for a database");
-  struct stat checked {};
-  if (::stat(path.c_str(), &checked) != 0)
-    return Status(Code::kNotFound, std::generic_category().message(errno));
+  DQLITE_TRY_VALUE(const extension::RestoreFile file, extension::RestoreFile::inspect(path));
   // Without a WAL or journal the file is complete. `immutable` then keeps SQLite from creating files beside it.
   const bool is_complete = size_of_file(path + "-wal") == 0 && size_of_file(path + "-journal") == 0;
   DQLITE_TRY_VALUE(SqlConnection backup,
@@ -134,7 +117,7 @@ Result<Backup> open_backup(const std::string& path) {
     const Progress progress("checking " + one_line(path), [&backup] { backup.interrupt(); });
     DQLITE_TRY(call_library(backup, library::kCheckPages()));
   }
-  return Backup{path, extension::file_version(checked), is_complete, std::move(backup)};
+  return Backup{file, is_complete, std::move(backup)};
 }
 
 Status check_page_sizes(Backup& backup, SqlConnection& database) {
@@ -143,9 +126,7 @@ Status check_page_sizes(Backup& backup, SqlConnection& database) {
   if (!found || !needed) return found ? needed.status() : found.status();
   const std::string size = needed->at(0, "page_size").text;
   if (found->at(0, "page_size").text == size || needed->at(0, "page_count").text == "0") return Status::ok();
-  return {Code::kRefused, formatted("its page size is {}, and the database's is {}; convert it with: PRAGMA "
-                                    "page_size = {}; VACUUM INTO 'converted.db'",
-                                    found->at(0, "page_size").text, size, size)};
+  return extension::other_page_size(found->at(0, "page_size").text, size);
 }
 
 // Returns a copy of the file in `spool`, with the page size of `database`. An immutable connection would ignore the new size.
@@ -177,12 +158,12 @@ Status copy_with_progress(Backup& backup, SqlConnection& database) {
     return database.copy_from(
         backup.connection, [&copied](int percent) { copied = percent; }, check_not_stopped);
 
-  const std::string sql = launcher::call_sql(library::kRestore(backup.path, backup.version));
-  Status restored = database.query_with_progress(sql, {}, copied).status();
+  DQLITE_TRY(backup.check_unchanged().in("cannot restore " + backup.path));
+  Status restored = database.query_with_progress("SELECT dqlite_replace(?)", {backup.path}, copied).status();
   if (copied == 100) return restored;  // the commit has begun, so its outcome may be unknown
 
   DQLITE_TRY(check_not_stopped());
-  return restored.in("cannot restore " + backup.path);
+  return restored;
 }
 
 // Gives the next database at `path` the access rights of the former one, unless an application has created it already.
