@@ -407,10 +407,10 @@ class DegradedTest(ControllingTest):
         self.assertEqual([1, 2], node.rows())
         self.ctl("status", *self.there("n1"))
 
-    def test_a_member_that_serves_no_clients_counts_as_running(self):
+    def test_a_member_that_serves_no_clients_reports_its_health(self):
         self.form()
         self.nodes["n3"].end()
         self.open("n3", "tls=n3.key&clients=0")
-        wait_until(lambda: self.members(*self.here("n1"))["n3"]["is_ready"] is None, "the member")
-        self.assertIn(self.members(*self.here("n1"))["n3"]["state"], ("running", "leader"))
+        wait_until(lambda: self.members(*self.here("n1"))["n3"]["is_ready"] == 1, "the member")
+        self.assertIn(self.members(*self.here("n1"))["n3"]["state"], ("follower", "leader"))
         self.ctl("status", *self.here("n1"))

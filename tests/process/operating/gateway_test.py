@@ -27,7 +27,7 @@ def handshake_refusal(address):
     """Returns the message with which a node refuses a new client."""
     host, port = address.split(":")
     client = socket.create_connection((host, int(port)))
-    client.sendall(struct.pack("<Q", 1))
+    client.sendall(struct.pack("<QIBBHQ", 1, 1, LEADER, 0, 0, 0))
     answer = b""
     while part := client.recv(1000):
         answer += part
@@ -231,6 +231,20 @@ class GatewayTest(OneNode):
             self.assertIn("not authorized", self.assert_fails(1, client.query, sql))
         client.execute("VACUUM")
         self.assertEqual([["ok"]], client.query("PRAGMA integrity_check"))
+
+    def test_a_client_gets_no_lock_of_the_cluster_and_no_setting_of_dqlite(self):
+        client = self.client()
+        for call in ("dqlite_lock('a')", "dqlite_unlock()", "dqlite_replace('copy.db')", "dqlite_fail_commit('unknown')"):
+            self.assertIn("not authorized", self.assert_fails(1, client.query, f"SELECT {call}"))
+        for pragma in ("dqlite_read = local", "main.DQLITE_TIMEOUT", '"dqlite_idle"(0)', "dqlite_later"):
+            self.assert_fails(23, client.query, f"PRAGMA {pragma}")
+
+        clients = client, self.client()
+        for each in clients:
+            self.assertEqual([["normal"]], each.query("PRAGMA locking_mode = EXCLUSIVE"))
+            each.execute("PRAGMA main.locking_mode('exclusive'); INSERT INTO t(x) VALUES(1)")
+            self.assertEqual([["normal"]], each.query("PRAGMA main.locking_mode"))
+        self.assertEqual(["2"], self.run_sql("SELECT count(*) FROM t;"))
 
     def test_an_invalid_request_gets_an_error_and_the_connection_stays_usable(self):
         client = self.client()
@@ -512,7 +526,7 @@ class ApplicationTest(ScratchTest):
 
         said = self.omitting(program, address)
         self.assertEqual(["(1000,)", "(1,)", "cannot serve clients: the SQLite library in this process was built with "
-                          "SQLITE_OMIT_AUTHORIZATION SQLITE_OMIT_PROGRESS_CALLBACK SQLITE_OMIT_DECLTYPE"], said.splitlines())
+                          "SQLITE_OMIT_AUTHORIZATION SQLITE_OMIT_DECLTYPE"], said.splitlines())
 
     def test_loading_reports_that_the_applications_sqlite_omits_virtual_tables(self):
         def program(load):

@@ -119,6 +119,9 @@ const HealthRow kHealthRows[] = {
   {kLeader, [](HealthFacts& f) { f.missing_voters = "3 must vote"; }, kNothing, "3 must vote", Fitness::kWaiting},
   {kLeader, [](HealthFacts& f) { f.problems = {"no guests"}; }, kNothing, "no guests"},
   {kLeader, [](HealthFacts& f) { f.warnings = {"a long reader"}; }, kAll, "a long reader"},
+  {kLeader, [](HealthFacts& f) { f.open_writes = {{"app.db", "process 7", std::chrono::seconds(9)}}; }, kAll, ""},
+  {kLeader, [](HealthFacts& f) { f.open_writes = {{"app.db", "process 7", std::chrono::hours(1)}}; }, kAll, "app.db: process 7"},
+  {kFollower, [](HealthFacts& f) { f.open_writes = {{"app.db", "process 7", std::chrono::hours(1)}}; }, kAll, "app.db: process 7"},
   {kLeader, [](HealthFacts& f) { f.storage_faults = f.problems = f.warnings = {""}; }, kAll, ""},
 };
 // clang-format on

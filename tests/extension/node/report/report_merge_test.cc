@@ -80,10 +80,11 @@ TEST(ReportMerge, a_copying_member_may_time_out_but_not_refuse) {
   CHECK(member(3).state == ReportedState::kUnreachable && member(3).copy_progress.empty());
 }
 
-TEST(ReportMerge, a_member_that_serves_no_clients_keeps_what_raft_knows) {
+TEST(ReportMerge, a_member_that_refuses_the_request_keeps_what_raft_knows) {
   views[2] = {};
   merge();
   CHECK(member(2).state == ReportedState::kRunning && !member(2).is_ready.has_value());
+  STRCMP_CONTAINS("its health is unknown", member(2).problem.c_str());
 }
 
 TEST(ReportMerge, another_node_at_a_members_address_does_not_speak_for_it) {

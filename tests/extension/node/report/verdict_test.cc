@@ -68,8 +68,12 @@ TEST(ReportVerdict, a_failed_request_to_another_member_counts_if_the_majority_ne
   expect_failover("yes");
 }
 
-TEST(ReportVerdict, a_cluster_is_healthy_unless_a_member_is_not_ready_or_reports_a_failure) {
+TEST(ReportVerdict, a_cluster_is_not_healthy_if_a_voter_has_sent_no_report) {
   members[0].is_ready.reset();
+  CHECK_FALSE(is_healthy(report));
+}
+
+TEST(ReportVerdict, a_cluster_is_healthy_unless_a_member_is_not_ready_or_reports_a_failure) {
   members[0].own.advice.emplace().emplace_back().text = "only a warning";
   CHECK(is_healthy(report));
 

@@ -67,6 +67,16 @@ TEST(Gateway, a_client_may_use_only_the_databases_of_the_node) {
   CHECK_IS("1", node.sql("SELECT c1 FROM dqlite_query(NULL, 'SELECT 1')"));
 }
 
+TEST(Gateway, a_statement_that_is_sent_to_the_leader_takes_no_lock_and_changes_no_setting) {
+  for (const std::string sql :
+       {"SELECT dqlite_lock(1)", "SELECT dqlite_unlock()", "SELECT dqlite_replace(1)",
+        "SELECT dqlite_fail_commit(1)", "PRAGMA dqlite_read", "PRAGMA DQLITE_IDLE = 0"}) {
+    CHECK_HAS("not authorized", message_of(query(sql.c_str())));
+    CHECK_HAS("not authorized", node.sql("SELECT dqlite_exec('" + sql + "')"));
+  }
+  CHECK_IS("normal", node.sql("SELECT c1 FROM dqlite_query(NULL, 'PRAGMA locking_mode = EXCLUSIVE')"));
+}
+
 TEST(Gateway, requests_about_the_cluster_are_answered) {
   CHECK_SUCCEEDS(client->ask({.type = RequestType::kCluster, .number = 1}, ResponseType::kServers));
   CHECK_SUCCEEDS(client->ask({.type = RequestType::kWeight, .number = 7}, ResponseType::kEmpty));

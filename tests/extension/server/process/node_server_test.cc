@@ -3,6 +3,7 @@
 
 #include <filesystem>
 
+#include "extension/server/admin/health_rows.h"
 #include "extension/server/sharing/guest_socket.h"
 #include "extension/server/sharing/lease_service.h"
 #include "extension/server/sharing/remote_call.h"
@@ -39,6 +40,10 @@ TEST_GROUP(NodeServer) {
   void found() {
     CHECK_SUCCEEDS(server->node().formation().run({.kind = FormationDriver::Kind::kForce}, test_deadline()));
   }
+  Status ask_for_health() {
+    DQLITE_TRY_VALUE(RemoteNode member, RemoteNode::connect(address, {}, kTestTimeout));
+    return request_health(member, HealthScope::kOwnView).status();
+  }
   // Returns the leader's address as a client learns it, or the failure.
   std::string ask_for_leader() {
     Result<RemoteNode> client = RemoteNode::connect(address, {}, kTestTimeout);
@@ -62,6 +67,7 @@ TEST(NodeServer, http_and_clients_can_be_switched_off) {
   start();
   CHECK_IS("", test::http(address, "GET /health"));
   CHECK_HAS("failed: ", ask_for_leader());
+  CHECK_SUCCEEDS(ask_for_health());
 }
 
 TEST(NodeServer, a_client_beyond_the_limit_is_refused_and_reported) {
@@ -69,6 +75,8 @@ TEST(NodeServer, a_client_beyond_the_limit_is_refused_and_reported) {
   start();
   Result<RemoteNode> first = RemoteNode::connect(address, {}, kTestTimeout);
   CHECK_SUCCEEDS(first->ask({.type = codec::RequestType::kClient}, codec::ResponseType::kWelcome));
+  CHECK_SUCCEEDS(ask_for_health());
+  CHECK_IS("", server->node().health().clients().problem());
   LONGS_EQUAL(1, server->node().health().clients().connected());
   CHECK_HAS("failed: ", ask_for_leader());
   CHECK_HAS("too many clients", server->node().health().clients().problem());
