@@ -77,6 +77,36 @@ TEST(IdleTimeout, a_connection_has_its_own_timeout_and_the_next_one_has_the_defa
   }
 }
 
+TEST(IdleTimeout, a_pragma_changes_the_timeout_of_the_next_transaction) {
+  for (Process* process : std::array<Process*, 2>{&follower, &far_guest}) {
+    Session sql(*process);
+    sql.run(std::string("PRAGMA dqlite_idle = '1h'; BEGIN;") + kRaise);
+    check_keeps_lease([] {});
+    sql.run("COMMIT");
+    sql.run(std::string("PRAGMA dqlite_idle = '100ms'; BEGIN;") + kRaise);
+    own.run(kRaise);
+    LONGS_EQUAL(codec::kNotCommitted, sql.attempt("COMMIT"));
+  }
+}
+
+TEST(IdleTimeout, a_connection_without_a_mutex_outlasts_the_timeout_of_its_host) {
+  constexpr int kFlags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_URI | SQLITE_OPEN_NOMUTEX;
+  for (Process* process : std::array<Process*, 2>{&follower, &far_guest}) {
+    sqlite3* handle = nullptr;
+    LONGS_EQUAL(SQLITE_OK, sqlite3_open_v2(process->uri("app.db").c_str(), &handle, kFlags, nullptr));
+    const auto close = [](sqlite3* opened) { sqlite3_close(opened); };
+    const std::unique_ptr<sqlite3, decltype(close)> owner(handle, close);
+    const auto run = [&](const char* sql) {
+      LONGS_EQUAL(SQLITE_OK, sqlite3_exec(handle, sql, nullptr, nullptr, nullptr));
+    };
+    sqlite3_busy_timeout(handle, kLongMs);
+
+    run("BEGIN IMMEDIATE");
+    check_keeps_lease([&] { run(kRaise); });
+    run("COMMIT");
+  }
+}
+
 TEST(IdleTimeout, a_connection_can_have_a_shorter_timeout_than_its_host) {
   cluster.idle = Clock::duration::max();
   follower.restart();

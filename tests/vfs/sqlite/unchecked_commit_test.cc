@@ -6,6 +6,7 @@
 
 #include "tests/vfs/fixture.h"
 #include "vfs/os/call_stack.h"
+#include "vfs/sqlite/planned_failure.h"
 
 using namespace dqlite;
 using namespace dqlite::vfs;
@@ -62,6 +63,14 @@ TEST(UncheckedCommit, a_failure_in_a_reset_or_a_finalize_is_reported) {
   statements.pop_back();
   start("SELECT x FROM t");
   check_reported(sqlite3_finalize(insert));
+}
+
+TEST(UncheckedCommit, a_planned_failure_is_reported_like_a_real_one) {
+  for (const PlannedFailure& failure : kPlannedFailures) {
+    connection_of(sql->handle(), "main")->plan_failure(failure);
+    check_reported(sqlite3_reset(start()));
+  }
+  STRCMP_EQUAL("2", sql->value("SELECT count(*) FROM t").c_str());
 }
 
 TEST(UncheckedCommit, a_failure_that_a_step_returns_is_not_reported) {
