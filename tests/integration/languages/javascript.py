@@ -1,7 +1,6 @@
 """Node.js and Bun for the tests of this folder, with the package sqlite-quorum in the test's directory."""
 
 import platform
-import re
 import shutil
 
 from cluster import EXTENSION, REPOSITORY
@@ -13,18 +12,17 @@ PLATFORM = "linux-arm64" if platform.machine() == "aarch64" else "linux-x64"
 
 
 def node_recipe(driver="node:sqlite"):
-    """Returns the module that docs/frameworks.md gives for Node.js, changed as that page says for another driver."""
-    recipe, other_opening, _ = code_blocks("frameworks.md", "Node.js")
-    if driver == "node:sqlite":
-        return recipe
-    name = "{ Database }" if driver == "bun:sqlite" else "Database"
-    recipe = recipe.replace("{ DatabaseSync } from 'node:sqlite'", f"{name} from '{driver}'")
-    return re.sub(r"^load\(.*\n.*\n", other_opening, recipe, flags=re.M)
+    """Returns the lines with which docs/node.md opens `database`. Other drivers than node:sqlite have the API of better-sqlite3."""
+    built_in, better_sqlite3 = code_blocks("node.md", "Synchronous drivers")
+    return built_in if driver == "node:sqlite" else better_sqlite3.replace("better-sqlite3", driver)
 
 
 class JavaScriptRuntimes(LaunchingTest):
     def setUp(self):
         super().setUp()
+        self.add_package()
+
+    def add_package(self):
         package = self.directory / "node_modules" / "sqlite-quorum"
         shutil.copytree(REPOSITORY / "packaging" / "node", package / "packaging" / "node", ignore=shutil.ignore_patterns("built"))
         shutil.copy(REPOSITORY / "package.json", package)

@@ -25,7 +25,6 @@ class JavaScriptTest(JavaScriptRuntimes):
         self.assertEqual("1: from the shell\n2: from outside\n", self.output(*runtime, program, DQLITE_DATABASE="n2/app.db"))
 
     def test_node_sqlite(self):
-        shutil.copy(PROGRAMS / "database.mjs", self.directory)
         self.check(self.node(), "notes_node.mjs")
 
     def test_node_js_writes_the_log_to_standard_error(self):

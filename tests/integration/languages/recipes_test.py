@@ -1,4 +1,4 @@
-"""Each recipe of docs/frameworks.md, taken from that page, joins a cluster and writes while another node has the write lock."""
+"""Each driver's recipe, taken from docs/frameworks.md or docs/node.md, joins a cluster and writes while another node has the write lock."""
 
 import os
 import re
@@ -8,6 +8,7 @@ import textwrap
 from cluster import EXTENSION, Cluster, wait_until
 from javascript import JavaScriptRuntimes, node_recipe
 from manual import add_python_module, code_blocks, section
+from newest import frameworks_python
 from processes import IS_LONG, PYTHON
 
 INSERT = "INSERT INTO note VALUES('from the recipe')"
@@ -58,32 +59,33 @@ class RecipesTest(JavaScriptRuntimes):
         self.check("recipe.php", f"<?php {text}", "php", "-d", f"sqlite3.extension_dir={EXTENSION.parent}")
 
     def test_python(self):
-        recipe, = recipes("Python")
+        recipe, = code_blocks("python.md", "sqlite3")
         self.check("recipe.py", f'{recipe}database.execute("{INSERT}")\ndatabase.commit()', PYTHON)
 
     def check_django(self, settings, wsgi):
-        self.check("recipe.py", f"import django.conf\n{settings}django.conf.settings.configure(DATABASES=DATABASES)\n"
-                                f'{wsgi}connection.cursor().execute("{INSERT}")', PYTHON)
+        self.check("recipe.py", f"import django.conf\n{settings}django.conf.settings.configure(DATABASES=DATABASES)\ndjango.setup()\n"
+                                f'{wsgi}connection.cursor().execute("{INSERT}")', frameworks_python())
 
     def test_django(self):
-        self.check_django(*recipes("Django"))
+        self.check_django(*code_blocks("python.md", "Django"))
 
     def test_django_with_a_uri(self):
-        settings, wsgi = recipes("Django")
-        self.check_django(READ_URI + re.sub('"NAME".*', with_uri("Django"), settings), wsgi)
+        settings, wsgi = code_blocks("python.md", "Django")
+        self.check_django(READ_URI + settings.replace('os.environ["DQLITE_DATABASE"]', "uri"), wsgi)
 
     def check_sqlalchemy(self, recipe):
-        self.check("recipe.py", f'{recipe}with engine.begin() as each: each.exec_driver_sql("{INSERT}")', PYTHON)
+        self.check("recipe.py", f'{recipe}with engine.begin() as each: each.exec_driver_sql("{INSERT}")', frameworks_python())
 
     def test_sqlalchemy(self):
-        self.check_sqlalchemy(*recipes("SQLAlchemy and Flask"))
+        self.check_sqlalchemy(*code_blocks("python.md", "SQLAlchemy and Flask"))
 
     def test_sqlalchemy_with_a_uri(self):
-        recipe, = recipes("SQLAlchemy and Flask")
+        recipe, = code_blocks("python.md", "SQLAlchemy and Flask")
         self.check_sqlalchemy(READ_URI + re.sub("create_engine.*", with_uri("SQLAlchemy"), recipe))
 
     def test_python_without_the_wheel(self):
-        recipe = recipes("Python")[0].replace("import sqlite_quorum\n", "").replace("sqlite_quorum.load()\n", recipes(WITHOUT_PACKAGES)[0])
+        recipe, = code_blocks("python.md", "sqlite3")
+        recipe = recipe.replace("import sqlite_quorum\n", "").replace("sqlite_quorum.load()\n", recipes(WITHOUT_PACKAGES)[0])
         self.check("recipe.py", f'{recipe}database.execute("{INSERT}")\ndatabase.commit()', PYTHON)
 
     def test_php(self):
@@ -132,7 +134,7 @@ class RecipesTest(JavaScriptRuntimes):
                    "go", "run", "-tags", "libsqlite3")
 
     def check_node(self, recipe):
-        self.check("recipe.mjs", f'{recipe}if (writer) await write("{INSERT}")', *self.node())
+        self.check("recipe.mjs", f'{recipe}database.exec("{INSERT}")', *self.node())
 
     def test_node_sqlite(self):
         self.check_node(node_recipe())
@@ -144,10 +146,25 @@ class RecipesTest(JavaScriptRuntimes):
         self.add_module("better-sqlite3")
         self.check_node(node_recipe("better-sqlite3"))
 
+    def test_better_sqlite3_with_a_uri(self):
+        self.add_module("better-sqlite3")
+        recipe = node_recipe("better-sqlite3").replace("new Database(process.env.DQLITE_DATABASE)", with_uri("better-sqlite3"))
+        self.check("recipe.mjs", f'const uri = process.env["URI"]\n{recipe}database.exec("{INSERT}")', "env", "SQLITE_USE_URI=1", *self.node())
+
+    def check_client(self, runtime):
+        recipe, = code_blocks("node.md", "The client")
+        self.check("recipe.mjs", f'{recipe}await client.execute("{INSERT}")', *runtime)
+
+    def test_the_asynchronous_client(self):
+        self.check_client(self.node())
+
+    def test_the_asynchronous_client_in_bun(self):
+        self.check_client(self.bun())
+
     def test_the_module_sqlite3(self):
         self.add_module("sqlite3")
-        recipe = recipes("Node.js")[2].replace("\n})", f'\ndatabase.run("{INSERT}")\n}})')
-        self.check("recipe.mjs", f"import sqlite3 from 'sqlite3'\nimport {{ load }} from 'sqlite-quorum'\n{recipe}", *self.node())
+        recipe, = code_blocks("node.md", "The sqlite3 module")
+        self.check("recipe.mjs", f'{recipe}database.run("{INSERT}")', *self.node())
 
     def test_bun(self):
         recipe, = recipes("Bun")

@@ -5,7 +5,7 @@ import os
 import subprocess
 
 from cluster import EXTENSION
-from javascript import JavaScriptRuntimes
+from javascript import JavaScriptRuntimes, node_recipe
 from manual import add_python_module, code_blocks
 from processes import PYTHON
 
@@ -16,8 +16,8 @@ REPORT = "commit failed after RETURNING"
 KILLED = "this process is killed"
 
 
-def recipe(heading, number=0):
-    return code_blocks("frameworks.md", heading)[number]
+def recipe(heading):
+    return code_blocks("frameworks.md", heading)[0]
 
 
 class ReturningCallsTest(JavaScriptRuntimes):
@@ -50,20 +50,19 @@ class ReturningCallsTest(JavaScriptRuntimes):
 
     def check_module(self, name):
         self.add_module(name)
-        self.check_javascript(f"import Database from '{name}'\nimport {{ load }} from 'sqlite-quorum'\n{recipe('Node.js', 1)}", *self.node())
+        self.check_javascript(node_recipe(name), *self.node())
 
     def test_python(self):
         add_python_module(self.directory)
-        self.check(recipe("Python") + "database.isolation_level = None\n", "database.execute(STATEMENT).fetchall()", "database.execute(STATEMENT)",
+        opening, = code_blocks("python.md", "sqlite3")
+        self.check(opening + "database.isolation_level = None\n", "database.execute(STATEMENT).fetchall()", "database.execute(STATEMENT)",
                    PYTHON, "program.py")
 
         opening = "import sqlite_quorum\ndatabase = sqlite_quorum.connect('app.db', isolation_level=None, unchecked_commit='report')\n"
         self.check_only_reported(self.output_of(opening + "database.execute(STATEMENT)", [PYTHON, "program.py"]))
 
     def test_node_sqlite(self):
-        (self.directory / "database.mjs").write_text(recipe("Node.js"))
-        self.check("import { database, write } from './database.mjs'\n", "await write(STATEMENT)", "database.prepare(STATEMENT).get()",
-                   *self.node(), "program.mjs")
+        self.check_javascript(node_recipe(), *self.node())
 
     def test_better_sqlite3(self):
         self.check_module("better-sqlite3")
