@@ -1,4 +1,4 @@
-// The requests and replies about the locks of `dqlite-run --single` (raft/locks/README.md). They travel from a launcher through
+// The requests and replies about locks (raft/locks/README.md). They travel from a launcher, or from a connection, through
 // its node to the leader. `fields` gives the order of the bytes (codec/fields.h). Plain data.
 #pragma once
 
@@ -17,6 +17,11 @@ namespace dqlite::codec {
 inline constexpr const char* kDefaultLockName = "default";
 inline constexpr const char* kLockNameRule = "a name has 1 to 64 letters, digits, '.', '_' and '-'";
 
+// Begins the names of the locks that connections hold. All other locks are those of services.
+inline constexpr std::string_view kConnectionLockPrefix = "sql.";
+// Begins the refusal of a claim for which the cluster has no free name.
+inline constexpr std::string_view kTooManyLocks = "too many locks";
+
 // A launcher repeats its claim this often. If it were longer, a successor would start later.
 inline constexpr std::chrono::milliseconds kClaimInterval{200};
 // Replaces that interval while the program runs undisturbed, to save wake-ups.
@@ -33,6 +38,10 @@ inline bool is_lock_name(std::string_view name) {
       "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-";
   return !name.empty() && name.size() <= kMaxLength &&
          name.find_first_not_of(kCharacters) == std::string_view::npos;
+}
+
+inline bool is_connection_lock(std::string_view name) {
+  return name.starts_with(kConnectionLockPrefix);
 }
 
 // These two return when a holder asks its program to stop, and when it kills the program, counted from the sending of its

@@ -149,8 +149,10 @@ struct Proposal {
   uint64_t name = 0;         // as in Commit
   uint64_t named_after = 0;  // as in Commit
   Bytes entry{};             // an encoded codec::Transaction with the pages of one database
-  Fence fence{};             // as in Commit
-  static void fields(auto& m, auto& each) { each(m.name, m.named_after, m.entry, m.fence); }
+  Fences fences{};
+  static void fields(auto& m, auto& each) {
+    each(m.name, m.named_after, m.entry, m.fences.first, m.fences.further);
+  }
 };
 
 // The client's heartbeat, from Acquire until the lease ends. No answer.
@@ -213,9 +215,10 @@ struct Commit {
   uint64_t sent_after = 0;
   // Not 0: the application asked for `name` when the log was committed up to this index.
   uint64_t named_after = 0;
-  Fence fence{};
+  Fences fences{};
   static void fields(auto& m, auto& each) {
-    each(m.parts, m.timeout_ms, m.name, m.sent_term, m.sent_after, m.named_after, m.fence);
+    each(m.parts, m.timeout_ms, m.name, m.sent_term, m.sent_after, m.named_after, m.fences.first,
+         m.fences.further);
   }
 };
 

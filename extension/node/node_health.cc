@@ -14,6 +14,7 @@
 #include "extension/node/health/nested_nodes.h"
 #include "extension/node/health/node_condition.h"
 #include "extension/node/local_node.h"
+#include "vfs/sqlite/lock_mark.h"
 #include "vfs/sqlite/plain_files.h"
 #include "vfs/sqlite/unchecked_commit.h"
 
@@ -89,6 +90,9 @@ HealthFacts NodeHealth::facts(Use use) {
     facts.has_archive_fork = archived.has_fork;
     facts.notices.push_back(archived.problem);
   }
+  if (facts.status.feature_level >= raft::kFeatureLevelLocks)
+    facts.has_exclusive_waiter =
+        vfs::LockMark::is_set(facts.directory, vfs::LockMark::kExclusiveWaiter).value_or(false);
   facts.archiving_member = node_.stored_facts().archiving_member();
 
   monitor_.add_facts(storage.databases(), storage.repairer(), facts);

@@ -87,7 +87,7 @@ void NodeReplicator::propose(vfs::ReplicatedProposal proposal) {
   translated.payload = std::move(proposal.payload);
   translated.preface = std::move(proposal.preface);
   translated.is_held = proposal.is_held;
-  translated.fence = proposal.fence;
+  translated.fences = std::move(proposal.fences);
   opened->propose(std::move(translated));
 }
 

@@ -1,7 +1,6 @@
 #include "extension/sql/connection_node.h"
 
 #include "extension/server/process/node_registry.h"
-#include "extension/server/sharing/remote_call.h"
 #include "vfs/sqlite/connection_registry.h"
 
 namespace dqlite::extension {
@@ -36,14 +35,17 @@ bool ConnectionNode::is_stopped() const {
 
 Result<SqlRows> ConnectionNode::run(const admin::EncodedRequest& request, CommandCall call) const {
   call.timeout_ms = connection->options().timeout_ms;
-  call.fence = connection->fence();
-  return run_command_on(connection->node(), request, call);
+  const vfs::Fencing fencing = connection->fencing();
+  call.fence = fencing.fences().first;
+
+  Result<SqlRows> rows = run_command_on(connection->node(), request, call);
+  if (!rows.is_ok()) return fencing.explain(rows.status());
+  return rows;
 }
 
 Result<SqlRows> run_command_on(const vfs::NodeAccess& node, const admin::EncodedRequest& request,
                                const CommandCall& call) {
-  if (NodeServer* server = node_registry().server_of(node)) return run_locally(request, server->node(), call);
-  return call_host(node_registry().watcher_of(node)->guest(), request, call);
+  return node_registry().run_command(node, request, call);
 }
 
 }  // namespace dqlite::extension

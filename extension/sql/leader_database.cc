@@ -164,7 +164,7 @@ bool LeaderDatabase::is_interrupted() {
 }
 
 bool LeaderDatabase::has_fence() const {
-  return own_ && target_.address.empty() && own_->connection->fence().is_set();
+  return own_ && target_.address.empty() && own_->connection->fencing().fences().first.is_set();
 }
 
 // --- finding the leader ---
@@ -272,7 +272,7 @@ Status LeaderDatabase::open_with_settings() {
   Status opened =
       node_->ask({.type = RequestType::kOpen, .text = target_.database}, ResponseType::kDatabase).status();
   if (opened && has_fence()) {
-    const codec::Fence& fence = own_->connection->fence();
+    const codec::Fence fence = own_->connection->fencing().fences().first;
     const std::string setting =
         formatted("SELECT 1 WHERE dqlite_run_fence({}, {})", fence.epoch, static_cast<int64_t>(fence.claim));
     opened = node_->ask({.type = RequestType::kExecSql, .text = setting}, ResponseType::kResult).status();
@@ -338,7 +338,8 @@ std::optional<RemoteFailure> LeaderDatabase::run(const std::optional<std::string
     if (recent_leader_ != nullptr) recent_leader_->forget();
     if (known_leader && !was_asked_ && !is_interrupted()) continue;
 
-    if (!may_be_retried(status) || is_interrupted() || Clock::now() >= deadline) return failure_of(status);
+    if (!may_be_retried(status) || is_interrupted() || Clock::now() >= deadline)
+      return failure_of(has_fence() ? own_->connection->fencing().explain(status) : status);
 
     // The client protocol reports a fenced transaction like a change of the leader.
     const Status fence = has_fence() ? call_own_node(admin::kCheckFence()) : Status::ok();

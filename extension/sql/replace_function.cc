@@ -171,10 +171,15 @@ Result<uint64_t> Replacement::replace_with(const std::string& typed) {
 
   const auto read = [&](uint32_t number, std::span<uint8_t> out) { return source.read_page(number, out); };
   const auto progress = [&](uint32_t done) { return continues(done, page_count); };
-  const vfs::CommitTerms terms{.timeout_ms = timeout_ms, .fences = {connection.fence()}};
-  DQLITE_TRY(vfs::restore_pages(database, {source.page_size(), page_count, read}, terms, progress));
-  const uint64_t index = database.state->committed().mark.index;
+  const vfs::Fencing fencing = connection.fencing();
+  const vfs::CommitTerms terms{.timeout_ms = timeout_ms, .fences = fencing.fences()};
+  const vfs::RestoreSource pages{source.page_size(), page_count, read,
+                                 connection.options().max_transaction_mb};
+  const Result<uint64_t> index = vfs::restore_pages(database, pages, terms, progress);
+  if (!index.is_ok()) return fencing.explain(index.status());
 
+  // dqlite_position() must cover the commit, even if this node has not applied it in time.
+  if (database.state->committed().mark.index < *index) connection.set_lacks_own_write(true);
   update_file(database);
   return index;
 }

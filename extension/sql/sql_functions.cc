@@ -25,6 +25,7 @@
 #include "extension/sql/interrupt_probe.h"
 #include "extension/sql/key_functions.h"
 #include "extension/sql/leader_database.h"
+#include "extension/sql/lock_functions.h"
 #include "extension/sql/tables.h"
 #include "vfs/sqlite/connection_registry.h"
 #include "vfs/sqlite/error_codes.h"
@@ -352,6 +353,23 @@ Status fail_next_commit(sqlite3_context* context, ConnectionNode&, Arguments arg
   return Status::ok();
 }
 
+Status lock_by_name(sqlite3_context* context, ConnectionNode& node, Arguments arguments) {
+  InterruptProbe probe(sqlite3_context_db_handle(context));
+  const LockResult result = take_named_lock(node, row_of_arguments(arguments), probe.cancel());
+  if (result.code == SQLITE_OK) {
+    sqlite3_result_int(context, 1);
+  } else {
+    fail(context, result.code, result.message);
+  }
+  return Status::ok();
+}
+
+Status unlock_own_lock(sqlite3_context* context, ConnectionNode& node, Arguments) {
+  DQLITE_TRY_VALUE(const bool was_held, release_named_lock(node));
+  sqlite3_result_int(context, was_held ? 1 : 0);
+  return Status::ok();
+}
+
 Status stop(sqlite3_context*, ConnectionNode& node, Arguments) {
   NodeEntry& entry = node_registry().entry_of(node.connection->node());
   node_registry().stopper().stop_until_restart(entry, Clock::now() + kExitTime);
@@ -451,6 +469,8 @@ constexpr Function kFunctions[] = {
     {"dqlite_wait", 1, 1, kWithNode<interruptible<wait_for_position>>},
     {"dqlite_transaction", 0, 0, kWithNode<interruptible<name_of_transaction>>},
     {"dqlite_outcome", 1, 1, kWithNode<interruptible<outcome_of_transaction>>},
+    {"dqlite_lock", 1, 2, kWithNode<lock_by_name>},
+    {"dqlite_unlock", 0, 0, kWithNode<unlock_own_lock>},
     {"dqlite_fail_commit", 1, 1, kWithNode<fail_next_commit>},
     {"dqlite_start", 1, 2, guarded<start>},
     {"dqlite_exec", -1, -1, guarded<exec_on_leader>},

@@ -17,14 +17,13 @@ Status corrupt(const std::string& what, size_t offset) {
 
 }  // namespace
 
-Status fenced_off(const codec::Fence& fence) {
-  return {Code::kRefused, "this program has lost its --single lock (epoch " + std::to_string(fence.epoch) +
-                              "), so another instance may be running; the program must exit"};
-}
-
 const HeldLock* Configuration::find_lock(const std::string& name) const {
   const auto found = std::ranges::find(locks, name, &HeldLock::name);
   return found == locks.end() ? nullptr : &*found;
+}
+
+bool Configuration::has_service_locks() const {
+  return std::ranges::any_of(locks, &HeldLock::is_of_service);
 }
 
 bool Configuration::is_current(const codec::Fence& fence) const {

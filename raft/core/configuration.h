@@ -30,7 +30,7 @@
 
 #include "codec/base/status.h"
 #include "codec/bytes.h"
-#include "codec/fence.h"
+#include "codec/cluster_lock.h"
 #include "raft/core/types.h"
 
 namespace dqlite::raft {
@@ -42,12 +42,10 @@ struct HeldLock {
   NodeId member = 0;
   uint32_t takeover_ms = 0;
   uint64_t since_unix_ms = 0;
+  [[nodiscard]] bool is_of_service() const { return !codec::is_connection_lock(name); }
   bool operator==(const HeldLock&) const = default;
   static void fields(auto& m, auto& each) { each(m.name, m.fence, m.member, m.takeover_ms, m.since_unix_ms); }
 };
-
-// Returns the error for a transaction of a program that has lost its lock.
-Status fenced_off(const codec::Fence& fence);
 
 struct Configuration {
   std::vector<Member> members;  // ascending by id
@@ -55,6 +53,7 @@ struct Configuration {
   std::vector<HeldLock> locks{};
 
   [[nodiscard]] const HeldLock* find_lock(const std::string& name) const;
+  [[nodiscard]] bool has_service_locks() const;
   [[nodiscard]] bool is_current(const codec::Fence& fence) const;
   [[nodiscard]] const Member* find(NodeId id) const;
   [[nodiscard]] const Member* find_instance(uint64_t instance) const;

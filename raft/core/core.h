@@ -133,8 +133,8 @@ struct Proposal {
   // Null, or a small command that is appended before `preface` in the same way, unless the previous mark of this term
   // is equal to it.
   SharedBytes mark{};
-  // If it is set, the proposal is refused unless the newest configuration has this holder of a lock.
-  codec::Fence fence{};
+  // The proposal is refused unless the newest configuration has all these holders of locks.
+  codec::Fences fences{};
 
   [[nodiscard]] size_t size_bytes() const {
     return (payload ? payload->size() : 0) + (preface ? preface->size() : 0) + (mark ? mark->size() : 0);

@@ -38,8 +38,9 @@ Status Core::State::admit(const Proposal& proposal) const {
                                            "leader of term {}; nothing was appended, so retry",
                                            proposal.term, term)};
   }
-  if (proposal.fence.is_set() && !configuration().is_current(proposal.fence))
-    return fenced_off(proposal.fence);
+  DQLITE_TRY(proposal.fences.check([this](const codec::Fence& fence) {
+    return configuration().is_current(fence) ? Status::ok() : codec::fenced_off(fence);
+  }));
   if (transfer) {
     return {Code::kBusy, "leadership is being transferred to member " + std::to_string(transfer->target) +
                              "; nothing was appended, so retry"};

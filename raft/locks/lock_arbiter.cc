@@ -25,7 +25,7 @@ std::tuple<bool, uint64_t, bool> rank_for_lock(NodeId member, uint64_t weight, c
 }
 
 Clock::duration gather_time(const Configuration& configuration) {
-  const bool may_have_idle_waiters = !configuration.locks.empty() || configuration.members.size() > 1;
+  const bool may_have_idle_waiters = configuration.has_service_locks() || configuration.members.size() > 1;
   return may_have_idle_waiters ? LockArbiter::kIdleGatherTime : LockArbiter::kGatherTime;
 }
 
@@ -157,17 +157,40 @@ Status LockArbiter::forget(const std::string& name, Deadline now) {
   return Status::ok();
 }
 
+// True if the configuration has the lock, or may get it.
+bool LockArbiter::is_in_use(const std::string& name) const {
+  const auto found = locks_.find(name);
+  return found != locks_.end() && (found->second.holder || has_launchers(name));
+}
+
+Status LockArbiter::check_new_name(const std::string& name) const {
+  size_t in_use = 0;
+  size_t of_connections = 0;
+  for (const auto& [other, lock] : locks_) {
+    if (!is_in_use(other)) continue;
+
+    in_use++;
+    if (codec::is_connection_lock(other)) of_connections++;
+  }
+
+  if (codec::is_connection_lock(name) && of_connections >= kMaxConnectionLocks) {
+    return {Code::kRefused, formatted("{}: the connections of the cluster already use {} names",
+                                      codec::kTooManyLocks, kMaxConnectionLocks)};
+  }
+  if (in_use < kMaxLocks) return Status::ok();
+  return {Code::kRefused,
+          formatted("{}: the cluster already has {} names in use", codec::kTooManyLocks, kMaxLocks)};
+}
+
 Status LockArbiter::claim(const codec::LockRequest& request, Deadline now) {
   // The core would take a grant to this claim for a release.
   if (request.fence.claim == 0) return {Code::kInvalid, "malformed lock request: the claim has no number"};
 
   const bool has_started = request.fence.epoch != 0;
-  if (!locks_.contains(request.name) && locks_.size() >= kMaxLocks && !has_started) {
-    return {Code::kRefused, "too many locks: the cluster already has " + std::to_string(kMaxLocks) +
-                                " names of --single in use"};
-  }
+  if (!has_started && !is_in_use(request.name)) DQLITE_TRY(check_new_name(request.name));
 
-  if (first_start_ && request.is_ready) {
+  const bool has_first_start = first_start_ && !codec::is_connection_lock(request.name);
+  if (has_first_start && request.is_ready) {
     const Deadline began = first_start_->began_at.try_emplace(request.name, now).first->second;
     if (now >= began + kFirstStartTime) first_start_->timed_out.insert(request.name);
   }
@@ -177,7 +200,7 @@ Status LockArbiter::claim(const codec::LockRequest& request, Deadline now) {
   if (request.is_ready && !lock.first_ready_at) lock.first_ready_at = now;
 
   if (is_from_holder(request, lock.holder)) {
-    if (first_start_) first_start_->held.insert(request.name);
+    if (has_first_start) first_start_->held.insert(request.name);
     // A node that stays unready after the grant must not keep the program from running elsewhere.
     if (has_started || request.is_ready) lock.tenure.renewed_at = now;
     lock.tenure.is_tool = request.details.is_tool;
@@ -315,6 +338,14 @@ std::vector<const LockArbiter::Waiter*> LockArbiter::queue_of(const Lock& lock) 
     if (!waiter.has_left) queue.push_back(&waiter);
   }
 
+  // Any preference would let the connections of one machine starve the others.
+  if (!queue.empty() && codec::is_connection_lock(queue.front()->request.name)) {
+    std::ranges::stable_sort(queue, {}, [](const Waiter* waiter) {
+      return std::pair(!waiter->request.is_ready, waiter->waits_since);
+    });
+    return queue;
+  }
+
   std::ranges::stable_sort(queue, {}, [&](const Waiter* waiter) {
     const codec::LockRequest& request = waiter->request;
     // The previous holder may have changes that no other machine has.
@@ -337,9 +368,13 @@ std::optional<HeldLock> LockArbiter::next_change(const Configuration& configurat
     }
 
     const std::vector<const Waiter*> queue = queue_of(lock);
-    if (!queue.empty() && queue.front()->request.is_ready && !is_gathering(now)) {
+    if (!queue.empty() && queue.front()->request.is_ready) {
       const codec::LockRequest& next = queue.front()->request;
-      if (!awaits_first_holder(lock, next, now) && !awaits_restart(lock, next, configuration, now))
+      // No machine is preferred for the lock of a connection.
+      const bool awaits_others =
+          !codec::is_connection_lock(name) && (is_gathering(now) || awaits_first_holder(lock, next, now) ||
+                                               awaits_restart(lock, next, configuration, now));
+      if (!awaits_others)
         return HeldLock{name, {0, next.fence.claim}, next.member, next.takeover_ms, next.unix_time_ms};
     }
     if (lock.holder) return HeldLock{name};

@@ -28,6 +28,8 @@ class LockArbiter {
  public:
   // Limits the size of a configuration.
   static constexpr size_t kMaxLocks = 64;
+  // Leaves some of those names to the launchers.
+  static constexpr size_t kMaxConnectionLocks = 48;
   // A waiter that is silent for longer gets no lock.
   static constexpr auto kWaiterTimeout = codec::kIdleClaimInterval + 4 * codec::kClaimInterval;
   // A new leader grants nothing for this long, because it has not heard all waiters yet.
@@ -112,11 +114,13 @@ class LockArbiter {
   void observe(const Configuration& configuration, Deadline now);
   void note_service(const codec::LockRequest& request, Deadline now);
   Status forget(const std::string& name, Deadline now);
+  [[nodiscard]] Status check_new_name(const std::string& name) const;
   Status claim(const codec::LockRequest& request, Deadline now);
   static void note_run(Lock& lock, const codec::LockRequest& request);
   void release(const codec::LockRequest& request, Deadline now);
   Status switch_over(const codec::LockRequest& request, const Configuration& configuration, Deadline now);
   [[nodiscard]] bool has_launchers(const std::string& name) const;
+  [[nodiscard]] bool is_in_use(const std::string& name) const;
   [[nodiscard]] std::string obstacle_of(const codec::LockRequest& claim) const;
   [[nodiscard]] codec::LockView view_of_lock(const std::string& name, const Lock& lock,
                                              const Configuration& configuration) const;

@@ -30,6 +30,11 @@ void limit_problem(std::string& text) {
   text.resize(size);
 }
 
+std::vector<codec::LockView> service_locks(std::vector<codec::LockView> locks) {
+  std::erase_if(locks, [](const codec::LockView& lock) { return codec::is_connection_lock(lock.name); });
+  return locks;
+}
+
 }  // namespace
 
 void LockClient::begin(codec::LockRequest request, Deadline deadline, LocksCompletion completion) {
@@ -103,12 +108,12 @@ void LockClient::take_views(const std::vector<codec::LockView>& views) {
   // The views of an earlier leader must first go to the server, with this node's next request.
   if (viewed_term_ != core_.term()) return;
 
-  views_ = views;
+  views_ = service_locks(views);
   viewed_at_ = loop_.now();
 }
 
 void LockClient::remember(const Call& call, const std::vector<codec::LockView>& locks) {
-  views_ = locks;
+  views_ = service_locks(locks);
   viewed_at_ = loop_.now();
   viewed_term_ = call.asked_in;
 
@@ -149,7 +154,7 @@ void LockClient::maybe_refresh() {
   const Configuration& committed = core_.committed_configuration();
   if (committed.feature_level < kFeatureLevelLocks || !calls_.empty() || core_.leader() == 0) return;
 
-  const bool has_locks = !committed.locks.empty() || !views_.empty();
+  const bool has_locks = committed.has_service_locks() || !views_.empty();
   const Index configuration = core_.committed_configuration_index();
   const bool is_recent =
       viewed_at_ && loop_.now() < *viewed_at_ + (has_locks ? kLockRefreshInterval : kLockSearchInterval);
@@ -173,13 +178,24 @@ std::set<std::string> LockClient::finished_jobs() const {
   return names;
 }
 
+std::vector<codec::LockView> LockClient::own_connection_locks() const {
+  const Configuration& committed = core_.committed_configuration();
+  std::vector<codec::LockView> own;
+  for (const HeldLock& held : committed.locks) {
+    if (!held.is_of_service() && held.member == core_.self()) own.push_back(view_of(held, committed));
+  }
+  return own;
+}
+
 std::vector<LockStatus> LockClient::status() const {
   std::vector<LockStatus> locks;
   if (viewed_at_ && loop_.now() < *viewed_at_ + kLockViewLifetime) {
     for (const codec::LockView& view : views_) locks.push_back({view, true});
   } else {
     const Configuration& configuration = core_.committed_configuration();
-    for (const HeldLock& held : configuration.locks) locks.push_back({view_of(held, configuration), false});
+    for (const HeldLock& held : configuration.locks) {
+      if (held.is_of_service()) locks.push_back({view_of(held, configuration), false});
+    }
   }
 
   for (LockStatus& lock : locks) {

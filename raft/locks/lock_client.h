@@ -40,7 +40,10 @@ class LockClient {
   void refresh();
   void fail_all(const Status& reason);
 
+  // Returns the locks of services.
   [[nodiscard]] std::vector<LockStatus> status() const;
+  // Returns the committed locks that connections on this machine hold.
+  [[nodiscard]] std::vector<codec::LockView> own_connection_locks() const;
   // Returns the locks whose programs have just succeeded on this machine.
   [[nodiscard]] std::set<std::string> finished_jobs() const;
 
@@ -72,7 +75,7 @@ class LockClient {
   uint64_t next_id_;
   std::map<uint64_t, Call> calls_;
 
-  std::vector<codec::LockView> views_;  // of the newest reply
+  std::vector<codec::LockView> views_;  // of the services, from the newest reply
   std::optional<Deadline> viewed_at_;
   Term viewed_term_ = 0;
   Index viewed_configuration_ = 0;

@@ -121,7 +121,7 @@ Status RoleManager::judge_leaving(NodeId id) {
 
   const bool is_needed = !has_majority(members, &MemberHealth::is_staying);
   // The previous leader may have let another voter go already.
-  if (!is_needed && !configuration.locks.empty() && has_unheard_voter())
+  if (!is_needed && configuration.has_service_locks() && has_unheard_voter())
     return {Code::kBusy, "the new leader has not heard from all voters yet"};
 
   const bool may_wait = is_needed || now_ms_ < notice.first_ms + kOptionalWaitMs;
@@ -135,7 +135,7 @@ Status RoleManager::judge_leaving(NodeId id) {
 
 bool RoleManager::has_staying_holder() const {
   return std::ranges::any_of(core_.configuration().locks, [this](const HeldLock& lock) {
-    return lock.member != core_.self() && !leaving_.contains(lock.member);
+    return lock.is_of_service() && lock.member != core_.self() && !leaving_.contains(lock.member);
   });
 }
 

@@ -88,7 +88,7 @@ bool Leaving::has_duties() const {
   if (members.is_voter(self) != parts_.core.committed_configuration().is_voter(self)) return true;
 
   return members.is_voter(self) &&
-         (parts_.roles.has_spare_votes() || !members.locks.empty() || !jobs_.empty());
+         (parts_.roles.has_spare_votes() || members.has_service_locks() || !jobs_.empty());
 }
 
 // The last guest of a machine starts the node only to stop it, and so has no connections yet.
@@ -167,8 +167,8 @@ bool Leaving::hand_over() {
 bool Leaving::awaits_locks() const {
   if (!verdict_ || verdict_->code() != Code::kRefused) return false;
 
-  const bool is_held =
-      !parts_.core.configuration().locks.empty() || !parts_.core.committed_configuration().locks.empty();
+  const bool is_held = parts_.core.configuration().has_service_locks() ||
+                       parts_.core.committed_configuration().has_service_locks();
   return (is_held || !jobs_.empty()) && parts_.loop.now() < awaits_locks_until_;
 }
 

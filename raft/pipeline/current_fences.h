@@ -25,7 +25,7 @@ class CurrentFences {
   [[nodiscard]] Status check(const codec::Fence& fence) const {
     const MutexLock lock(mutex_);
     if (fence.epoch > index_ || committed_.is_current(fence)) return Status::ok();
-    return fenced_off(fence);
+    return codec::fenced_off(fence);
   }
 
  private:

@@ -91,7 +91,7 @@ void Forwarder::try_now(uint64_t id, Command& command) {
   request.request_id = id;
   request.payload = *command.proposal.payload;
   request.ended_stream = command.proposal.ended_stream;
-  request.fence = command.proposal.fence;
+  request.fence = command.proposal.fences.first;
   if (network_.send_forward(leader, request)) command.sent_to = leader;
 }
 
@@ -121,7 +121,7 @@ void Forwarder::handle_request(net::ConnectionId from, net::ForwardRequest reque
   guests_[ticket] = {from, request.request_id};
   proposer_.propose({0, ticket}, {.payload = std::make_shared<const Bytes>(std::move(request.payload)),
                                   .ended_stream = request.ended_stream,
-                                  .fence = request.fence});
+                                  .fences = {request.fence}});
 }
 
 void Forwarder::decided(uint64_t ticket, const Result<Index>& outcome) {

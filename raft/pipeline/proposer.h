@@ -53,7 +53,7 @@ class Forwarder {
   Forwarder(Core& core, net::Network& network, const EventLoop& loop, Proposer& proposer)
       : core_(core), network_(network), loop_(loop), proposer_(proposer) {}
 
-  // Takes the payload, the ended stream and the fence of `proposal`.
+  // Takes the payload, the ended stream and the first fence of `proposal`.
   void begin(Proposal proposal, Deadline deadline, IndexCompletion completion);
   void handle_request(net::ConnectionId from, net::ForwardRequest request);
   void handle_reply(NodeId from, const net::ForwardReply& reply);

@@ -25,7 +25,7 @@ void SimProcess::write(uint64_t name, size_t padding, const codec::Fence& fence)
   Write write{host_.world.checker.new_write(), stream, {}};
   Proposal proposal;
   proposal.id = write.id;
-  proposal.fence = fence;
+  proposal.fences = {fence};
   host_.world.locks.proposed(write.id, fence);
   if (state_machine_.state().ended.contains(stream)) {
     if (name == kTenantName && !allow_subdirectories()) return;
@@ -94,7 +94,7 @@ void SimProcess::propose_anywhere(const Write& write, size_t padding, Micros tim
 
   const Proposal command{.payload = std::make_shared<const Bytes>(encode(write, padding)),
                          .ended_stream = is_drop ? write.stream : 0,
-                         .fence = fence};
+                         .fences = {fence}};
   post([this, command, timeout, completion] {
     if (!poisoned_)
       member_->propose_anywhere(command, now() + std::chrono::microseconds(timeout), completion);

@@ -71,8 +71,7 @@ std::optional<Status> FollowerTip::commit(LeaseClient& client, CommitPart& part,
   const sharing::Grant grant = part.grant.lease->grant();
   if (terms.sent_term != 0 || !can_propose(part, grant)) return std::nullopt;
   // The leader refuses such a transaction, and nobody must build on it here meanwhile.
-  if (terms.fence.is_set() && !replication_.replicator().check_fence(terms.fence).is_ok())
-    return std::nullopt;
+  if (!replication_.replicator().check_fences(terms.fences).is_ok()) return std::nullopt;
   const Result<uint64_t> name = terms.name != 0 ? terms.name : client.next_name();
   if (!name) return std::nullopt;
   Sent sent{
@@ -109,7 +108,7 @@ bool FollowerTip::send(LeaseClient& client, CommitPart& part, const sharing::Gra
   codec::Transaction transaction;
   transaction.changes.push_back(std::move(*whole));
   const sharing::Proposal proposal{key.name, sent.retry.named_after,
-                                   codec::encode(codec::Command(std::move(transaction))), sent.retry.fence};
+                                   codec::encode(codec::Command(std::move(transaction))), sent.retry.fences};
   const CommitMark mark{.index = CommitMark::kProposed,
                         .term = grant.term,
                         .page_count = key.page_count,

@@ -389,7 +389,7 @@ Status HostAccess::commit_here(std::span<CommitPart> parts, const CommitTerms& t
     };
   DQLITE_TRY_VALUE(const Committer::After after,
                    replication_.committer().commit(std::move(changes), term, deadline, unchanged, terms.name,
-                                                   std::move(admit), terms.fence));
+                                                   std::move(admit), terms.fences));
   for (CommitPart& part : parts) {
     if (const auto found = after.find(&database_of(part)); found != after.end()) part.after = found->second;
   }

@@ -20,6 +20,7 @@ class LocalSnapshot final : public StateAccess {
   LocalSnapshot(const LocalSnapshot&) = delete;
   LocalSnapshot& operator=(const LocalSnapshot&) = delete;
 
+  void set_timeout(int timeout_ms) override { timeout_ = std::chrono::milliseconds(timeout_ms); }
   ReadLeaseView read_lease() override { return {read_lease_}; }
   Status has_state() override;
   bool wait_timed_out(const Cancel& is_cancelled) override {
@@ -75,7 +76,7 @@ class LocalSnapshot final : public StateAccess {
   const SharedDatabase owned_ = database_.shared_from_this();
   const std::shared_ptr<WriteAccess> writer_;
   WritePredictor& write_predictor_ = database_.write_predictor();
-  const std::chrono::milliseconds timeout_;
+  std::chrono::milliseconds timeout_;
   codec::ReadLease* const read_lease_ = replication_.replicator().read_lease();
   const ReadState* read_state_ = nullptr;
   ReadSnapshot reader_;

@@ -56,6 +56,7 @@ Status compare_with_source(const DatabaseAccess& database, const RestoreSource& 
   FrameList frames = database.node->frame_list();
   Bytes page(source.page_size);
   Bytes present(source.page_size);
+  uint64_t changed_bytes = 0;
   for (uint32_t done = 0; done < source.page_count; done++) {
     if (done % kPagesPerRestoreStep == 0) {
       if (!progress(done)) return interrupted();
@@ -68,7 +69,16 @@ Status compare_with_source(const DatabaseAccess& database, const RestoreSource& 
     DQLITE_TRY(source.read(number, page));
     if (!is_new) DQLITE_TRY(snapshot.read(number, present));
     if (number == 1) prepare_restored_page1(page, present, source.page_count);
-    if (is_new || page != present) DQLITE_TRY(frames.append(number, Bytes(page)));
+    if (!is_new && page == present) continue;
+
+    changed_bytes += source.page_size;
+    if (changed_bytes > source.max_transaction_mb << 20) {
+      return {Code::kFull,
+              formatted("transaction too large: it changes more than {} MB of pages, the limit set by "
+                        "max_transaction; raise it in the URI",
+                        source.max_transaction_mb)};
+    }
+    DQLITE_TRY(frames.append(number, Bytes(page)));
   }
 
   part.change.base = view;
@@ -80,8 +90,8 @@ Status compare_with_source(const DatabaseAccess& database, const RestoreSource& 
 
 }  // namespace
 
-Status restore_pages(const DatabaseAccess& database, const RestoreSource& source, const CommitTerms& terms,
-                     const RestoreProgress& progress) {
+Result<uint64_t> restore_pages(const DatabaseAccess& database, const RestoreSource& source,
+                               const CommitTerms& terms, const RestoreProgress& progress) {
   HeldWriteLock lock(*database.write, "a restore");
   DQLITE_TRY_VALUE(WriteGrant grant, lock_for_restore(database, lock, terms.timeout_ms));
 
@@ -91,7 +101,8 @@ Status restore_pages(const DatabaseAccess& database, const RestoreSource& source
   if (!progress(source.page_count)) return interrupted();
 
   // The leader refuses the pages unless its tip is the state with which they were compared.
-  return database.node->commit({&part, 1}, terms);
+  DQLITE_TRY(database.node->commit({&part, 1}, terms));
+  return part.after.index;
 }
 
 }  // namespace dqlite::vfs

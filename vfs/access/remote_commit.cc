@@ -142,7 +142,7 @@ Status RemoteCommit::outcome_after_drop(uint64_t name, const Status& dropped) {
 
 CommitAttempt RemoteCommit::attempt(uint64_t name) {
   const LockTimings& timings = client_.timings();
-  sharing::Commit request{.name = name, .named_after = terms_.named_after, .fence = terms_.fence};
+  sharing::Commit request{.name = name, .named_after = terms_.named_after, .fences = terms_.fences};
   retry_.describe(request);
   sharing::Grant granted;
   size_t bytes = 0;

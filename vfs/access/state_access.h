@@ -23,6 +23,7 @@ class StateAccess {
   // --- before a snapshot ---
   // Lets a guest move to the memory of the present host.
   virtual void follow_host() {}
+  virtual void set_timeout(int timeout_ms) = 0;
   virtual ReadLeaseView read_lease() = 0;  // cheap; also allowed during a snapshot
   // See Replication::has_state. Once it is ok for a database with pages, it stays so.
   virtual Status has_state() = 0;

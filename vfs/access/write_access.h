@@ -82,7 +82,7 @@ struct CommitTerms {
   Cancel is_cancelled{};
   // Not 0: the application has asked for `name`. See TransactionName::after.
   uint64_t named_after = 0;
-  codec::Fence fence{};          // of the program that commits
+  codec::Fences fences{};        // of the program and the connection that commit
   bool is_for_follower = false;  // true if another member waits for the readers, instead of this one
 };
 

@@ -107,10 +107,10 @@ class Committer {
   // why the pages could not be read. With fragments, the time until `deadline` counts from the last progress.
   // `name`: see vfs/commit/outcomes.h; 0: none. With a name, kBusy is without effect, too. `admit`, if
   // set, may refuse the transaction at the last moment. It is called under the mutex that `close_name` takes.
-  // `fence`: see ReplicatedProposal.
+  // `fences`: see ReplicatedProposal.
   Result<After> commit(std::vector<DatabaseCommit> parts, uint64_t term, Deadline deadline,
                        const std::vector<HeldLock>& unchanged = {}, uint64_t name = 0,
-                       std::function<Status()> admit = {}, const codec::Fence& fence = {});
+                       std::function<Status()> admit = {}, const codec::Fences& fences = {});
 
   // A transaction that a follower has encoded on its own tip.
   struct RemoteProposal {
@@ -122,7 +122,7 @@ class Committer {
     // Called once, on the applier thread or with `mutex_` held, unless the proposal is refused at once. It must
     // neither block nor throw.
     std::function<void(const Status& outcome)> on_decided{};
-    codec::Fence fence{};
+    codec::Fences fences{};
   };
   // Proposes the entry as it is, if it decodes on the tip, and does not wait. The caller holds the write lock, and
   // keeps it. After a failure nothing was proposed.
@@ -168,7 +168,7 @@ class Committer {
     std::atomic<uint64_t>* total_bytes = nullptr;
     uint64_t name = 0;
     std::function<Status()> admit;
-    codec::Fence fence;
+    codec::Fences fences;
     std::function<void(const Status& outcome)> on_decided;  // set if no thread waits
     Deadline proposed_at;
     bool begins_batch = false;
@@ -188,8 +188,8 @@ class Committer {
   };
   class FragmentSender;
 
-  Status check_fence(const Pending& pending);
-  Status create_missing(std::vector<DatabaseCommit>& parts, uint64_t term, const codec::Fence& fence,
+  Status check_fences(const Pending& pending);
+  Status create_missing(std::vector<DatabaseCommit>& parts, uint64_t term, const codec::Fences& fences,
                         Deadline deadline);
   static Status check_paths(const std::vector<DatabaseCommit>& parts, Deadline deadline);
   static Status check_page_sizes(const std::vector<DatabaseCommit>& parts);

@@ -23,8 +23,8 @@ bool is_spilled(const std::vector<DatabaseCommit>& parts) {
 // Proposes the fragments of one set, with a limited number of them in flight.
 class Committer::FragmentSender {
  public:
-  FragmentSender(Committer& committer, uint64_t term, const codec::Fence& fence, Clock::duration timeout)
-      : committer_(committer), term_(term), fence_(fence), timeout_(timeout) {}
+  FragmentSender(Committer& committer, uint64_t term, codec::Fences fences, Clock::duration timeout)
+      : committer_(committer), term_(term), fences_(std::move(fences)), timeout_(timeout) {}
   // Gives the set up, unless it was closed.
   ~FragmentSender() {
     if (set_ != 0) committer_.give_up(set_);
@@ -49,7 +49,7 @@ class Committer::FragmentSender {
     proposal.payload = std::make_shared<const Bytes>(codec::encode(codec::Command(std::move(fragment))));
     auto pending = std::make_shared<Pending>();
     pending->is_of_set = true;
-    pending->fence = fence_;
+    pending->fences = fences_;
     in_flight_.push_back(pending);
     return committer_.propose(pending, std::move(proposal));
   }
@@ -86,7 +86,7 @@ class Committer::FragmentSender {
 
   Committer& committer_;
   const uint64_t term_;
-  const codec::Fence fence_;
+  const codec::Fences fences_;
   const Clock::duration timeout_;
   uint64_t set_ = 0;
   uint32_t count_ = 0;
@@ -95,7 +95,7 @@ class Committer::FragmentSender {
 
 Status Committer::propose_changes(const Handle& pending, uint64_t term, Deadline& deadline) {
   const auto timeout = deadline - Clock::now();
-  FragmentSender sender(*this, term, pending->fence, timeout);
+  FragmentSender sender(*this, term, pending->fences, timeout);
   codec::Transaction transaction;
   std::vector<EncodedChange> held;  // may still go into one entry; one for each database
   size_t held_bytes = 0;
@@ -152,8 +152,8 @@ Status Committer::propose_remote(RemoteProposal remote) {
   DatabaseView tip = database.tip();
   DQLITE_TRY_VALUE(DecodedChange decoded, decode_on_tip(database, tip, change, remote.term));
   const auto pending = std::make_shared<Pending>();
-  pending->fence = remote.fence;
-  DQLITE_TRY(check_fence(*pending));
+  pending->fences = remote.fences;
+  DQLITE_TRY(check_fences(*pending));
   pending->bytes = decoded.frames.size() * tip.page_size;
   pending->total_bytes = &size_bytes_;
   size_bytes_ += pending->bytes;

@@ -35,10 +35,10 @@ struct ReplicatedProposal {
   uint64_t id = 0;    // unique in this process
   uint64_t term = 0;  // in which this node led when it computed the pages; 0: they depend on nothing
   std::vector<ProposalBase> bases;
-  SharedBytes payload;    // an encoded codec::Command
-  SharedBytes preface{};  // null, or a command for the entry right before it: both are appended, or neither
-  bool is_held = false;   // true: followers learn that it is committed only after this node has applied it
-  codec::Fence fence{};   // if it is set, the entry is appended only while it is current
+  SharedBytes payload;     // an encoded codec::Command
+  SharedBytes preface{};   // null, or a command for the entry right before it: both are appended, or neither
+  bool is_held = false;    // true: followers learn that it is committed only after this node has applied it
+  codec::Fences fences{};  // the entry is appended only while these are current
 };
 
 enum class NodeState : uint8_t {
@@ -79,6 +79,9 @@ class Replicator {
   virtual void propose(ReplicatedProposal proposal) = 0;
   // Returns an error if a proposal with this fence would certainly be refused. Never waits.
   virtual Status check_fence(const codec::Fence& /*fence*/) { return Status::ok(); }
+  Status check_fences(const codec::Fences& fences) {
+    return fences.check([this](const codec::Fence& fence) { return check_fence(fence); });
+  }
   // Tells the followers at once what is committed: one of them waits for that [G49]. Never waits.
   virtual void tell_commit() {}
   // Has this follower apply entries up to `index` without delay. Never waits.

@@ -58,13 +58,6 @@ Status read_node(OpenRequest& request) {
   return read_path(request, parameter::kTls, out.tls);
 }
 
-// Waiting launchers read the store of --files all the time, and their leases would slow down every COMMIT.
-ReadMode read_mode_of(const std::optional<std::string>& word, const std::string& database) {
-  if (word == "linearizable") return ReadMode::kLinearizable;
-  if (word == "local" || codec::is_file_store(database)) return ReadMode::kLocal;
-  return word == "fresh" ? ReadMode::kFresh : ReadMode::kByRole;
-}
-
 Status read_parameters(const UriParameters& uri, OpenRequest& out) {
   codec::ParameterValues& values = out.parameters.values;
   DQLITE_TRY_VALUE(values, uri.values());
@@ -121,6 +114,13 @@ void add_environment(const base::Path& path, bool node_runs, UriParameters& uri)
 }
 
 }  // namespace
+
+// Waiting launchers read the store of --files all the time, and their leases would slow down every COMMIT.
+ReadMode read_mode_of(const std::optional<std::string>& word, const std::string& database) {
+  if (word == "linearizable") return ReadMode::kLinearizable;
+  if (word == "local" || codec::is_file_store(database)) return ReadMode::kLocal;
+  return word == "fresh" ? ReadMode::kFresh : ReadMode::kByRole;
+}
 
 bool is_mistaken_uri(const char* file_name) {
   struct stat found {};

@@ -56,6 +56,9 @@ struct OpenRequest {
   codec::Fence fence{};             // of the program that opens
 };
 
+// `word` is a valid value of `read` in lower case, if one was given.
+ReadMode read_mode_of(const std::optional<std::string>& word, const std::string& database);
+
 // True if SQLite took a URI for the name of a file: it accepts URIs only if the program asks for them. A file
 // of that name with content is left to the program that uses it.
 bool is_mistaken_uri(const char* file_name);

@@ -275,7 +275,7 @@ bool LeaseSession::propose(LeasedLock& leased, const sharing::Proposal& request)
   if ((request.name & codec::kNameBit) == 0 || databases_.checks().has_failed()) return false;
   Committer::RemoteProposal proposal{&leased.writer.database(), leased.grant.term, request.name,
                                      std::make_shared<const Bytes>(request.entry)};
-  proposal.fence = request.fence;
+  proposal.fences = request.fences;
   if (request.named_after != 0) {
     proposal.admit = [&outcomes = applier_.outcomes(),
                       named = TransactionName{request.name, request.named_after}] {
@@ -395,7 +395,7 @@ Result<sharing::Outcome> LeaseSession::commit(const sharing::Commit& request, co
                           request.sent_after,
                           [this] { return link_.wait_ended(Clock::now()); },
                           request.named_after,
-                          request.fence,
+                          request.fences,
                           is_member()};
   const Status status =
       upstream_leases != 0 ? server_.node().commit(parts, terms) : commit_as_leader(request, parts, terms);

@@ -19,6 +19,7 @@ class SharedState final : public StateAccess {
   SharedState(Presence node, std::shared_ptr<GuestDatabase> database, int timeout_ms);
 
   void follow_host() override;
+  void set_timeout(int timeout_ms) override { timeout_ms_ = timeout_ms; }
   ReadLeaseView read_lease() override;
   Status has_state() override;
   bool wait_timed_out(const Cancel& is_cancelled) override;
@@ -70,7 +71,7 @@ class SharedState final : public StateAccess {
 
   const Presence node_;
   const std::shared_ptr<GuestDatabase> database_;
-  const int timeout_ms_;
+  int timeout_ms_;
   Mapping::Slot slot_;
   ReadAhead ahead_;
   FrameRun run_;

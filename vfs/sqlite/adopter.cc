@@ -205,7 +205,7 @@ Status Adopter::commit_file(const OpenRequest& request, CommitPart& part, int ti
   // Another program must not write to the candidate until the outcome is known, so `file` stays open.
   set_committing(name, true);
   if (reserve_) reserve_(name);
-  Status committed = node_.commit({&part, 1}, {.timeout_ms = timeout_ms, .fence = request.fence});
+  Status committed = node_.commit({&part, 1}, {.timeout_ms = timeout_ms, .fences = {request.fence}});
   set_committing(name, false);
   return committed;
 }

@@ -162,13 +162,14 @@ void CommitGroup::take_planned_failure() {
 // The last step before any proposal. Waits until the files that the program has written earlier are stored.
 Status CommitGroup::await_proposal() const {
   if (planned_failure_ != nullptr && !planned_failure_->commits) return planned_failure_->status();
-  return fence_.is_set() ? await_files(timeout_ms_) : Status::ok();
+  return fencing_.of_run.is_set() ? await_files(timeout_ms_) : Status::ok();
 }
 
 // Proposes the parts, releases their write locks, and waits for the outcome.
 Status CommitGroup::propose(std::span<CommitPart> parts, const TransactionName& named) {
-  Status status = node().commit(
-      parts, {.timeout_ms = timeout_ms_, .name = named.name, .named_after = named.after, .fence = fence_});
+  const CommitTerms terms{
+      .timeout_ms = timeout_ms_, .name = named.name, .named_after = named.after, .fences = fencing_.fences()};
+  Status status = fencing_.explain(node().commit(parts, terms));
   // A named transaction gets kBusy while leadership is handed over, and only a LeaseClient retries it.
   if (named.name != 0 && status.code() == Code::kBusy) return {Code::kNotCommitted, status.message()};
   return status.is_ok() && planned_failure_ != nullptr ? planned_failure_->status() : status;

@@ -20,6 +20,7 @@
 #include <span>
 #include <vector>
 
+#include "vfs/sqlite/fencing.h"
 #include "vfs/sqlite/pending_write.h"
 
 namespace dqlite::vfs {
@@ -48,13 +49,13 @@ class CommitGroup {
  public:
   // `own` belongs to the database that SQLite calls. `all` belong to the connections of `writer`, the handle that commits.
   CommitGroup(PendingWrite& own, std::vector<PendingWrite*> all, const sqlite3* writer, SqliteHandle& handle,
-              int timeout_ms, const codec::Fence& fence = {})
+              int timeout_ms, Fencing fencing = {})
       : own_(own),
         all_(std::move(all)),
         writer_(writer),
         handle_(handle),
         timeout_ms_(timeout_ms),
-        fence_(fence) {}
+        fencing_(std::move(fencing)) {}
 
   // True if SQLite has sealed changes in any database of the node.
   [[nodiscard]] bool has_changes() const;
@@ -82,7 +83,7 @@ class CommitGroup {
   const sqlite3* const writer_;
   SqliteHandle& handle_;
   const int timeout_ms_;
-  const codec::Fence fence_;
+  const Fencing fencing_;
   const PlannedFailure* planned_failure_ = nullptr;
 };
 

@@ -25,6 +25,7 @@
 #include "vfs/sqlite/commit_group.h"
 #include "vfs/sqlite/connection_settings.h"
 #include "vfs/sqlite/error_delivery.h"
+#include "vfs/sqlite/exclusive_mode.h"
 #include "vfs/sqlite/joining_schema.h"
 #include "vfs/sqlite/open_mark.h"
 #include "vfs/sqlite/read_check.h"
@@ -80,20 +81,25 @@ class Connection {
   [[nodiscard]] NodeAccess& node() { return *access_.node; }
   [[nodiscard]] const std::string& name() const { return access_.write->name(); }
   [[nodiscard]] const DatabaseAccess& access() const { return access_; }
-  // Makes writes fail unless this node leads, as the clients of the gateway expect. A client cannot change its settings.
-  void write_on_leader_only() {
-    lock_.forbid_leases();
-    serves_client_ = true;
-  }
+  // Makes writes fail unless this node leads, as the clients of the gateway expect.
+  void write_on_leader_only() { lock_.forbid_leases(); }
   [[nodiscard]] ErrorDelivery& errors() { return errors_; }
   [[nodiscard]] const ConnectionSettings& settings() const { return settings_; }
   [[nodiscard]] const ConnectionOptions& options() const { return settings_.options(); }
-  // Calls ConnectionSettings::set, and needs no node. kRefused: a transaction is open, or the connection serves a client.
+  // Calls ConnectionSettings::set, and needs no node. kRefused: a transaction is open.
   Status change_setting(const parameter::Declaration& declared, const std::string& typed);
   void plan_failure(const PlannedFailure& failure) { write_.plan_failure(failure); }
+  // The fence of the program under `dqlite-run --single`.
   [[nodiscard]] const codec::Fence& fence() const { return fence_; }
   // Replaces the fence of this process, on a connection that serves another process.
   void set_fence(const codec::Fence& fence) { fence_ = fence; }
+  // Returns the locks that fence a change which this connection orders outside a transaction.
+  [[nodiscard]] Fencing fencing() const;
+  // The lock of dqlite_lock(), or null.
+  [[nodiscard]] std::unique_ptr<LockClaim>& named_lock() { return named_lock_; }
+  [[nodiscard]] bool is_exclusive() const { return exclusive_.is_on(); }
+  // Has no effect on a connection that is read-only, or runs under `--single`.
+  void set_exclusive(bool is_exclusive);
   [[nodiscard]] std::thread::id last_thread() const { return last_thread_.load(); }
 
   // True if this connection has committed a change. Any thread may call this.
@@ -146,6 +152,7 @@ class Connection {
   [[nodiscard]] uint32_t page_size() const;
   int lock_read(bool is_first_slot);
   int move_snapshot();
+  int open_snapshot(bool is_first_attempt);
   int check_available();
   int await_catch_up();
   int wait_until_current();
@@ -186,12 +193,13 @@ class Connection {
   uint32_t first_page_size_ = 0;     // from SQLite's WAL header, for a database without pages
   int delayed_refusal_ = SQLITE_OK;  // see `lock_read`
   bool lacks_own_write_ = false;
-  bool serves_client_ = false;
   bool has_seen_content_ = false;
   std::atomic<bool> has_written_{false};
   CheckpointState checkpoint_;
   ErrorDelivery errors_;
   codec::Fence fence_ = request().fence;
+  std::unique_ptr<LockClaim> named_lock_;
+  ExclusiveMode exclusive_{access_, handle_, settings_};
   std::optional<OpenMark> open_mark_{std::in_place, request().path};
 };
 

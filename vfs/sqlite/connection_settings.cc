@@ -2,18 +2,9 @@
 
 #include <algorithm>
 
-#include "codec/file_store.h"
 #include "codec/options/settings.h"
 
 namespace dqlite::vfs {
-namespace {
-
-ReadMode chosen_read_mode(const std::optional<std::string>& word, const std::string& database) {
-  if (word == "linearizable") return ReadMode::kLinearizable;
-  return word == "local" || codec::is_file_store(database) ? ReadMode::kLocal : ReadMode::kFresh;
-}
-
-}  // namespace
 
 std::optional<int> ConnectionSettings::idle_ms(bool is_observed) const {
   if (own_idle_ms_ || is_observed) return own_idle_ms_;
@@ -32,7 +23,7 @@ Status ConnectionSettings::set(const parameter::Declaration& declared, const std
   codec::ParameterValues parsed;
   parsed.set(declared, value);
   if (&declared == &parameter::kRead) {
-    request_.read_mode = chosen_read_mode(parsed.text(declared), request_.path.name);
+    request_.read_mode = read_mode_of(parsed.text(declared), request_.path.name);
   } else if (&declared == &parameter::kTimeout) {
     options_.timeout_ms = options_.write_timeout_ms = parsed.amount_or_default(declared);
     request_.parameters.timeout_ms = options_.timeout_ms;

@@ -29,7 +29,7 @@ void force_step_error(sqlite3* handle) {
 }  // namespace
 
 void ErrorDelivery::report_if_read_refused(int code) const {
-  if (code != codec::kReadUnconfirmed && code != codec::kSnapshotLost && code != codec::kNoQuorum) return;
+  if (code != codec::kReadUnconfirmed && code != codec::kSnapshotLost && (code & 0xff) != SQLITE_BUSY) return;
   // The gateway sends each error to its client.
   if (!checks_resets_ && !reads_.is_writer()) report_refused_read(handle());
 }

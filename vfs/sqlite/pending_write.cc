@@ -404,7 +404,7 @@ void PendingWrite::finish_early(bool is_committed, const CommitMark& mark) {
 
 void PendingWrite::committed(const CommitMark& mark) {
   const size_t frames = std::exchange(transaction_.proposed_frames, 0) + frames_.size();
-  committed_index_ = mark.index;
+  committed_mark_ = mark;
   frames_.clear();
   view_.committed(mark, frames, transaction_.tip.has_value());
 }

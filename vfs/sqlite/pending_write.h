@@ -98,7 +98,8 @@ class PendingWrite {
   [[nodiscard]] const TransactionName& name() const { return transaction_.name; }
   void set_name(const TransactionName& name) { transaction_.name = name; }
   // Returns the Raft log index of the last COMMIT, which a follower may not have applied yet [G47].
-  [[nodiscard]] uint64_t committed_index() const { return committed_index_; }
+  [[nodiscard]] uint64_t committed_index() const { return committed_mark_.index; }
+  [[nodiscard]] const CommitMark& committed_mark() const { return committed_mark_; }
 
   // --- SQLite's calls, in their order ---
   void lock_read();
@@ -235,7 +236,7 @@ class PendingWrite {
   std::atomic<const sqlite3*> writer_{nullptr};  // only compared; null in the phase none
   Transaction transaction_;
   FrameList frames_;
-  uint64_t committed_index_ = 0;
+  CommitMark committed_mark_;
   ExpiredAttempts expired_attempts_;
   const PlannedFailure* planned_failure_ = nullptr;
 };

@@ -18,8 +18,8 @@ struct PlannedFailure {
     const std::string cause = "dqlite_fail_commit('" + std::string(name) + "') made this COMMIT fail";
     if (code == Code::kNotCommitted)
       return {code, "transaction not committed: " + cause + "; retry the transaction"};
-    return {code, "the outcome of the transaction is unknown: " + cause +
-                      "; check whether it was committed before you retry it"};
+    return {code,
+            "transaction outcome unknown: " + cause + "; check whether it was committed before you retry it"};
   }
 };
 

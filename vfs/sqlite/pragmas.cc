@@ -14,7 +14,7 @@ namespace {
 
 constexpr std::string_view kPragmaPrefix = "dqlite_";
 
-// Applications set journal_mode and locking_mode when they start, and here neither can change [V-D4].
+// Applications set journal_mode and locking_mode when they start, and SQLite must change neither [V-D4].
 int keep_mode(const std::string& name, char** arguments) {
   char* wanted = arguments[2];
   if (wanted == nullptr) return SQLITE_NOTFOUND;
@@ -27,6 +27,15 @@ int keep_mode(const std::string& name, char** arguments) {
     return SQLITE_OK;
   }
   return SQLITE_NOTFOUND;
+}
+
+int answer_locking_mode(Connection& connection, char** arguments) {
+  const std::string wanted = codec::lower_case(arguments[2] != nullptr ? arguments[2] : "");
+  if (wanted == "exclusive" || wanted == "normal") connection.set_exclusive(wanted == "exclusive");
+  if (!connection.is_exclusive()) return keep_mode("locking_mode", arguments);
+
+  arguments[0] = sqlite3_mprintf("exclusive");
+  return arguments[0] != nullptr ? SQLITE_OK : SQLITE_NOMEM;
 }
 
 Result<std::string> shown_read_mode(Connection& connection) {
@@ -68,7 +77,8 @@ Result<std::string> run_setting_pragma(Connection& connection, const std::string
 
 int answer_pragma(Connection& connection, char** arguments) {
   const std::string name = codec::lower_case(arguments[1] != nullptr ? arguments[1] : "");
-  if (name == "journal_mode" || name == "locking_mode") return keep_mode(name, arguments);
+  if (name == "journal_mode") return keep_mode(name, arguments);
+  if (name == "locking_mode") return answer_locking_mode(connection, arguments);
   if (!name.starts_with(kPragmaPrefix)) return SQLITE_NOTFOUND;
 
   const Result<std::string> value = run_setting_pragma(connection, name, arguments[2]);

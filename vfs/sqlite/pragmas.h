@@ -1,5 +1,5 @@
-// The pragmas that a replicated database answers: dqlite_read, dqlite_timeout and dqlite_idle, and those of SQLite whose values
-// cannot change here.
+// The pragmas that a replicated database answers: dqlite_read, dqlite_timeout and dqlite_idle, and SQLite's journal_mode and
+// locking_mode.
 //
 // SQLite asks the database that the pragma names, or else main, when it prepares the statement. Such a statement expires when it
 // runs (pragma.c, sqlite3VdbeRunOnlyOnce), so one that a driver has cached is prepared again for each later run.

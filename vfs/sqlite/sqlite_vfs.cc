@@ -582,6 +582,11 @@ bool has_other_members(const std::string& directory) {
   return node_provider->has_other_members(directory);
 }
 
+Result<codec::LockAnswer> ask_for_lock(NodeAccess& node, const std::string& database,
+                                       const codec::LockRequest& request, int timeout_ms) {
+  return node_provider->ask_for_lock(node, database, request, timeout_ms);
+}
+
 bool is_replicated_here(const char* path) {
   return belongs_to_database(path, "") ||
          node_provider->has_ended_node_with(std::string(without_mark(path))) ||

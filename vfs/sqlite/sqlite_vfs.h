@@ -52,6 +52,9 @@ class NodeProvider {
   virtual bool has_host_in_group() { return false; }
   // True if the node of `directory`, which need not be running, has met another member.
   virtual bool has_other_members(const std::string& /*directory*/) { return false; }
+  // Takes the request of a connection to `database` to the leader, through whichever process runs the node.
+  virtual Result<codec::LockAnswer> ask_for_lock(NodeAccess& node, const std::string& database,
+                                                 const codec::LockRequest& request, int timeout_ms) = 0;
 };
 
 // Opens a database in the process that runs its node. `opened` joins the cluster that the URI names. A file with
@@ -77,8 +80,10 @@ bool prepare_kill(const std::string& directory);
 // may stop all its workers if one of them fails, so these count too, unless they have chosen a `timeout`.
 bool exit_may_stop_node(bool has_own_timeout);
 
-// See NodeProvider::has_other_members.
+// See NodeProvider for these two.
 bool has_other_members(const std::string& directory);
+Result<codec::LockAnswer> ask_for_lock(NodeAccess& node, const std::string& database,
+                                       const codec::LockRequest& request, int timeout_ms);
 
 // True if a node of this process has the database file `path`.
 bool is_replicated_here(const char* path);

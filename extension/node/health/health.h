@@ -53,6 +53,7 @@ struct HealthFacts {
   std::vector<std::string> notices;
   // The names of the first few databases of which no reachable member has a copy.
   std::vector<std::string> lost_databases;
+  bool has_exclusive_waiter = false;  // see vfs::LockMark::kExclusiveWaiter
   bool has_archive_fork = false;      // true if another cluster has also written to the archive
   raft::NodeId archiving_member = 0;  // see StoredFacts::archiving_member
 };

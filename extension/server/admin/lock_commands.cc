@@ -1,10 +1,11 @@
-// The admin commands about the locks of `dqlite-run --single` (raft/locks/README.md).
+// The admin commands about locks (raft/locks/README.md).
 #include <algorithm>
 
 #include "codec/base/text/lists.h"
 #include "codec/cluster_lock.h"
 #include "codec/file_store.h"
 #include "extension/node/advice/files_status.h"
+#include "extension/node/connection_locks.h"
 #include "extension/node/health/failover.h"
 #include "extension/node/start/backoff.h"
 #include "extension/server/admin/files_commands.h"
@@ -120,10 +121,24 @@ Status ask_for_launcher(LocalNode& node, LockRequest request, const std::string&
   return Status::ok();
 }
 
-codec::LockAnswer answer_launcher(LocalNode& node, const CommandCall& call, const admin::Claim& claim) {
+// Like a first write, a first lock makes a new node a cluster.
+Status ask_for_application(LocalNode& node, const LockRequest& request, Deadline deadline,
+                           codec::LockAnswer& answer) {
+  raft::Node& consensus = node.consensus();
+  if (request.action == LockRequest::Action::kClaim && !request.fence.is_set()) {
+    DQLITE_TRY(become_member(node, deadline));
+    if (consensus.recent_status().feature_level < raft::kFeatureLevelLocks)
+      DQLITE_TRY(consensus.raise_feature_level(raft::kFeatureLevelLocks, deadline));
+  }
+  return ask_for_connection(consensus, node.directory(), request, deadline, answer);
+}
+
+codec::LockAnswer answer_claim(LocalNode& node, const CommandCall& call, const admin::Claim& claim) {
   codec::LockAnswer answer;
   const Status asked =
-      ask_for_launcher(node, claim.request, claim.database, claim.files, call.deadline(), answer);
+      codec::is_connection_lock(claim.request.name)
+          ? ask_for_application(node, claim.request, call.deadline(), answer)
+          : ask_for_launcher(node, claim.request, claim.database, claim.files, call.deadline(), answer);
   answer.status = with_refusal(asked, node.consensus());
   // Another process takes over from a host that stops, so the launcher must not give up.
   if (!asked.is_ok() && node.shutdown().has_begun()) answer.status = {Code::kBusy, asked.message()};
@@ -145,7 +160,9 @@ Status check_lock_name(const admin::OptionalText& name, const char* function) {
 }
 
 Result<LockView> choose_lock(std::vector<LockView> locks, const std::string& name) {
-  std::erase_if(locks, [](const LockView& lock) { return !lock.fence.is_set(); });
+  std::erase_if(locks, [](const LockView& lock) {
+    return !lock.fence.is_set() || codec::is_connection_lock(lock.name);
+  });
   if (locks.empty())
     return Status(Code::kRefused, "switchover refused: no program runs under dqlite-run --single");
   if (name.empty() && locks.size() == 1) return locks.front();
@@ -278,7 +295,7 @@ Result<std::string> forget_service(LocalNode& node, const CommandCall& call,
   return name;
 }
 
-const auto kClaimHandler = AdminHandler::of<admin::kClaim, answer_launcher>();
+const auto kClaimHandler = AdminHandler::of<admin::kClaim, answer_claim>();
 const auto kCheckFenceHandler = AdminHandler::of<admin::kCheckFence, check_caller_fence>();
 const auto kSwitchoverHandler = AdminHandler::of<admin::kSwitchover, switch_over>();
 const auto kForgetHandler = AdminHandler::of<admin::kForget, forget_service>();

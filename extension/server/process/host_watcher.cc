@@ -116,7 +116,11 @@ Result<vfs::OpenedNode> HostWatcher::open(const vfs::OpenRequest& request, bool 
     } while (opened.code() == Code::kUnknown && backoff.pause(deadline));
   }
   if (!opened) return opened;
-  return vfs::OpenedNode{&guest_, request.parameters.timeout_ms.value_or(timeout_ms_)};
+
+  vfs::OpenedNode node{&guest_, request.parameters.timeout_ms.value_or(timeout_ms_)};
+  const MutexLock lock(mutex_);
+  if (host_.idle_ms != 0) node.idle_ms = static_cast<int>(host_.idle_ms);
+  return node;
 }
 
 // The host's wait for a join may take a whole timeout.

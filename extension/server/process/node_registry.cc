@@ -27,6 +27,7 @@
 #include "extension/node/start/start_inspection.h"
 #include "extension/server/process/process_handlers.h"
 #include "extension/server/process/signal_watch.h"
+#include "extension/server/sharing/remote_call.h"
 #include "raft/log/directory_lock.h"
 #include "raft/log/identity.h"
 #include "vfs/file/directory_tree.h"
@@ -167,8 +168,10 @@ Result<vfs::OpenedNode> NodeRegistry::open_once(const vfs::OpenRequest& request,
 
   if (const std::string warning = node.opener().warning_about(request.path.name); !warning.empty())
     vfs::report_warning_to_launcher(warning);
-  return vfs::OpenedNode{
-      .node = &node.access(), .timeout_ms = node.settings().timeout_ms_of(request.parameters), .owner = use};
+  return vfs::OpenedNode{.node = &node.access(),
+                         .timeout_ms = node.settings().timeout_ms_of(request.parameters),
+                         .owner = use,
+                         .idle_ms = node.settings().client_limits.idle_ms};
 }
 
 // Sets `is_first` unless this process has the node already.
@@ -386,6 +389,18 @@ bool NodeRegistry::has_host_in_group() {
 bool NodeRegistry::has_other_members(const std::string& directory) {
   const auto stored = raft::IdentityFile::inspect(raft::posix_disk(), base::node_directory_in(directory));
   return stored.is_ok() && (*stored)->knows_peers();
+}
+
+Result<codec::LockAnswer> NodeRegistry::ask_for_lock(vfs::NodeAccess& node, const std::string& database,
+                                                     const codec::LockRequest& request, int timeout_ms) {
+  const auto claim = admin::kClaim({.database = database, .request = request});
+  return claim.read_answer(run_command(node, claim, {.timeout_ms = timeout_ms}));
+}
+
+Result<SqlRows> NodeRegistry::run_command(const vfs::NodeAccess& access, const admin::EncodedRequest& request,
+                                          const CommandCall& call) {
+  if (NodeServer* server = server_of(access)) return run_locally(request, server->node(), call);
+  return call_host(watcher_of(access)->guest(), request, call);
 }
 
 NodeEntry& NodeRegistry::entry_of(const vfs::NodeAccess& access) {

@@ -11,6 +11,7 @@
 #include <optional>
 #include <string>
 
+#include "extension/server/admin/admin_command.h"
 #include "extension/server/process/node_stopper.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
@@ -30,11 +31,16 @@ class NodeRegistry : public vfs::NodeProvider {
   bool exit_stops_node() override { return exit_stops_node_except(""); }
   bool has_host_in_group() override;
   bool has_other_members(const std::string& directory) override;
+  Result<codec::LockAnswer> ask_for_lock(vfs::NodeAccess& node, const std::string& database,
+                                         const codec::LockRequest& request, int timeout_ms) override;
 
   // --- for a caller that keeps `access` alive, as a connection does ---
   NodeEntry& entry_of(const vfs::NodeAccess& access);
   // Returns null if the node does not run in this process.
   NodeServer* server_of(const vfs::NodeAccess& access);
+  // Runs a command in whichever process has the node, and returns the answer as rows.
+  Result<SqlRows> run_command(const vfs::NodeAccess& access, const admin::EncodedRequest& request,
+                              const CommandCall& call);
   // Returns null if this process has never been a guest of the node.
   HostWatcher* watcher_of(const vfs::NodeAccess& access) { return entry_of(access).watcher(); }
 

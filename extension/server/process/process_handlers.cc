@@ -17,6 +17,8 @@
 #include "vfs/os/sqlite_api.h"
 #include "vfs/sqlite/connection_registry.h"
 #include "vfs/sqlite/error_codes.h"
+#include "vfs/sqlite/lock_claim.h"
+#include "vfs/sqlite/lock_renewer.h"
 
 namespace dqlite::extension {
 namespace {
@@ -29,6 +31,7 @@ void at_exit() {
   try {
     if (::getpid() != owner) return;
     vfs::end_log();
+    vfs::LockRenewer::of_process().release_all(Clock::now() + vfs::LockClaim::kRequestTimeout);
     node_registry().stopper().stop_all(Clock::now() + kExitTime);
     base::flush_events(Clock::now() + kLastLinesTime, true);
   } catch (...) {

@@ -42,7 +42,8 @@ TEST_GROUP_BASE(PageRestore, HostAndGuest) {
     const FileHeader header = parse_file_header(first_bytes, file.size());
     const auto read = [this](uint32_t number, std::span<uint8_t> out) { return read_file(number, out); };
     DQLITE_TRY_VALUE(const DatabaseAccess database, node.access(name, kLongMs));
-    return restore_pages(database, {header.page_size, header.page_count, read}, {timeout_ms}, progress);
+    return restore_pages(database, {header.page_size, header.page_count, read}, {timeout_ms}, progress)
+        .status();
   }
   void restore(NodeAccess & node, const std::string& name = "app.db") {
     const Status restored = try_restore(

@@ -266,6 +266,13 @@ Result<std::optional<SingleOptions>> read_single_options(const CommandLine& line
     return Status(Code::kInvalid, formatted("invalid --single '{}': {}, as in --single=scheduler",
                                             options.name, codec::kLockNameRule));
   }
+  if (codec::is_connection_lock(options.name)) {
+    return Status(
+        Code::kInvalid,
+        formatted(
+            "invalid --single '{}': names that begin with '{}' belong to dqlite_lock(); choose another name",
+            options.name, codec::kConnectionLockPrefix));
+  }
   if (line.values.contains("takeover")) {
     DQLITE_TRY_VALUE(options.takeover_ms, read_duration(line, "takeover", codec::kMaxTakeoverMs / kHourMs));
   }

@@ -1,0 +1,67 @@
+#include "vfs/sqlite/lock_mark.h"
+
+#include <fcntl.h>
+
+#include <cerrno>
+#include <system_error>
+
+#include "codec/base/fork.h"
+#include "codec/base/io/node_files.h"
+#include "codec/base/io/node_names.h"
+
+namespace dqlite::vfs {
+namespace {
+
+int open_marked_directory(const std::string& directory) {
+  return base::open_file(base::node_directory_in(directory), O_RDONLY | O_DIRECTORY);
+}
+
+struct flock byte_of_mark(int type, uint64_t number) {
+  struct flock range {};
+  range.l_type = static_cast<decltype(range.l_type)>(type);
+  range.l_whence = SEEK_SET;
+  range.l_start = static_cast<off_t>(number >> 2);  // an offset is signed
+  range.l_len = 1;
+  return range;
+}
+
+}  // namespace
+
+std::optional<bool> LockMark::is_set(const std::string& directory, uint64_t number) {
+  const int descriptor = open_marked_directory(directory);
+  if (descriptor < 0) return std::nullopt;
+
+  struct flock range = byte_of_mark(F_WRLCK, number);
+  const bool is_known = ::fcntl(descriptor, F_OFD_GETLK, &range) == 0;
+  base::close_file(descriptor);
+  if (!is_known) return std::nullopt;
+  return range.l_type != F_UNLCK;
+}
+
+Status LockMark::set(const std::string& directory, uint64_t number) {
+  if (directory_) return Status::ok();
+
+  const base::NoFork no_fork;  // a child with this descriptor would keep the mark
+  const int descriptor = open_marked_directory(directory);
+  if (descriptor < 0) {
+    const std::string cause = std::generic_category().message(errno);
+    return {Code::kRefused, formatted("cannot open {}: {}", base::node_directory_in(directory), cause)};
+  }
+  directory_.emplace(descriptor);
+
+  // On a file system that refuses this, `is_set` cannot tell either.
+  struct flock range = byte_of_mark(F_RDLCK, number);
+  (void)::fcntl(descriptor, F_OFD_SETLK, &range);
+  return Status::ok();
+}
+
+LockMark::~LockMark() {
+  if (!directory_ || !directory_->is_ours()) return;
+
+  // A child that was just forked may not have closed its copy of the descriptor yet.
+  struct flock all = byte_of_mark(F_UNLCK, 0);
+  all.l_len = 0;
+  (void)::fcntl(directory_->number(), F_OFD_SETLK, &all);
+}
+
+}  // namespace dqlite::vfs
