@@ -5,6 +5,7 @@
     db = sqlite_quorum.connect("/var/lib/app/app.db", listen="10.0.0.1:9001", join="10.0.0.1,10.0.0.2,10.0.0.3",
                                tls="/etc/dqlite/notes.key")
     db.execute("CREATE TABLE IF NOT EXISTS note(text)")        # an ordinary sqlite3.Connection
+    sqlite_quorum.retry(db, lambda db: db.execute("INSERT INTO note VALUES('hello')"))        # repeats the transaction if that is safe
 
 If a framework opens its own connections, call `load()` and give the framework a URI such as
 `file:/var/lib/app/app.db?vfs=dqlite&listen=10.0.0.1:9001&tls=/etc/dqlite/notes.key`.
@@ -26,8 +27,11 @@ import urllib.parse
 from typing import Any, Dict, NoReturn, Optional, Sequence, Set, Union
 
 from . import _parameters, _plain
+from ._errors import DROPPED, LEADERSHIP_LOST, NO_QUORUM, NODE_FAILED, NOT_COMMITTED, NOT_LEADER, READ_UNCONFIRMED, SNAPSHOT_LOST, classify
+from ._retry import retry
 
-__all__ = ["connect", "load", "path", "uri"]
+__all__ = ["DROPPED", "LEADERSHIP_LOST", "NO_QUORUM", "NODE_FAILED", "NOT_COMMITTED", "NOT_LEADER", "READ_UNCONFIRMED", "SNAPSHOT_LOST",
+           "classify", "connect", "load", "path", "retry", "uri"]
 
 _HERE = pathlib.Path(__file__).resolve().parent
 _lock = threading.Lock()

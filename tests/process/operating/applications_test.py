@@ -34,9 +34,9 @@ def run_requests(name):
     run_once = run_blocks(RUN_ONCE).run_once
 
     class Reporting(sqlite3.Connection):
-        def __exit__(self, *exception):
+        def commit(self):
             try:
-                return super().__exit__(*exception)
+                super().commit()
             except sqlite3.Error as error:
                 print(error.sqlite_errorcode)
                 raise
@@ -105,6 +105,7 @@ class ApplicationsOnOneMachineTest(ScratchTest):
 class ApplicationsTest(ScratchTest):
     def setUp(self):
         super().setUp()
+        add_python_module(self.directory)
         self.cluster = Cluster(self.directory, timeout=100)
         self.addCleanup(self.cluster.end)
         for name in NODES:
@@ -154,6 +155,40 @@ class ApplicationsTest(ScratchTest):
         for name in survivors:
             self.cluster.wait_answer(name, "SELECT id FROM request;", ["b"])
             self.assertEqual(["a", "b"], self.cluster.run(name, "SELECT request FROM effect;"))
+
+    def test_retry_reports_a_real_unknown_outcome_and_does_not_repeat_it(self):
+        def program(name):
+            module = run_blocks("import sqlite_quorum").sqlite_quorum
+            connect(f"file:{name}/app.db?vfs=dqlite&timeout=60s").execute("SELECT * FROM effect")  # waits for the host
+            db = connect(f"file:{name}/app.db?vfs=dqlite&timeout=300ms")
+            attempts = []
+
+            def work(db):
+                db.execute("INSERT INTO effect VALUES('a')")
+                attempts.append(True)
+                if len(attempts) == 1:
+                    print("before commit")
+                    sys.stdin.readline()
+            try:
+                module.retry(db, work, timeout=100)
+                print("committed")
+            except sqlite3.Error as error:
+                print(module.classify(error), *error.__notes__)
+
+        client = self.start(program, self.leader)
+        self.assertEqual("before commit\n", client.stdout.readline())
+        for name in self.followers:
+            self.cluster.shells[name].hold()
+        tell(client, "")
+        # A slow machine may notice the failure before it sends the transaction. retry() then waits for the followers.
+        wait_until(lambda: client.poll() is not None or not self.cluster.leads(self.leader), "the COMMIT to fail")
+        for name in self.followers:
+            self.cluster.shells[name].resume()
+        outcome = client.stdout.readline()
+        self.assertRegex(outcome, "^(unknown .*outcome unknown|committed)")
+
+        leader = self.cluster.write(NODES, "INSERT INTO request(id) VALUES('last') ON CONFLICT DO NOTHING;")
+        self.assertIn(self.cluster.run(leader, "SELECT count(*) FROM effect;"), [["1"]] if outcome == "committed\n" else [["0"], ["1"]])
 
     def test_the_diagnosis_names_the_writer(self):
         self.assertEqual([], self.cluster.run(self.followers[0], "BEGIN IMMEDIATE; INSERT INTO effect VALUES(1);"))
