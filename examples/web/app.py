@@ -12,8 +12,9 @@ import sqlite3
 from collections.abc import Callable, Iterable
 
 DATABASE = os.environ.get("DQLITE_DATABASE", "/var/lib/app/app.db")  # a plain path, which dqlite-run sets from --database
-# These errors mean that nothing was written, so a retry is safe: NOT_LEADER, NO_QUORUM, NOT_COMMITTED, READ_UNCONFIRMED, SQLITE_BUSY.
-WITHOUT_EFFECT = (10248, 10245, 10762, 11530, 5)
+# These errors mean that nothing was written, so a retry is safe: NOT_LEADER, NO_QUORUM, NOT_COMMITTED, NODE_FAILED, SNAPSHOT_LOST,
+# READ_UNCONFIRMED, SQLITE_BUSY and SQLITE_BUSY_SNAPSHOT. A program that has the module sqlite_quorum can call its classify() instead.
+WITHOUT_EFFECT = (10248, 10245, 10762, 11018, 11274, 11530, 5, 517)
 
 
 def run(sql: str, *values: str) -> list[tuple]:

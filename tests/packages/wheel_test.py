@@ -5,7 +5,8 @@ import zipfile
 from cluster import REPOSITORY
 from installed import HERE, TIMEOUT_S, InstalledTest, Machine, long_run, python_package, with_module
 from manual import code_blocks
-from processes import PYTHON, free_port, wait_until
+from newest import frameworks_python
+from processes import PYTHON, SUPPORT, free_port, wait_until
 from wheel_sources import parameter_names
 
 
@@ -48,22 +49,32 @@ for _ in range(2): sqlite_quorum.connect("app.db", listen={own!r}, join={[own, *
         self.pip_install(python_package())
         self.environment.update(DQLITE_DATABASE=str(self.directory / "app.db"), DQLITE_TIMEOUT="60s", LD_LIBRARY_PATH="")
         query = "SELECT value FROM dqlite_status WHERE name = 'process'"
-        python, = code_blocks("frameworks.md", "Python")
-        settings, wsgi = code_blocks("frameworks.md", "Django")
-        sqlalchemy, = code_blocks("frameworks.md", "SQLAlchemy and Flask")
+        python, = code_blocks("python.md", "sqlite3")
+        settings, wsgi = code_blocks("python.md", "Django")
+        sqlalchemy, = code_blocks("python.md", "SQLAlchemy and Flask")
         for recipe, execute in ((python, "database.execute"),
-                                (f"{settings}import django.conf\ndjango.conf.settings.configure(DATABASES=DATABASES)\n{wsgi}",
+                                (f"{settings}import django.conf\ndjango.conf.settings.configure(DATABASES=DATABASES)\ndjango.setup()\n{wsgi}",
                                  "connection.cursor().execute"),
                                 (sqlalchemy, "engine.connect().exec_driver_sql")):
-            self.assertEqual("host\n", self.output(PYTHON, "-c", f"{recipe}print(list({execute}({query!r}))[0][0])"))
+            self.assertEqual("host\n", self.output(frameworks_python(), "-c", f"{recipe}print(list({execute}({query!r}))[0][0])"))
         application = (REPOSITORY / "examples/web/app.py").read_text()
         self.assertEqual("host\n", self.output("site/bin/dqlite-run", "--", PYTHON, "-c", f"{application}print(run({query!r})[0][0])"))
+
+    def test_retry_and_the_recipe_for_asyncio(self):
+        self.pip_install(python_package())
+        self.output(PYTHON, SUPPORT / "retry_checks.py")
+        (self.directory / "site/recipe.py").write_text(*code_blocks("python.md", "asyncio"))
+        self.environment.update(DQLITE_DATABASE=str(self.directory / "app.db"), DQLITE_TIMEOUT="60s")
+        self.output(PYTHON, SUPPORT / "asyncio_checks.py")
 
     @long_run
     def test_types(self):
         self.pip_install(python_package())
         said = self.output("mypy", "--strict", "-c", "import sqlite_quorum; reveal_type(sqlite_quorum.connect('a', join=['b'], weight=1))")
         self.assertRegex(said, r'Revealed type is "sqlite3\..*Connection"')
+        said = self.output("mypy", "--strict", "-c", "import sqlite_quorum as q; reveal_type(q.retry(q.connect('a'), lambda db: db.total_changes)); "
+                                                     "reveal_type(q.classify(ValueError()))\nreveal_type(q.NO_QUORUM)")
+        self.assertRegex(said, r"(?s)\bint\b.*Literal\['unknown'\].*\bint\b")
 
 
 class ModuleTest(InstalledTest):

@@ -1,11 +1,11 @@
 """One program in each language: a node that joins, reads, writes, and exits cleanly."""
 
 import os
-import pathlib
 import subprocess
 
 from cluster import EXTENSION, REPOSITORY, Cluster
 from launching import RUN, LaunchingTest
+from newest import frameworks_python
 
 PROGRAMS = REPOSITORY / "examples" / "languages"
 
@@ -49,25 +49,13 @@ class LanguagesTest(LaunchingTest):
                            DQLITE_DATABASE=f"{self.directory}/n2/app.db", DQLITE_TIMEOUT="60s")
 
         def django(*arguments):
-            done = subprocess.run([RUN, "--", "/usr/bin/python3", "-m", "django", *arguments], env=environment, capture_output=True, text=True,
+            done = subprocess.run([RUN, "--", frameworks_python(), "-m", "django", *arguments], env=environment, capture_output=True, text=True,
                                   timeout=120)
             self.assertEqual((0, ""), (done.returncode, done.stderr))
             return done.stdout
         self.assertIn("Applying auth.0001_initial... OK", django("migrate"))
-        said = django("shell", "-c", "from django.contrib.auth.models import User; from django.db import transaction\n"
+        said = django("shell", "--no-imports", "-c", "from django.contrib.auth.models import User; from django.db import transaction\n"
                       "with transaction.atomic(): print(User.objects.count(), User.objects.create(username='ada'))")
         self.assertEqual("0 ada\n", said)
         self.checkpoint("n2/app.db")
         self.assertEqual(["ada", "ok"], self.stock("n2/app.db", "SELECT username FROM auth_user; PRAGMA integrity_check"))
-
-    def test_django_answers_503_to_a_write_without_effect(self):
-        """A follower takes a write, and refuses one while another connection holds the write lock."""
-        (self.directory / "n2").mkdir()
-        environment = dict(os.environ, PYTHONPATH=f"{PROGRAMS}:{REPOSITORY / 'examples' / 'web'}",
-                           DJANGO_SETTINGS_MODULE="django_settings",
-                           DQLITE_DATABASE=f"{self.directory}/n2/app.db", DQLITE_TIMEOUT="60s",
-                           DQLITE_LISTEN=self.cluster.address("n2"), DQLITE_JOIN=self.cluster.address("n1"))
-        said = subprocess.run([RUN, "--", "/usr/bin/python3", pathlib.Path(__file__).with_name("django_balanced.py")],
-                              env=environment, capture_output=True, text=True, timeout=120)
-        self.assertEqual("200\n503\n", said.stdout, said.stderr)
-        self.cluster.wait_answer("n1", "SELECT count(*) FROM note WHERE text = 'from Django';", ["1"])

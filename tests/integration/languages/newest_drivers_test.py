@@ -9,8 +9,8 @@ from cluster import REPOSITORY
 from javascript import JavaScriptRuntimes
 from launching import RUN
 from manual import section
+from newest import NEWEST, frameworks_python, newest
 
-NEWEST = REPOSITORY / "build" / "newest"
 SOURCES = pathlib.Path(__file__).with_name("returning")
 # The pages fit in SQLite's cache, so only the commit exceeds max_transaction.
 INSERT = "INSERT INTO t(x) VALUES(zeroblob(1200000)) RETURNING 1"
@@ -30,14 +30,9 @@ class NewestDriversTest(JavaScriptRuntimes):
         super().setUp()
         self.stock("app.db", "CREATE TABLE t(id INTEGER PRIMARY KEY, x)")
 
-    def newest(self, name):
-        if not (NEWEST / name / "complete").exists():
-            self.skipTest(f"install_newest has not installed {name}")
-        return NEWEST / name
-
     def debian(self):
         """Returns a command prefix for a system that has the programs and libraries of the newer Debian."""
-        return "unshare", "--map-root-user", "--mount", "sh", "-c", 'mount --bind "$0" /usr && exec "$@"', self.newest("debian") / "usr"
+        return "unshare", "--map-root-user", "--mount", "sh", "-c", 'mount --bind "$0" /usr && exec "$@"', newest("debian") / "usr"
 
     def check_command(self, driver, call, *command, prefix=()):
         """The command prints `continued` unless it gets an error."""
@@ -60,17 +55,17 @@ class NewestDriversTest(JavaScriptRuntimes):
     def test_python(self):
         calls = {call: f"cursor.{call}" for call in ("fetchall()", "fetchone()", "close()")}
         template = "import sqlite3\ncursor = sqlite3.connect('app.db', autocommit=True).execute(SQL_TEXT)\nCALL\nprint('continued')"
-        self.check("Python, Django's raw cursors", template, calls, self.newest("python") / "bin/python", "program.py")
+        self.check("Python, Django's raw cursors", template, calls, newest("python") / "bin/python", "program.py")
 
         template = ("from django.conf import settings\nfrom django.db import connection\n"
                     "settings.configure(DATABASES={'default': {'ENGINE': 'django.db.backends.sqlite3', 'NAME': 'app.db'}})\n"
                     "cursor = connection.cursor()\ncursor.execute(SQL_TEXT)\nCALL\nprint('continued')")
-        self.check("Python, Django's raw cursors", template, calls, self.newest("frameworks") / "bin/python", "program.py")
+        self.check("Python, Django's raw cursors", template, calls, frameworks_python(), "program.py")
 
     def test_sqlalchemy(self):
         template = ("import sqlalchemy.orm\nsession = sqlalchemy.orm.Session(sqlalchemy.create_engine('sqlite:///app.db'))\n"
                     "session.scalar(sqlalchemy.text(SQL_TEXT))\nCALL\nprint('continued')")
-        self.check("SQLAlchemy", template, {"commit()": "session.commit()"}, self.newest("frameworks") / "bin/python", "program.py")
+        self.check("SQLAlchemy", template, {"commit()": "session.commit()"}, frameworks_python(), "program.py")
 
     def check_javascript(self, driver, opening):
         calls = {call: f"statement.{call}" for call in ("all()", "get()", "run()")} | {"iterate()": "for (const row of statement.iterate()) break"}
@@ -87,7 +82,7 @@ class NewestDriversTest(JavaScriptRuntimes):
 
     def test_php(self):
         calls = {call: f"$database->query(SQL_TEXT)->{call};" for call in ("fetchAll()", "fetch()", "fetchColumn()")} | {"exec()": "$database->exec(SQL_TEXT);"}
-        self.check("PHP's PDO", "<?php $database = new PDO('sqlite:app.db'); CALL echo 'continued';", calls, self.newest("php") / "bin/php", "program.php")
+        self.check("PHP's PDO", "<?php $database = new PDO('sqlite:app.db'); CALL echo 'continued';", calls, newest("php") / "bin/php", "program.php")
 
     def test_ruby(self):
         calls = {call: f"database.{call}(SQL_TEXT)" for call in ("execute", "get_first_row", "get_first_value")}
@@ -107,9 +102,9 @@ class NewestDriversTest(JavaScriptRuntimes):
         self.check("Perl, with `RaiseError`", template, calls, "perl", "program.pl", prefix=self.debian())
 
     def test_go(self):
-        self.output(self.newest("go") / "bin/go", "build", "-tags", "libsqlite3", "-o", "calls", SOURCES / "calls.go",
+        self.output(newest("go") / "bin/go", "build", "-tags", "libsqlite3", "-o", "calls", SOURCES / "calls.go",
                     GO111MODULE="off", GOFLAGS="", GOTOOLCHAIN="local", CGO_ENABLED="1", CC="gcc",
-                    GOPATH=str(self.newest("debian") / "usr/share/gocode"), GOCACHE=str(REPOSITORY / "build" / "go-cache"))
+                    GOPATH=str(newest("debian") / "usr/share/gocode"), GOCACHE=str(REPOSITORY / "build" / "go-cache"))
         for call in "rows.Err()", "QueryRow().Scan()", "Exec":
             self.check_command("Go", call, "./calls", "app.db", call, INSERT, prefix=self.debian())
 
@@ -118,7 +113,7 @@ class NewestDriversTest(JavaScriptRuntimes):
         shutil.copytree(SOURCES / "rust", self.directory, dirs_exist_ok=True)
         (self.directory / ".cargo").mkdir()
         (self.directory / ".cargo/config.toml").write_text(
-            f'[source.crates-io]\nreplace-with = "debian"\n[source.debian]\ndirectory = "{self.newest("debian")}/usr/share/cargo/registry"\n')
+            f'[source.crates-io]\nreplace-with = "debian"\n[source.debian]\ndirectory = "{newest("debian")}/usr/share/cargo/registry"\n')
         subprocess.run(["cargo", "build", "--quiet", "--offline", "--target-dir", NEWEST / "cargo"], cwd=self.directory, check=True)
         for call in "query_map", "query_one", "query_row":
             self.check_command("rusqlite", call, NEWEST / "cargo/debug/calls", "app.db", call, INSERT, prefix=self.debian())

@@ -6,8 +6,10 @@ from collections.abc import Callable
 import django
 from django.db import OperationalError, connection, models, transaction
 
+import django_settings
 import load
 
+django_settings.DATABASES["default"]["OPTIONS"].clear()  # the test counts the conflicts of transactions that begin with a plain BEGIN
 django.setup()
 
 

@@ -1,0 +1,6 @@
+from django.db import migrations, models
+
+
+class Migration(migrations.Migration):
+    operations = [migrations.CreateModel("Order", [("id", models.BigAutoField(primary_key=True))]),
+                  migrations.CreateModel("Stock", [("id", models.BigAutoField(primary_key=True)), ("count", models.IntegerField())])]
