@@ -4,6 +4,9 @@
 const fs = require('node:fs');
 const { isMainThread } = require('node:worker_threads');
 
+// The library keeps the first DQLITE_DATABASE until the process ends, because a path must not be replicated at one time and plain at another.
+const OTHER_DATABASES = '; for several databases, as in tests, name their directory there with a trailing slash, or open each with uri()';
+
 function isLoaded() {
   return fs.existsSync('/proc/self/maps') && fs.readFileSync('/proc/self/maps', 'utf8').includes('/dqlite.so');
 }
@@ -25,7 +28,7 @@ function setOptions(options) {
     if (process.env[variable] === value) continue;
     if (!isInTime) {
       throw new Error(`sqlite-quorum: cannot set the option '${name}' here; pass it to the first load() call in the process, ` +
-        'on the main thread');
+        `on the main thread${name === 'database' ? OTHER_DATABASES : ''}`);
     }
     process.env[variable] = value;
   }
