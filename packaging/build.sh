@@ -117,6 +117,7 @@ npm_package() {
   cp "$ROOT"/{LICENSE,README.md} "$stage/package"
   cp "$ROOT"/packaging/{NOTICES,completion.bash} "$stage/package/packaging"
   find "$ROOT/packaging/node" -maxdepth 1 -type f -exec cp -t "$stage/package/packaging/node" {} +
+  cp -r "$ROOT/packaging/node/async" "$stage/package/packaging/node"
   tarball "sqlite-quorum-$VERSION.tgz" "$stage" package
 }
 

@@ -4,6 +4,7 @@ import shutil
 
 from installed import HERE, NODE, NPM_PACKAGE, TOOLS, InstalledTest, long_run, with_module
 from manual import code_blocks
+from processes import SUPPORT
 
 
 class NpmTest(InstalledTest):
@@ -20,12 +21,18 @@ class NpmTest(InstalledTest):
     def test_the_recipe_of_the_manual(self):
         self.environment.update(DQLITE_DATABASE=str(self.directory / "app.db"), DQLITE_TIMEOUT="60s", LD_LIBRARY_PATH="")
         query = "SELECT value FROM dqlite_status WHERE name = 'process'"
-        (self.directory / "database.mjs").write_text(code_blocks("frameworks.md", "Node.js")[0])
-        (self.directory / "recipe.mjs").write_text(f'import {{ write }} from "./database.mjs"; console.log((await write("{query}"))[0].value)')
+        (self.directory / "database.mjs").write_text(code_blocks("node.md", "The client")[0])
+        (self.directory / "recipe.mjs").write_text(f'import {{ client }} from "./database.mjs"; console.log((await client.execute("{query}")).rows[0].value)')
         self.assertEqual("host\n", self.output(NODE, "recipe.mjs"))
 
     def test_the_api_as_commonjs(self):
         self.assertEqual("done\n", self.output(NODE, shutil.copy(HERE / "api.cjs", self.directory)))
+
+    def test_the_asynchronous_client(self):
+        """Those cases use both `import` and `require`."""
+        shutil.copytree(SUPPORT / "async_client", self.directory, dirs_exist_ok=True)
+        self.assertRegex(self.output(NODE, "--test-reporter=tap", "statements.test.mjs"), r"# pass [1-9]")
+        self.assertTrue((self.directory / "node_modules/sqlite-quorum/packaging/node/async/index.d.ts").exists())
 
     @long_run
     def test_the_api_in_bun(self):
