@@ -54,7 +54,7 @@ check_names() {
     ! grep -rnE 'std::[a-z_]*mutex' codec raft vfs extension --exclude=mutex.h
 }
 
-# Python and shell: the examples are type-checked, too.
+# Python, shell and JavaScript: the examples are type-checked, too.
 check_scripts() {
   { find . -path './build*' -prune -o -name '*.py' -print && files_with '^#!.*python'; } | sort -u |
     xargs flake8 --max-line-length 160 &&
@@ -64,7 +64,8 @@ check_scripts() {
     MYPYPATH=tests/lib mypy --cache-dir build/mypy --strict --allow-untyped-calls --implicit-reexport --follow-imports=silent tests/process/support/isolation &&
     MYPYPATH=tests/lib:tests/process/support mypy --cache-dir build/mypy --strict --allow-untyped-calls --implicit-reexport --follow-imports=silent \
       tests/process/support/{reality,sick_member,application_database.py} tests/lib/cpu_quota.py &&
-    files_with '^#!(/usr)?/bin/(env )?(ba)?sh' | xargs shellcheck -S warning -x
+    files_with '^#!(/usr)?/bin/(env )?(ba)?sh' | xargs shellcheck -S warning -x &&
+    tests/javascript/check
 }
 
 # The previous release has passed the linter. Without its commit, all sources stay.
@@ -308,7 +309,7 @@ step tutorial ci tests "setup, a failover and the way back, under a real systemd
 step packages release tests "the wheel, the npm package and the .deb, installed" tests/packages/run
 step model release checks "the models of the read leases and their planted faults, with spin" check_model
 step corpus release checks "the fuzzers' corpus and seeded mutations of it" when_idle tests/fuzz/run --replay
-step scripts ci checks "flake8, mypy and shellcheck" check_scripts
+step scripts ci checks "flake8, mypy, shellcheck, ESLint and TypeScript" check_scripts
 step portable release checks "no source lacks an include or uses a name that musl lacks" check_portability
 step example full checks "examples/cluster.sh, twice in a row" example
 step format ci checks "clang-format" check_format
