@@ -82,6 +82,9 @@ class Build(Subject):
         leaders: list[int] = wait_until(lambda: [machine for machine in MACHINES if self._count_members(machine, "is_self AND is_leader")], "a leader")
         return leaders[0]
 
+    def directory(self, machine: int) -> pathlib.Path:
+        return self._directories[machine]
+
     def _launcher(self, machine: int) -> list[object]:
         return [self._build / "dqlite-run", "--database", f"{self._directories[machine]}/"]
 
