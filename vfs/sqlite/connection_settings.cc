@@ -3,11 +3,13 @@
 #include <algorithm>
 
 #include "codec/options/settings.h"
+#include "vfs/os/sqlite_shell.h"
 
 namespace dqlite::vfs {
 
 std::optional<int> ConnectionSettings::idle_ms(bool is_observed) const {
-  if (own_idle_ms_ || is_observed) return own_idle_ms_;
+  // The shell has no mutex either, but it is where people forget transactions.
+  if (own_idle_ms_ || is_observed || is_sqlite_shell()) return own_idle_ms_;
   return std::max(kUnobservedIdleMs, options_.host_idle_ms);
 }
 

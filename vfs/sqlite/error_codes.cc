@@ -16,6 +16,7 @@
 #include "codec/options/ctl_timeout.h"
 #include "vfs/options/environment.h"
 #include "vfs/os/launcher.h"
+#include "vfs/os/sqlite_shell.h"
 #include "vfs/sqlite/sqlite_handle.h"
 
 namespace dqlite::vfs {
@@ -121,8 +122,7 @@ void report_refused_read(sqlite3* connection) noexcept {
 }
 
 void tell_shell_user(const std::string& message) {
-  if (std::string_view(program_invocation_short_name) != "sqlite3") return;
-  if (::isatty(STDIN_FILENO) == 0 || ::isatty(STDERR_FILENO) == 0) return;
+  if (!is_sqlite_shell() || ::isatty(STDIN_FILENO) == 0 || ::isatty(STDERR_FILENO) == 0) return;
 
   base::print_error(message, Clock::now() + kFlushTimeout);
 }

@@ -35,7 +35,13 @@ ActivityProbe::ActivityProbe(sqlite3* handle)
     : handle_(handle), mutex_(handle == nullptr || lacks_mutexes() ? nullptr : sqlite3_db_mutex(handle)) {}
 
 bool ActivityProbe::was_active() {
-  if (is_blind()) return false;
+  if (handle_ == nullptr) return false;
+  // This call only reads a number from the handle, so it is harmless without the mutex. A torn value counts as activity.
+  if (is_blind()) {
+    const auto changes = static_cast<uint32_t>(sqlite3_total_changes(handle_));
+    return std::exchange(count_, changes) != changes;
+  }
+
   // A forked child must not inherit the handle's mutex from a thread that it does not have.
   const MutexLock no_fork(ConnectionRegistry::fork_mutex());
   if (sqlite3_mutex_try(mutex_) != SQLITE_OK) return true;

@@ -35,7 +35,7 @@ namespace dqlite::vfs {
 //
 // SQLite does not call the VFS for a statement whose pages are all in its cache, and its hooks belong to the
 // application. So the probe reads SQLite's counters of page accesses and of executed instructions, with the handle's
-// mutex. It reports nothing for a handle that has no mutex.
+// mutex. For a handle that has no mutex, it sees only the statements that change rows.
 class ActivityProbe {
  public:
   ActivityProbe() = default;

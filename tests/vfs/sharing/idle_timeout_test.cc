@@ -102,6 +102,11 @@ TEST(IdleTimeout, a_connection_without_a_mutex_outlasts_the_timeout_of_its_host)
     sqlite3_busy_timeout(handle, kLongMs);
 
     run("BEGIN IMMEDIATE");
+    check_keeps_lease([] {});
+    run("COMMIT");
+
+    // Its changes are activity.
+    run("PRAGMA dqlite_idle = '200ms'; BEGIN IMMEDIATE");
     check_keeps_lease([&] { run(kRaise); });
     run("COMMIT");
   }
