@@ -105,8 +105,8 @@ class OtherBuildsTest(CheckingTest):
         self.assert_not_started(program, version_in(files / "include/sqlcipher/sqlite3.h"))
 
     def test_node_js(self):
-        version = self.output(self.javascript("node", "bin/node"), "--print", "process.versions.sqlite").strip()
-        self.assert_reachable(self.javascript("node", "lib/libnode.so.*"), version)
+        node = self.javascript("node", "bin/node")
+        self.assert_reachable(node, self.output(node, "--print", "process.versions.sqlite").strip())
 
     def test_bun(self):
         self.assert_reachable(self.javascript("bun", "node_modules/@oven/*/bin/bun"), "3.54.1")
