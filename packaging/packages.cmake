@@ -26,7 +26,7 @@ install(FILES LICENSE DESTINATION ${documents} RENAME copyright)
 install(FILES packaging/NOTICES README.md DESTINATION ${documents})
 install(DIRECTORY docs DESTINATION ${documents} PATTERN contributing EXCLUDE)
 install(FILES packaging/debian/app.service DESTINATION ${documents}/examples)
-install(DIRECTORY examples/deploy examples/languages examples/link examples/web DESTINATION ${documents}/examples
+install(DIRECTORY examples/deploy examples/languages examples/link examples/tenants examples/web DESTINATION ${documents}/examples
   PATTERN __pycache__ EXCLUDE)
 install(FILES examples/notes.go DESTINATION ${documents}/examples)
 
