@@ -60,7 +60,7 @@ check_scripts() {
     xargs flake8 --max-line-length 160 &&
     mypy --cache-dir build/mypy --ignore-missing-imports examples/*.py tests/lib/{references,layers,message_texts,status_conditions}.py &&
     mypy --cache-dir build/mypy --strict packaging/python/build_wheel.py packaging/python/sqlite_quorum tests/model/check.py &&
-    mypy --cache-dir build/mypy --strict --allow-untyped-calls --implicit-reexport --ignore-missing-imports --follow-imports=silent tests/bench/{everyday*,framework*,program*,sick*,tpc}.py &&
+    mypy --cache-dir build/mypy --strict --allow-untyped-calls --implicit-reexport --ignore-missing-imports --follow-imports=silent tests/bench/{everyday*,framework*,node_client,program*,sick*,tpc}.py &&
     MYPYPATH=tests/lib mypy --cache-dir build/mypy --strict --allow-untyped-calls --implicit-reexport --follow-imports=silent tests/process/support/isolation &&
     MYPYPATH=tests/lib:tests/process/support mypy --cache-dir build/mypy --strict --allow-untyped-calls --implicit-reexport --follow-imports=silent \
       tests/process/support/{reality,sick_member,application_database.py} tests/lib/cpu_quota.py &&

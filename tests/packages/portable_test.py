@@ -6,7 +6,7 @@ import sqlite3
 
 from cluster import REPOSITORY
 from installed import HERE, NODE, NPM_PACKAGE, PACKAGES, PORTABLE_WHEEL, TOOLS, InstalledTest, long_run, release_run
-from processes import PYTHON
+from processes import PYTHON, SUPPORT
 
 SYSTEMS = {"darwin": "macOS", "win32": "Windows"}
 REFUSED = {"listen": "10.0.0.1", "advertise": "db1", "join": "a,b", "role": "standby", "archive": "s3://b/p", "restore": "latest",
@@ -98,6 +98,13 @@ class PythonTest(BothModules, InstalledTest):
 
     def call(self, calls):
         return self.output(PYTHON, "-c", IMITATE_IN_PYTHON + (HERE / "portable_calls.py").read_text(), calls)
+
+    def test_retry_works_on_a_plain_file(self):
+        for system in SYSTEMS:
+            self.environment["IMITATED"] = system
+            (self.directory / "app.db").unlink(missing_ok=True)
+            self.output(PYTHON, "-c", f"import unittest.mock\n{IMITATE_IN_PYTHON}{(SUPPORT / 'retry_checks.py').read_text()}")
+        self.assertFalse((self.directory / "dqlite-node").exists())
 
     def test_an_error_of_sqlite_is_passed_on(self):
         self.assertEqual(["unable to open database file"], self.answers("darwin", ("write", "missing/app.db", {}, {})))
@@ -204,6 +211,8 @@ class InstallationTest(InstalledTest):
         self.npm_install(what)
         self.assertIn(system, json.loads((self.directory / "node_modules/sqlite-quorum/package.json").read_text())["os"])
         self.assertEqual("file:app.db?\n", self.output("node", "-p", "require('sqlite-quorum').uri('app.db')"))
+        query = "require('sqlite-quorum/async').createClient({ url: 'file:app.db' }).execute('SELECT 7').then(({ rows }) => console.log(`${rows[0][0]}`))"
+        self.assertEqual("7\n", self.output("node", "-e", query))
 
     def test_npm_installs_the_package_on_windows(self):
         self.check_npm("win32", NPM_PACKAGE)

@@ -71,7 +71,7 @@ class RecipesTest(JavaScriptRuntimes):
 
     def test_django_with_a_uri(self):
         settings, wsgi = code_blocks("python.md", "Django")
-        self.check_django(READ_URI + settings.replace('os.environ["DQLITE_DATABASE"]', "uri"), wsgi)
+        self.check_django(READ_URI + re.sub('"NAME".*', with_uri("Django") + ",", settings), wsgi)
 
     def check_sqlalchemy(self, recipe):
         self.check("recipe.py", f'{recipe}with engine.begin() as each: each.exec_driver_sql("{INSERT}")', frameworks_python())

@@ -242,7 +242,8 @@ class GatewayTest(OneNode):
         clients = client, self.client()
         for each in clients:
             self.assertEqual([["normal"]], each.query("PRAGMA locking_mode = EXCLUSIVE"))
-            each.execute("PRAGMA main.locking_mode('exclusive'); INSERT INTO t(x) VALUES(1)")
+            each.query("PRAGMA main.locking_mode('exclusive')")
+            each.execute("INSERT INTO t(x) VALUES(1)")
             self.assertEqual([["normal"]], each.query("PRAGMA main.locking_mode"))
         self.assertEqual(["2"], self.run_sql("SELECT count(*) FROM t;"))
 
