@@ -290,7 +290,7 @@ step tidy ci checks "clang-tidy" when_idle check_style
 step older release tests "the binaries of older releases: their data opens, and they are refused as peers" older_tests
 step toolchain release tests "the example with the newest gcc, CMake and OpenSSL, without dpkg" tests/integration/toolchain/run
 step versions release repeats "the oldest supported and the newest SQLite" tests/integration/versions/run -n 3
-step languages release tests "nodes in PHP, Go, Ruby, Perl, Node.js and Bun" with_product tests/integration/languages/run -n 2
+step languages release tests "nodes in PHP, Go, Ruby, Perl, Node.js and Bun; Django and ORMs" with_product tests/integration/languages/run -n 2
 step servers release tests "gunicorn, PHP-FPM, Puma and Node.js under load and faults" with_product tests/integration/servers/run
 step apps-single release tests "Buildbot under --single, behind HAProxy" with_product tests/integration/applications/run --buildbot
 step apps-files release tests "Gitea, MediaWiki, MLflow, Temporal and Mailpit under --single --files" with_product tests/integration/applications/run --files

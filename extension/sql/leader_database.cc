@@ -324,6 +324,10 @@ std::optional<RemoteFailure> LeaderDatabase::run(const std::optional<std::string
   target_ = *target;
   note_text(request.text);
   if (std::optional<RemoteFailure> found = obstacle(request)) return found;
+  if (own_ && target_.address.empty() && may_write_) {
+    if (const int rc = own_->connection->before_ordered_change(); rc != SQLITE_OK)
+      return RemoteFailure{rc, vfs::last_error(handle_)};
+  }
   if (has_fence()) {
     const Status stored = vfs::await_files(own_->connection->options().write_timeout_ms);
     if (!stored.is_ok()) return RemoteFailure{codec::kNotCommitted, stored.message()};

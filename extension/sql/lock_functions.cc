@@ -13,6 +13,7 @@
 #include "extension/server/gateway/failure.h"
 #include "extension/server/process/node_stopper.h"
 #include "extension/server/process/signal_watch.h"
+#include "vfs/sqlite/sqlite_vfs.h"
 
 namespace dqlite::extension {
 namespace {
@@ -153,6 +154,13 @@ LockResult take_named_lock(const ConnectionNode& node, const SqlRow& arguments,
   if (!order.is_ok()) return lock_failure(order.status());
   if (const Status outside = check_outside_transaction(node, "dqlite_lock"); !outside.is_ok())
     return lock_failure(outside);
+
+  // DETACH would release the lock, and the connection's other databases would lose their fence.
+  if (node.connection != vfs::connection_of(node.connection->handle(), "main")) {
+    return {
+        SQLITE_ERROR,
+        "cannot call dqlite_lock(): the main database is not replicated; open a replicated database as main"};
+  }
 
   std::unique_ptr<vfs::LockClaim>& held = node.connection->named_lock();
   if (held != nullptr) return confirm_named_lock(*held, order->name);

@@ -42,7 +42,7 @@ class Replacement {
 
   sqlite3* const handle_;
   ConnectionNode node_;
-  bool was_refused_as_read_only_ = false;
+  int refusal_code_ = SQLITE_OK;  // for a refusal that has no Code of its own
   bool was_cancelled_ = false;
 };
 
@@ -71,7 +71,7 @@ Result<uint64_t> Replacement::run(sqlite3_value* argument) {
 // The codes are those that a write would get, so that an application retries in the same cases.
 int Replacement::code_of(const Status& failure) const {
   if (was_cancelled_) return SQLITE_INTERRUPT;
-  if (was_refused_as_read_only_) return SQLITE_READONLY;
+  if (refusal_code_ != SQLITE_OK) return refusal_code_;
   if (failure.reason() == Reason::kDropped) return codec::kDropped;
   if (failure.code() == Code::kTimeout || failure.code() == Code::kBusy) return SQLITE_BUSY;
   return result_code(failure);
@@ -93,8 +93,9 @@ Status Replacement::check_connection() {
         "finish that, then run SELECT dqlite_replace(...) by itself"};
   }
 
-  was_refused_as_read_only_ = is_read_only();
-  if (!was_refused_as_read_only_) return Status::ok();
+  if (!is_read_only()) return Status::ok();
+
+  refusal_code_ = SQLITE_READONLY;
   return {Code::kRefused,
           "cannot call dqlite_replace(): the connection is read-only; open it without mode=ro and without "
           "PRAGMA query_only"};
@@ -157,6 +158,9 @@ Result<uint64_t> Replacement::replace_with(const std::string& typed) {
   const uint32_t page_count = source.page_count();
   const Cancel is_cancelled = [&] { return !continues(0, page_count); };
   DQLITE_TRY(source.check_pages(is_cancelled));
+
+  refusal_code_ = node_.connection->before_ordered_change();
+  if (refusal_code_ != SQLITE_OK) return Status(Code::kRefused, vfs::last_error(handle_));
 
   DQLITE_TRY_VALUE(const vfs::DatabaseAccess database, access_database());
   const uint32_t page_size = database.state->committed().page_size;

@@ -14,14 +14,6 @@ namespace {
 
 constexpr int kStepsBetweenSourceCancelChecks = 100'000;
 
-// `immutable` keeps SQLite from creating a -wal and a -shm beside a file in WAL mode.
-std::string immutable_uri(std::string path) {
-  path = base::with_replaced(path, "%", "%25");
-  path = base::with_replaced(path, "?", "%3F");
-  path = base::with_replaced(path, "#", "%23");
-  return "file:" + path + "?immutable=1";
-}
-
 }  // namespace
 
 Result<SourceDatabase> SourceDatabase::open(RestoreFile file) {
@@ -44,7 +36,7 @@ Result<SourceDatabase> SourceDatabase::open(RestoreFile file) {
 Status SourceDatabase::connect() {
   const sqlite3_vfs* plain = vfs::plain_vfs();
   sqlite3* handle = nullptr;
-  const int rc = sqlite3_open_v2(immutable_uri(file_.path).c_str(), &handle,
+  const int rc = sqlite3_open_v2(vfs::immutable_uri(file_.path).c_str(), &handle,
                                  SQLITE_OPEN_READONLY | SQLITE_OPEN_URI | SQLITE_OPEN_PRIVATECACHE,
                                  plain != nullptr ? plain->zName : nullptr);
   handle_.reset(handle);

@@ -153,7 +153,7 @@ std::string feature_level_reason(uint32_t level) {
   };
   constexpr Feature kFeatures[] = {{"dropping a database", "0.6.0"},
                                    {"a database in a subdirectory", "0.11.0"},
-                                   {"a lock of --single", "0.15.0"},
+                                   {"cluster-wide locks", "0.15.0"},
                                    {"--files", "0.24.0"},
                                    {"storing a database page by page", "0.27.0"}};
   static_assert(std::size(kFeatures) == kSupportedFeatureLevel - kFirstFeatureLevel);

@@ -16,6 +16,7 @@ import sys
 ALLOWED = {
     # Wire decoders
     "codec/base/status.h": (1, "the protocols have no field for the reason"),
+    "vfs/sqlite/lock_claim.cc": (2, "a leader of 0.37.0 gives these two refusals no reason"),
     # Suppression of repeated text
     "extension/node/report/cluster_report.h": (2, "lists a problem once"),
     "extension/programs/ctl/contact/target.cc": (1, "appends a cause unless the message has it"),

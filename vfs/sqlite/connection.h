@@ -95,6 +95,8 @@ class Connection {
   void set_fence(const codec::Fence& fence) { fence_ = fence; }
   // Returns the locks that fence a change which this connection orders outside a transaction.
   [[nodiscard]] Fencing fencing() const;
+  // Called before such a change. Takes the lock of an exclusive connection, as a write transaction would.
+  int before_ordered_change();
   // The lock of dqlite_lock(), or null.
   [[nodiscard]] std::unique_ptr<LockClaim>& named_lock() { return named_lock_; }
   [[nodiscard]] bool is_exclusive() const { return exclusive_.is_on(); }

@@ -70,7 +70,7 @@ int ExclusiveMode::before_write() {
         SQLITE_READONLY,
         formatted(
             "write refused: this connection has lost its exclusive lock of {} during a pause or an outage, "
-            "and another connection has changed the database since; reopen the connection",
+            "and the database has changed since; reopen the connection",
             access_.write->name()));
   }
   if (!wants_lock() || claim_ != nullptr) return SQLITE_OK;

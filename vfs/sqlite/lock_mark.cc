@@ -12,15 +12,22 @@
 namespace dqlite::vfs {
 namespace {
 
-int open_marked_directory(const std::string& directory) {
-  return base::open_file(base::node_directory_in(directory), O_RDONLY | O_DIRECTORY);
+// Locks on the bytes below have other meanings.
+constexpr uint64_t kFirstMarkByte = 1024;
+
+std::string marked_path(const std::string& directory) {
+  return base::node_file_in(directory, base::kGenerationFile);
+}
+
+int open_marked_file(const std::string& directory) {
+  return base::open_file(marked_path(directory), O_RDONLY | O_NOFOLLOW);
 }
 
 struct flock byte_of_mark(int type, uint64_t number) {
   struct flock range {};
   range.l_type = static_cast<decltype(range.l_type)>(type);
   range.l_whence = SEEK_SET;
-  range.l_start = static_cast<off_t>(number >> 2);  // an offset is signed
+  range.l_start = static_cast<off_t>(kFirstMarkByte + (number >> 2));  // an offset is signed
   range.l_len = 1;
   return range;
 }
@@ -28,7 +35,7 @@ struct flock byte_of_mark(int type, uint64_t number) {
 }  // namespace
 
 std::optional<bool> LockMark::is_set(const std::string& directory, uint64_t number) {
-  const int descriptor = open_marked_directory(directory);
+  const int descriptor = open_marked_file(directory);
   if (descriptor < 0) return std::nullopt;
 
   struct flock range = byte_of_mark(F_WRLCK, number);
@@ -39,15 +46,16 @@ std::optional<bool> LockMark::is_set(const std::string& directory, uint64_t numb
 }
 
 Status LockMark::set(const std::string& directory, uint64_t number) {
-  if (directory_) return Status::ok();
+  if (file_) return Status::ok();
 
   const base::NoFork no_fork;  // a child with this descriptor would keep the mark
-  const int descriptor = open_marked_directory(directory);
+  const int descriptor = open_marked_file(directory);
+  if (descriptor < 0 && errno == ENOENT) return Status::ok();  // `is_set` cannot tell then
   if (descriptor < 0) {
     const std::string cause = std::generic_category().message(errno);
-    return {Code::kRefused, formatted("cannot open {}: {}", base::node_directory_in(directory), cause)};
+    return {Code::kRefused, formatted("cannot open {}: {}", marked_path(directory), cause)};
   }
-  directory_.emplace(descriptor);
+  file_.emplace(descriptor);
 
   // On a file system that refuses this, `is_set` cannot tell either.
   struct flock range = byte_of_mark(F_RDLCK, number);
@@ -56,12 +64,12 @@ Status LockMark::set(const std::string& directory, uint64_t number) {
 }
 
 LockMark::~LockMark() {
-  if (!directory_ || !directory_->is_ours()) return;
+  if (!file_ || !file_->is_ours()) return;
 
   // A child that was just forked may not have closed its copy of the descriptor yet.
   struct flock all = byte_of_mark(F_UNLCK, 0);
   all.l_len = 0;
-  (void)::fcntl(directory_->number(), F_OFD_SETLK, &all);
+  (void)::fcntl(file_->number(), F_OFD_SETLK, &all);
 }
 
 }  // namespace dqlite::vfs

@@ -1,6 +1,6 @@
 // Shows the host that a process of its machine still has a claim to a lock (lock_claim.h), or waits for one (exclusive_mode.h).
 //
-// A mark is a read lock on one byte of the directory `dqlite-node`. The kernel removes it when its process ends, whichever process is the
+// A mark is a read lock on one byte of the file `dqlite-node/life`. The kernel removes it when its process ends, whichever process is the
 // host. A forked child does not keep it. Any thread.
 #pragma once
 
@@ -30,7 +30,7 @@ class LockMark {
   Status set(const std::string& directory, uint64_t number);
 
  private:
-  std::optional<HeldDescriptor> directory_;
+  std::optional<HeldDescriptor> file_;
 };
 
 }  // namespace dqlite::vfs

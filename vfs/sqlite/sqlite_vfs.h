@@ -53,8 +53,10 @@ class NodeProvider {
   // True if the node of `directory`, which need not be running, has met another member.
   virtual bool has_other_members(const std::string& /*directory*/) { return false; }
   // Takes the request of a connection to `database` to the leader, through whichever process runs the node.
-  virtual Result<codec::LockAnswer> ask_for_lock(NodeAccess& node, const std::string& database,
-                                                 const codec::LockRequest& request, int timeout_ms) = 0;
+  virtual Result<codec::LockAnswer> ask_for_lock(NodeAccess& /*node*/, const std::string& /*database*/,
+                                                 const codec::LockRequest& /*request*/, int /*timeout_ms*/) {
+    return Status(Code::kRefused, "this node has no locks");
+  }
 };
 
 // Opens a database in the process that runs its node. `opened` joins the cluster that the URI names. A file with

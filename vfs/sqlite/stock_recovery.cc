@@ -278,11 +278,14 @@ Status check_with_sqlite(const std::string& path) {
   return check(database, path + " failed the integrity check");
 }
 
-// An immutable file is read without locks, and without a -wal or -shm.
-Status check_locked_file(const std::string& path) {
+std::string immutable_uri(const std::string& path) {
   std::string uri = "file:";
   for (const char c : path) uri += c == '%' ? "%25" : c == '?' ? "%3F" : c == '#' ? "%23" : std::string(1, c);
-  StockDatabase database(path, uri + "?immutable=1");
+  return uri + "?immutable=1";
+}
+
+Status check_locked_file(const std::string& path) {
+  StockDatabase database(path, immutable_uri(path));
   const Result<std::string> found = database.find_damage(false);
   if (found.is_ok() && found->empty()) return Status::ok();
   return {Code::kRefused, "the file failed the integrity check (" + (found ? *found : database.error()) +

@@ -32,6 +32,8 @@ Status recover_with_sqlite(const std::string& path, const Cancel& is_cancelled =
 
 // Returns kRefused, with what SQLite found, if the database is not whole.
 Status check_with_sqlite(const std::string& path);
+// Returns the URI with which SQLite reads a file without locks, and without creating a -wal or -shm.
+std::string immutable_uri(const std::string& path);
 // Checks only the pages, in linear time, and creates no file, for a database that the caller has locked exclusively.
 Status check_locked_file(const std::string& path);
 // As `check_locked_file`, in the transaction of a connection that the caller has opened. The connection gets substitutes

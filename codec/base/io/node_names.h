@@ -37,6 +37,7 @@ inline constexpr const char* kIdentityFile = "identity";
 inline constexpr const char* kParametersFile = "parameters";
 inline constexpr const char* kDroppedDirectory = "dropped";
 inline constexpr const char* kLockFile = "lock";
+inline constexpr const char* kGenerationFile = "life";
 inline constexpr const char* kGuestSocketFile = "door";
 inline constexpr const char* kRestoringFile = "restoring";
 inline constexpr const char* kSegmentPrefix = "log-";

@@ -11,6 +11,7 @@
 #include "codec/base/fork.h"
 #include "codec/base/io/file_error.h"
 #include "codec/base/io/node_files.h"
+#include "codec/base/io/node_names.h"
 #include "codec/base/io/trusted_path.h"
 
 namespace dqlite::extension {
@@ -22,7 +23,7 @@ constexpr off_t kVolunteerByte = 16;
 constexpr off_t kResignationBytes = 32;  // plus the cause
 
 std::string generation_path(const std::string& node_directory) {
-  return node_directory + "/life";
+  return node_directory + "/" + base::kGenerationFile;
 }
 
 // Closes the file after the last call on it, whose errno counts unless `is_done`.

@@ -4,7 +4,8 @@
 // snapshot, so that none misses a commit of a new host. They mean nothing after a reboot, and are never synced.
 //
 // Each guest also read-locks the byte of its Rank. The kernel keeps that list right, whoever is killed and
-// while there is no host. Locks on further bytes carry a resignation (extension/server/sharing/resignation.h).
+// while there is no host. Locks on further bytes carry a resignation (extension/server/sharing/resignation.h),
+// and the marks of vfs/sqlite/lock_mark.h.
 #pragma once
 
 #include <sys/types.h>

@@ -46,7 +46,7 @@ class ChoicesTest(SingleTest):
         """A claim with files would raise the feature level to 5."""
         self.launch("n1", "--files", "off", program=["sleep", "1000"], alone=True)
         self.run_number(1)
-        self.assertRegex(self.ctl("n1", "status").stdout, r"\nfailover: .*\nfeature level 4: needed for a lock of --single")
+        self.assertRegex(self.ctl("n1", "status").stdout, r"\nfailover: .*\nfeature level 4: needed for cluster-wide locks")
 
     def test_off_excludes_other_values(self):
         self.assertIn("--files off cannot be combined", self.refusal("--single", "--files=off", "--files=n1"))
