@@ -14,7 +14,7 @@ import unittest
 import child
 from child import connect
 from controlling import CTL, ControllingTest
-from manual import blocks
+from manual import blocks, run_blocks
 from processes import AS_NOBODY, IS_LONG, NOBODY, wait_until
 from sharing import TIMEOUT_S, URI
 
@@ -347,6 +347,42 @@ class ClusterTest(TenantsTest):
             states.append((int(result["position"].split("-")[2], 16), self.read(f"{name}/b.db"), max(tenants)))
         for column in zip(*sorted(states)):
             self.assertEqual(sorted(column), list(column))
+
+    def test_an_application_creates_a_tenant_from_a_template_and_restores_it(self):
+        create, = blocks("tenants.md", "Copy a template", "sql")
+        create = create.replace("/usr/share/app/", "").replace("/var/lib/app", "n2")
+        restore, = blocks("tenants.md", "Restore one tenant", "sql")
+        with contextlib.closing(sqlite3.connect(self.directory / "template.db")) as template:
+            template.executescript("CREATE TABLE t AS SELECT 7 AS x")
+        creator = self.worker("n2/app.db")
+        creator.run(child.script, create)
+        self.catch_up("n3")
+        application = self.worker("n3/acme.db")
+        self.assertEqual([7], application.rows())
+
+        self.follow(*blocks("tenants.md", "Back up all databases"))
+        application.insert(8)
+        self.assertIn("already exists", creator.fails(child.script, create)[1])
+        self.assertEqual([7, 8], application.rows())
+        self.worker("n2/acme.db").sql(restore.replace("/backup/", ""))
+        self.assertEqual([7], application.rows())
+
+    def test_a_poller_learns_which_databases_other_machines_have_changed(self):
+        recipe, = blocks("tenants.md", "Learn which databases have changed", "python")
+
+        def program():
+            for name in run_blocks(recipe).changed_databases(tenant("n3/app.db")):
+                print(name)
+
+        self.nodes["n1"].run(run_script, "n1/acme.db", "CREATE TABLE t(x)")
+        self.catch_up("n3")
+        poller = self.start(program)
+        self.assertEqual({"acme.db\n", "app.db\n"}, {poller.stdout.readline() for _ in range(2)})
+        for machine, name, sql in (("n1", "acme.db", "INSERT INTO t VALUES(1)"),
+                                   ("n2", "apex.db", "CREATE TABLE t(x)"),
+                                   ("n2", "acme.db", "DELETE FROM t")):
+            self.nodes[machine].run(run_script, f"{machine}/{name}", sql)
+            self.assertEqual(f"{name}\n", poller.stdout.readline())
 
     def test_a_template_is_copied_and_the_tenant_is_renamed_while_all_machines_write(self):
         schema = """CREATE TABLE t(x); CREATE TABLE "a 'b"" c"(id INTEGER PRIMARY KEY AUTOINCREMENT); CREATE VIRTUAL TABLE words USING fts5(x)"""

@@ -1,4 +1,4 @@
-"""Runs every code block of docs/applications.md against real nodes."""
+"""Runs every code block of docs/applications.md, and the migration recipe of docs/python.md, against real nodes."""
 
 import contextlib
 import os
@@ -20,6 +20,7 @@ DIAGNOSIS, = code_blocks(PAGE, "Database is locked")
 THREE_NODES, = code_blocks(PAGE, "Developing on one machine")
 TAKE_JOB, = code_blocks(PAGE, "Polling for jobs")
 COMMITS, TRIGGERS, CHANGES, DELETE_CHANGES = code_blocks(PAGE, "Noticing changes on any machine")
+MIGRATE, = code_blocks("python.md", "Migrations")
 
 NODES = ("n1", "n2", "n3")
 WITH_LAUNCHER = {**os.environ, "PATH": f"{EXTENSION.parent}:{os.environ['PATH']}"}
@@ -78,6 +79,33 @@ class ApplicationsOnOneMachineTest(ScratchTest):
         for _ in range(2):
             self.assertEqual("a\nb\nno such table: missing 2\n", self.program(program))
             subprocess.run(["rm", "-r", "app.db", "dqlite-node"], cwd=self.directory, check=True)
+
+    def test_a_request_takes_effect_once_after_each_planned_failure(self):
+        add_python_module(self.directory)
+
+        def program():
+            recipe = run_blocks(ONE_NODE + RUN_ONCE)
+            recipe.db.executescript(f"PRAGMA busy_timeout = 60000; {REQUEST_TABLE} CREATE TABLE effect(request)")
+            for how in ("not committed", "unknown", "unknown but committed"):
+                attempts = []
+                recipe.db.execute("SELECT dqlite_fail_commit(?)", [how]).fetchall()
+                recipe.run_once(recipe.db, how, lambda db: attempts.append(db.execute("INSERT INTO effect VALUES(?)", [how])))
+                print(len(attempts), *recipe.db.execute("SELECT count(*) FROM effect WHERE request = ?", [how]).fetchone())
+
+        self.assertEqual("2 1\n2 1\n1 1\n", self.program(program))
+
+    def test_a_failed_migration_is_rolled_back_and_releases_the_lock(self):
+        def program():
+            migrate = run_blocks(MIGRATE).migrate
+            db, other = (connect("file:app.db?vfs=dqlite&timeout=60s") for _ in range(2))
+            try:
+                migrate(db, ["CREATE TABLE t(x)", "INSERT INTO t VALUES(1); DELETE FROM missing"])
+            except sqlite3.OperationalError as error:
+                print(error)
+            print(*other.execute("SELECT dqlite_lock('migrate', '5s')").fetchone())
+            print(*db.execute("SELECT user_version, (SELECT count(*) FROM t) FROM pragma_user_version").fetchone())
+
+        self.assertEqual("no such table: missing\n1\n1 0\n", self.program(program))
 
     def test_three_nodes_form_a_cluster(self):
         script, ports = THREE_NODES, {}
@@ -189,6 +217,24 @@ class ApplicationsTest(ScratchTest):
 
         leader = self.cluster.write(NODES, "INSERT INTO request(id) VALUES('last') ON CONFLICT DO NOTHING;")
         self.assertIn(self.cluster.run(leader, "SELECT count(*) FROM effect;"), [["1"]] if outcome == "committed\n" else [["0"], ["1"]])
+
+    def test_three_machines_apply_each_migration_once(self):
+        def program(name):
+            db = connect(f"file:{name}/app.db?vfs=dqlite&timeout=60s", timeout=60)
+            db.isolation_level = ""  # Python's default
+            db.set_trace_callback(lambda sql: "dqlite_lock" in sql and print("locking"))
+            run_blocks(MIGRATE).migrate(db, ["INSERT INTO effect VALUES(1)", "INSERT INTO effect VALUES(2);", "INSERT INTO effect VALUES(3) -- last"])
+            print(*db.execute("SELECT user_version, (SELECT group_concat(request) FROM effect) FROM pragma_user_version").fetchone())
+
+        # The test holds the lock until all three have found the migrations missing.
+        self.assertEqual(["1"], self.cluster.run(self.leader, "SELECT dqlite_lock('migrate');"))
+        migrators = [self.start(program, name) for name in NODES]
+        self.assertEqual(["locking\n"] * 3, [migrator.stdout.readline() for migrator in migrators])
+        self.assertEqual(["1"], self.cluster.run(self.leader, "SELECT dqlite_unlock();"))
+        self.assertEqual(["3 1,2,3\n"] * 3, [migrator.stdout.read() for migrator in migrators])
+
+        # A current schema needs no lock.
+        self.assertEqual("3 1,2,3\n", self.program(program, self.followers[0]))
 
     def test_the_diagnosis_names_the_writer(self):
         self.assertEqual([], self.cluster.run(self.followers[0], "BEGIN IMMEDIATE; INSERT INTO effect VALUES(1);"))
