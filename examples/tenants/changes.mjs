@@ -57,7 +57,7 @@ export class Changes {
     }
   }
 
-  /** Throws if changes are not being noticed. */
+  /** Throws if the last poll has failed. */
   check() {
     if (this.#failure) throw this.#failure;
   }

@@ -14,7 +14,7 @@ from django.http import HttpRequest, HttpResponse
 
 
 class CommitWatcher:
-    """An execute wrapper that notices whether a request may have committed. In doubt, it assumes a commit."""
+    """An execute wrapper that notices whether a request may have committed. If it cannot tell, it assumes a commit."""
 
     def __init__(self) -> None:
         self._has_committed = False

@@ -102,7 +102,8 @@ class Client {
       await transaction.commit();
       return result;
     } catch (error) {
-      // If the rollback fails, the error of `work` may rest on rows that were never committed. Only an unknown outcome matters more.
+      // If the rollback fails, the error of `work` may be due to rows that were never committed.
+      // So the rollback's error replaces it, except for an unknown outcome.
       await transaction.rollback().catch((failure) => {
         if (classify(error) !== 'unknown') throw failure;
       });

@@ -194,7 +194,7 @@ class Connection {
   }
 
   /**
-   * Calls `prepare` while the authorizer judges the application's SQL.
+   * Calls `prepare` while the authorizer checks the application's SQL.
    * @template Result
    * @param {Scope} scope
    * @param {(effects: Effects) => Result} prepare
@@ -239,7 +239,7 @@ class Connection {
   }
 
   /**
-   * SQLite's counters keep the values of earlier requests, so they count only if this statement has moved them.
+   * SQLite's counters keep the values of earlier requests, so they count only if this statement has changed them.
    * @param {Prepared} prepared
    * @param {Statement[1]} args
    */

@@ -1,5 +1,5 @@
-// Finds what a statement does besides reading and writing rows, and refuses what cannot work on a connection that serves others next.
-// The evidence comes from SQLite's authorizer, so no spelling of a statement escapes it.
+// Finds what a statement does besides reading and writing rows, and refuses what cannot work on a connection that later serves other requests.
+// It uses SQLite's authorizer, so the result does not depend on how a statement is written.
 'use strict';
 
 const { constants } = require('node:sqlite');
@@ -11,7 +11,7 @@ const { CODES, DatabaseError } = require('./errors.js');
  * @typedef {'alone' | 'script' | 'transaction' | 'setup'} Scope
  */
 
-// Their argument selects what they read, or is stored in the database. The argument of any other PRAGMA changes the connection.
+// The argument of these PRAGMAs selects what they read, or is stored in the database. The argument of any other PRAGMA changes the connection.
 const DATABASE_PRAGMAS = new Set([
   'application_id', 'foreign_key_check', 'foreign_key_list', 'incremental_vacuum', 'index_info', 'index_list', 'index_xinfo', 'integrity_check',
   'journal_mode', 'optimize', 'quick_check', 'table_info', 'table_list', 'table_xinfo', 'user_version', 'wal_checkpoint',
@@ -31,7 +31,7 @@ function lockRefusal(what) {
 
 /** Collects the effects of the SQL that one call prepares. */
 class Effects {
-  /** True if the SQL may leave something in the connection, which must then be closed after its use. */
+  /** True if the SQL may change the state of the connection, which must then be closed after its use. */
   changesConnection = false;
   /** True if the SQL acts, or is checked, when it is prepared. */
   mustBePreparedAgain = false;

@@ -48,7 +48,7 @@ function nameOf(rawCode) {
   return NAMES.get(rawCode) ?? `SQLITE_${PRIMARY_NAMES[primaryCode(rawCode)] ?? 'ERROR'}`;
 }
 
-// An error of the client itself has its own name, and the number of the error with the same consequences, because Prisma keeps only the number.
+// An error of the client itself has its own name. It reuses the number of an error that needs the same handling, because Prisma keeps only the number.
 class DatabaseError extends Error {
   /**
    * @param {string} message
@@ -156,7 +156,7 @@ function classOf(error, wrappers) {
 const classify = (error) => classOf(error, new Set());
 
 /**
- * True if the error says that nothing was committed, and invites another attempt here or on another machine.
+ * True if the error says that nothing was committed, and that a retry here or on another machine may succeed.
  * @param {unknown} error
  */
 function invitesRetry(error) {

@@ -112,7 +112,7 @@ class Explainer {
       text = this.#readText();
       if (text === undefined || text === textOfProcess()) return undefined;
     } catch {
-      return undefined; // a second error must not replace the one that tells the outcome
+      return undefined; // a second error must not replace the error that reports the outcome
     }
 
     const isRepeated = this.#last?.errcode === errcode && this.#last.text === text;

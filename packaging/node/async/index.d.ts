@@ -66,7 +66,7 @@ export interface Executor {
 export interface Transaction extends Executor, AsyncDisposable {
   /** True once a commit or a rollback has begun. */
   readonly closed: boolean;
-  /** Ends the transaction, even if it fails. */
+  /** Commits. The transaction ends even if the commit fails. */
   commit(): Promise<void>;
   /** Does nothing after commit(). If it fails, the transaction is rolled back, but what it has read may never have been committed. */
   rollback(): Promise<void>;
@@ -120,7 +120,7 @@ export interface RetryOptions {
 }
 
 /**
- * Repeats `work`, which should be one transaction, while it fails and has certainly committed nothing.
+ * Repeats `work`, which must be one transaction, after a transient error that means nothing was committed.
  * If an attempt had an unknown outcome and no later one succeeds, that error is thrown.
  */
 export function retry<Result>(work: () => Result | PromiseLike<Result>, options?: RetryOptions): Promise<Result>;

@@ -132,7 +132,7 @@ const kyselyDialect = (target, kysely) => {
 
   return {
     createAdapter: () => Object.defineProperties(new kysely.SqliteAdapter(), {
-      // Kysely would otherwise run one statement at a time. Savepoints need that.
+      // Kysely would otherwise run one statement at a time. Savepoints need that restriction.
       supportsMultipleConnections: { value: target instanceof Client },
       // The migrator then reads its state under the write lock, so that several machines apply each migration once.
       supportsTransactionalDdl: { value: true },

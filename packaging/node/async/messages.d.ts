@@ -16,7 +16,7 @@ export interface Begin {
   foreignKeys: boolean;
 }
 
-/** What a connection can do. The first three are complete in themselves, and all that follow `begin` belong to its transaction. */
+/** What a connection can do. The first three actions need no `begin`. The actions listed after `begin` belong to its transaction. */
 export interface Actions {
   execute(statement: Statement): Table;
   executeScript(sql: string): void;

@@ -24,7 +24,7 @@ const LASTING_REQUESTS = 6;
 const READ_TRANSACTIONS = 3;
 const READERS_PER_DATABASE = 4;
 const MOST_CONNECTIONS = 2048; // an open costs as much as dozens of reads, so a thousand tenants should fit
-const DESCRIPTORS_PER_CONNECTION = 8; // far more than it needs, because most belong to the application
+const DESCRIPTORS_PER_CONNECTION = 8; // far more than a connection needs, to leave most descriptors to the application
 
 const workers = new Slots(WORKERS, `all ${WORKERS} workers are busy; make slow statements faster, or raise the client's timeout`);
 const lastingRequests = new Slots(LASTING_REQUESTS,
@@ -148,7 +148,7 @@ class Lease {
     }
   }
 
-  /** Call it once, after the last answer. */
+  /** Returns the worker to the pool. Call it once, after the last answer. */
   release() {
     const link = this.#link;
     link.isLent = false;

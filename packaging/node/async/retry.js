@@ -1,4 +1,4 @@
-// Repeats a transaction while that cannot commit it twice.
+// Retries a transaction, unless a retry could commit it twice.
 //
 // The error of `work` is not enough for that decision: `work` may hide an unknown outcome, or fail after a commit. So the client also
 // reports each of its commits to the attempt in whose asynchronous context it was requested.
@@ -19,7 +19,7 @@ class Attempt {
   hasCommitted = false;
   /** @type {unknown} the first error with an unknown outcome */
   unknownOutcome;
-  /** True if `work` has failed in a way that invites a repetition. What it has left running must then commit nothing. */
+  /** True if `work` has failed with an error that allows a retry. Its unfinished requests must then commit nothing. */
   isAbandoned = false;
 
   #outer = attempts.getStore();

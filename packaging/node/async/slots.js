@@ -1,9 +1,9 @@
-// A counting semaphore whose waiters are served in order, unless the giver prefers one near the front.
+// A counting semaphore whose waiters are served in order, unless the caller of give() prefers a waiter near the front.
 'use strict';
 
 const { CODES, DatabaseError } = require('./errors.js');
 
-const MOST_OVERTAKERS = 32; // of the first waiter, so that it cannot starve
+const MOST_OVERTAKERS = 32; // how often the first waiter may be passed over, so that it cannot starve
 
 class Slots {
   #free;

@@ -1,4 +1,4 @@
-// What the client must read from the text of a statement, because node:sqlite does not tell it.
+// Reads from the text of a statement the facts that node:sqlite does not report.
 'use strict';
 
 const COMMENT = String.raw`--[^\n]*|/\*[^]*?(?:\*/|$)`;
@@ -17,7 +17,7 @@ function skipBlanks(sql) {
 }
 
 /**
- * True only if the statement cannot change a database. Some reads get false, and are then merely treated with the care of a write.
+ * True only if the statement cannot change a database. It is false for some reads, which are then handled like writes.
  * @param {string} sql
  */
 function onlyReads(sql) {

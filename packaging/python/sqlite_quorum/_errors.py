@@ -22,7 +22,7 @@ SQLITE_NOMEM = 7
 
 
 def check_python(function: str) -> None:
-    """Raises an error if this Python hides result codes, because an unknown outcome would then pass for an ordinary error."""
+    """Raises an error if this Python hides result codes, because an unknown outcome would then look like an ordinary error."""
     if sys.version_info < (3, 11):
         raise RuntimeError(f"cannot use sqlite_quorum.{function}(): this Python's sqlite3 module reports no result codes; use Python 3.11 or later")
 

@@ -1,4 +1,4 @@
-"""Checks classify() and retry() with imitated errors, in whichever Python and with whichever sqlite_quorum it is run.
+"""Checks classify() and retry() with simulated errors, in whichever Python and with whichever sqlite_quorum it is run.
 
 It uses the current directory, and prints nothing but the summary of unittest if all is well.
 """

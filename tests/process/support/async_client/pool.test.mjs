@@ -1,4 +1,4 @@
-// Who waits for whom, and the life of workers and connections.
+// The order in which requests get workers, and the lifetime of workers and connections.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readlinkSync } from 'node:fs';

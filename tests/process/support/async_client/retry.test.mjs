@@ -18,7 +18,7 @@ function failing(...codes) {
   };
 }
 
-/** Returns work whose first COMMIT fails as dqlite_fail_commit() is told. */
+/** Returns work whose first COMMIT is made to fail by dqlite_fail_commit(). */
 function failingCommit(client, how) {
   let calls = 0;
   return () => client.withTransaction(async (tx) => {
