@@ -38,7 +38,7 @@ Status ask_for_connection(raft::Node& consensus, const std::string& directory, L
   answer.is_ready = request.is_ready = true;
   DQLITE_TRY_VALUE(answer.lock, ask_about_lock(consensus, request, deadline));
 
-  // A program that is restarted after a crash must not find its own lock in the way.
+  // A program that restarts after a crash must not be blocked by its former lock.
   const raft::NodeStatus status = consensus.recent_status();
   if (waits && is_abandoned(answer.lock, status.identity.node_id, directory)) {
     DQLITE_TRY_VALUE(answer.lock, ask_about_lock(consensus, release_of(answer.lock), deadline));

@@ -117,8 +117,9 @@ constexpr Hint kHints[] = {
     {"no such module: ", kMissing},
     {"no such tokenizer: ", kMissing},
     {"not authorized to use function: dqlite_",
-     ": a client key cannot change the members, and some functions must be called on the node itself"},
-    {"not authorized", ": a statement that is sent to the leader may use only the databases of its node"},
+     ": some functions must be called on the node itself, and a client key cannot change the members"},
+    {"not authorized",
+     ": a statement that is sent to the leader may use only the databases of its node, and not all pragmas"},
     {"table sqlite_master may not be modified",
      ": that needs PRAGMA writable_schema, which has no effect with a client key; "
      "use the cluster key, or run it on a machine of the cluster"},

@@ -338,7 +338,7 @@ Status exec_on_leader(sqlite3_context* context, Arguments arguments) {
   return Status::ok();
 }
 
-// Every database of the handle gets the plan, so that it outlasts a DETACH.
+// Stores the planned failure in every database of the handle, so that a DETACH does not cancel it.
 Status fail_next_commit(sqlite3_context* context, ConnectionNode&, Arguments arguments) {
   const std::string how = text_at(row_of_arguments(arguments), 0);
   const auto* planned = std::ranges::find(vfs::kPlannedFailures, how, &vfs::PlannedFailure::name);

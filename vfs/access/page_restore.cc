@@ -35,6 +35,18 @@ Result<WriteGrant> lock_for_restore(const DatabaseAccess& database, HeldWriteLoc
   }
 }
 
+// An open connection cannot read a database whose encoding has changed. A database without a schema has the encoding 0.
+Status check_text_encoding(ByteView page1, ByteView present) {
+  constexpr size_t kTextEncodingOffset = 56;
+  const uint32_t wanted = codec::get_big_endian(&page1[kTextEncodingOffset]);
+  const uint32_t used = codec::get_big_endian(&present[kTextEncodingOffset]);
+  if (wanted == used || wanted == 0 || used == 0) return Status::ok();
+
+  return {
+      Code::kRefused,
+      "its text encoding (PRAGMA encoding) differs from the database's; convert it with sqlite3's .dump, or import it under a new name"};
+}
+
 // Connections read the schema again only if its cookie has changed, and the file may have the present one by chance.
 void prepare_restored_page1(Bytes& page, ByteView present, uint32_t page_count) {
   codec::make_canonical_page1(page);
@@ -68,7 +80,10 @@ Status compare_with_source(const DatabaseAccess& database, const RestoreSource& 
     const bool is_new = number > view.mark.page_count;
     DQLITE_TRY(source.read(number, page));
     if (!is_new) DQLITE_TRY(snapshot.read(number, present));
-    if (number == 1) prepare_restored_page1(page, present, source.page_count);
+    if (number == 1) {
+      DQLITE_TRY(check_text_encoding(page, present));
+      prepare_restored_page1(page, present, source.page_count);
+    }
     if (!is_new && page == present) continue;
 
     changed_bytes += source.page_size;

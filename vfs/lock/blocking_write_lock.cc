@@ -157,7 +157,7 @@ WriteLock::QueueSize BlockingWriteLock::queue_size() {
 std::optional<BlockingWriteLock::Hold> BlockingWriteLock::hold() {
   MutexLock lock(mutex_);
   if (lock_.state(lock_.holder()) != LockState::kHolding) return std::nullopt;
-  return Hold{name_of_owner(*lock_.holder()), lock_.held_for(Clock::now()), lock_.queue_size().owners};
+  return Hold{name_of_owner(*lock_.holder()), lock_.held_for(Clock::now()), lock_.queue_size().waiting};
 }
 
 std::string BlockingWriteLock::long_holder(bool for_member) {

@@ -19,7 +19,7 @@ Status ConnectionSettings::set(const parameter::Declaration& declared, const std
     return {Code::kInvalid, "the value is empty; give one, such as '" + codec::default_text(declared) + "'"};
   DQLITE_TRY(codec::check_stray_characters(value));
   if (const std::string mistake = codec::mistake_in_value(declared, value); !mistake.empty())
-    return {Code::kInvalid, mistake};
+    return {Code::kInvalid, mistake + (declared.is_number() ? "; put a value with a unit in quotes" : "")};
 
   // `idle` stays out of the request, where it would become the default of a node that a forked child starts.
   codec::ParameterValues parsed;

@@ -26,7 +26,7 @@ bool lacks_answer(const ClaimAttempt& attempt) {
   return attempt.outcome == ClaimOutcome::kPending || attempt.outcome == ClaimOutcome::kOutage;
 }
 
-// A holder on this machine keeps the node running, and may be this very thread.
+// Only a holder on another machine is awaited without a limit. A local holder keeps the node running, and may be this thread.
 bool depends_on_other_machines(const ClaimAttempt& attempt) {
   return attempt.outcome == ClaimOutcome::kHeldElsewhere || lacks_answer(attempt);
 }
@@ -97,7 +97,7 @@ int ExclusiveMode::take_lock(int outage_code) {
     claim_.reset();
     lacks_name_ = true;
     warn(formatted(
-        "PRAGMA locking_mode=EXCLUSIVE excludes nobody from {}: {}; remove the PRAGMA where it is not needed",
+        "PRAGMA locking_mode=EXCLUSIVE has no effect on {}: {}; remove the PRAGMA where it is not needed",
         database, last.cause.message()));
     return SQLITE_OK;
   }
@@ -158,7 +158,7 @@ ClaimAttempt ExclusiveMode::wait_without_limit(LockClaim& claim, ClaimAttempt la
 
     if (!mark && last.outcome == ClaimOutcome::kHeldElsewhere && Clock::now() >= report_at) {
       (void)mark.emplace().set(access_.node->directory(), LockMark::kExclusiveWaiter);
-      warn("waiting without a time limit, because an exit of this process would stop its node: " +
+      warn("waiting without a time limit, because a failure of this process might stop its node: " +
            conflict(last));
     }
     return may_wait();

@@ -11,7 +11,7 @@
 namespace dqlite::vfs {
 namespace {
 
-// The second dot keeps these names apart from those that an application's name can have.
+// The second dot prevents a collision with the readable names of dqlite_lock().
 std::string hashed_lock_name(std::string_view kind, std::string_view name) {
   return formatted("{}.{}-{}", codec::kConnectionLockPrefix, kind, codec::checksum(as_bytes(name)));
 }
@@ -48,7 +48,7 @@ LockClaim::LockClaim(const DatabaseAccess& access, std::string name, std::string
       name_(std::move(name)),
       loss_(std::move(loss)) {}
 
-// If the release does not arrive, the host releases the lock when it misses the mark.
+// If the release is lost, the host releases the lock when it finds that the mark is gone.
 LockClaim::~LockClaim() {
   if (is_inherited()) return;
 
@@ -71,7 +71,7 @@ Result<codec::LockAnswer> LockClaim::ask(NodeAccess& node, codec::LockRequest::A
 
 // --- the wait ---
 
-// The mark must precede the first request, or the host would take the holder for dead.
+// The mark must precede the first request. Otherwise the host would assume that the holder has exited, and release the lock.
 Status LockClaim::prepare() {
   while (fence_.claim == LockMark::kExclusiveWaiter) {
     DQLITE_TRY_VALUE(fence_.claim, base::random_number());

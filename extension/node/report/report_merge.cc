@@ -16,7 +16,7 @@ void note_failed_request(MemberReport& member, const Status& failure) {
 
 // Release 0.37.0 refuses the request whenever it refuses clients.
 void note_missing_report(MemberReport& member) {
-  if (member.is_ready.has_value()) return;  // Raft knows more
+  if (member.is_ready.has_value()) return;  // Raft has already shown whether it is ready
 
   member.add_problem(
       "its health is unknown, because it has refused the request for a report; if this lasts, run dqlite-ctl status on its "
