@@ -112,6 +112,7 @@ async function getEvents(application, { request, response, url, name }) {
 /** @type {[method: string, pattern: URLPattern, handler: Handler][]} */
 const ROUTES = [
   ['GET', new URLPattern({ pathname: '/health' }), getHealth],
+  ['HEAD', new URLPattern({ pathname: '/health' }), getHealth],
   ['PUT', new URLPattern({ pathname: '/tenants/:name' }), putTenant],
   ['PUT', new URLPattern({ pathname: '/tenants/:name/notes/:key' }), putNote],
   ['GET', new URLPattern({ pathname: '/tenants/:name/notes' }), getNotes],

@@ -53,18 +53,28 @@ function nearestNode(path) {
 }
 
 /**
- * Throws if the file or directory belongs to a node, for example to one in a container that shares the directory.
+ * Returns the dqlite-node to which the file or directory belongs, if any.
  * @param {string} database
  */
-function checkNoNode(database) {
+function nodeOf(database) {
   const path = withoutLinks(resolve(database));
   const node = nearestNode(path);
-  if (node === undefined) return;
+  if (node === undefined) return undefined;
 
   const isDirectory = existsSync(path) && statSync(path).isDirectory();
   const isInNodeDirectory = dirname(node) === (isDirectory ? path : dirname(path));
   const hasSubdirectories = ['subdirectories', 'subdirectories.copy'].some((marker) => existsSync(join(node, marker)));
-  if (!isInNodeDirectory && !hasSubdirectories) return;
+  return isInNodeDirectory || hasSubdirectories ? node : undefined;
+}
+
+/**
+ * Throws if the file or directory belongs to a node, for example to one in a container that shares the directory.
+ * @param {string} database
+ */
+function checkNoNode(database) {
+  const node = nodeOf(database);
+  if (node === undefined) return;
+
   throw new Error(`sqlite-quorum: cannot open ${database} on ${system}: it belongs to the node in ${node}, and replication needs Linux; ` +
     'open a backup in another directory');
 }
@@ -97,4 +107,4 @@ function checkVariables(options = []) {
   }
 }
 
-module.exports = { system, checkNoNode, checkParameters, checkVariables };
+module.exports = { system, checkNoNode, checkParameters, checkVariables, nodeOf };

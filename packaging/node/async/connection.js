@@ -3,6 +3,7 @@
 
 const { constants } = require('node:sqlite');
 
+const { nodeOf } = require('../plain.js');
 const { Effects } = require('./effects.js');
 const { CODES, DatabaseError } = require('./errors.js');
 const { Explainer, openExplained } = require('./explainer.js');
@@ -36,6 +37,7 @@ class Connection {
   constructor({ url, timeout, setup }) {
     this.#db = openExplained(url, { timeout, readBigInts: true, returnArrays: true, allowBareNamedParameters: false });
     try {
+      if (!/[?&]vfs=/.test(url)) this.#checkNotBesideNode();
       this.#db.setAuthorizer((...request) => {
         this.#effects?.add(...request);
         this.#running?.forgetColumns(); // SQLite prepares it again, because the schema has changed
@@ -170,6 +172,16 @@ class Connection {
 
   close() {
     this.#db.close();
+  }
+
+  // The plain file of a replicated database lacks the commits since its last checkpoint. DQLITE_DATABASE may have selected the path.
+  #checkNotBesideNode() {
+    const path = this.#db.location();
+    const isReplicated = this.#db.prepare('PRAGMA dqlite_read').get() !== undefined;
+    if (isReplicated || path === null || nodeOf(path) === undefined) return;
+
+    throw new DatabaseError(`cannot open ${path} as a plain file: it is in the directory of a node, so its data may be out of date; ` +
+      "use uri(), or a 'file:' URL with vfs=unix for a file that is not replicated", CODES.SQLITE_CANTOPEN);
   }
 
   /** @param {string} setup */

@@ -96,7 +96,7 @@ def retry(db: sqlite3.Connection, work: Callable[[sqlite3.Connection], _Result],
         raise TypeError(f"cannot retry on an object of type {type(db).__name__}; pass a sqlite3.Connection, or use classify() with a framework")
     if not isinstance(idempotent, bool):
         raise TypeError(f"invalid value {idempotent!r} for `idempotent`; pass True or False")
-    if not timeout >= 0:
+    if not isinstance(timeout, (int, float)) or not timeout >= 0:
         raise ValueError(f"invalid value {timeout!r} for `timeout`; pass a number of seconds that is not negative")
 
     deadline = time.monotonic() + timeout

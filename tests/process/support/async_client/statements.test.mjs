@@ -161,3 +161,10 @@ test('without the library, what needs a node is refused', { skip: !isPlain }, ()
   assert.throws(() => createClient({ url: 'replicated/app.db' }), /belongs to the node/);
   assert.throws(() => createClient({ url: 'file:app.db?listen=127.0.0.1' }), /need Linux/);
 });
+
+test('the plain path of a replicated database is refused, because its file may be out of date', needsLibrary, async (t) => {
+  const { file } = await database(t);
+  for (const url of [file, `file:${file}`]) assert.match((await errorOf(connect(t, url).execute('SELECT * FROM t'))).message, /use uri\(\)/);
+
+  await connect(t, `file:${file}.cache?vfs=unix`).execute('CREATE TABLE plain(x)');
+});
