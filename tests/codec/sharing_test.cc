@@ -49,6 +49,19 @@ void each_sharing_message(const auto& visit) {
   visit(sharing::Wait{0, 1, "a", 2, 3, 4},
         "0e 00000000 01000000 0100000061 0200000000000000 0300000000000000 0400000000000000");
   visit(sharing::Proposal{1, 2, {3, 4}}, "10 0100000000000000 0200000000000000 020000000304");
+  // Version 0.37.0 ends these two after the first fence.
+  visit(sharing::Proposal{1, 2, {3}, {{4, 5}}},
+        "10 0100000000000000 0200000000000000 0100000003 0400000000000000 0500000000000000");
+  visit(sharing::Commit{{}, 1, 2, 3, 4, 5, {{6, 7}}},
+        "0a 00000000 01000000 0200000000000000 0300000000000000 0400000000000000 0500000000000000 "
+        "0600000000000000 0700000000000000");
+  visit(sharing::Proposal{1, 2, {3}, {{4, 5}, {{6, 7}}}},
+        "10 0100000000000000 0200000000000000 0100000003 0400000000000000 0500000000000000 "
+        "01000000 0600000000000000 0700000000000000");
+  visit(
+      sharing::Commit{{}, 1, 2, 3, 4, 5, {{6, 7}, {{8, 9}, {10, 11}}}},
+      "0a 00000000 01000000 0200000000000000 0300000000000000 0400000000000000 0500000000000000 "
+      "0600000000000000 0700000000000000 02000000 0800000000000000 0900000000000000 0a00000000000000 0b00000000000000");
 }
 
 Bytes from_spaced_hex(std::string text) {
@@ -109,6 +122,21 @@ TEST(SharingCodec, a_message_may_not_end_within_a_field_or_a_list) {
   for (const char* hex :
        {"0a 0100", "0a 01000000", "0a 01000000 0100000000000000", "0a ffffffff", "0a 00000000 05"})
     CHECK_TRUE_TEXT(from_kind_and_body<sharing::Commit>(hex).status().code() == Code::kCorrupt, hex);
+}
+
+TEST(SharingCodec, a_lone_fence_takes_the_field_that_every_version_checks) {
+  Fences fences;
+  for (const Fence& fence : {Fence{}, Fence{1, 2}, Fence{}, Fence{1, 2}}) fences.add(fence);
+  CHECK(fences.first == Fence(1, 2) && fences.further.empty());
+
+  fences.add({3, 4});
+  CHECK(fences.first == Fence(1, 2) && fences.further.size() == 1);
+}
+
+TEST(SharingCodec, the_refusal_of_a_fence_has_the_text_of_version_0_37) {
+  STRCMP_EQUAL(
+      "this program has lost its --single lock (epoch 7), so another instance may be running; the program must exit",
+      fenced_off({7, 8}).message().c_str());
 }
 
 TEST(SharingCodec, a_grant_may_not_end_within_its_proposals) {

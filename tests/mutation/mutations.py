@@ -891,10 +891,17 @@ mutation("a holder frees its mapped ports", FORWARD_ROUTE, "    if (!rules_[inde
 # --- the seven rules of dqlite-run --single, in their order (raft/locks/README.md) ---
 ARBITER = "raft/locks/lock_arbiter.cc"
 CLAIMANT = "extension/programs/run/single/claimant.cc"
-mutation("a forwarded command loses its fence", "raft/pipeline/proposer.cc", "  request.fence = command.proposal.fence;\n", "",
+mutation("a forwarded command loses its fence", "raft/pipeline/proposer.cc", "  request.fence = command.proposal.fences.first;\n", "",
          sim_group="SimLocks")
 mutation("a fence is current until the next grant is committed", "raft/core/proposals.cc",
-         "!configuration().is_current(proposal.fence)", "!configurations.at(commit).second.is_current(proposal.fence)", sim_group="SimLocks")
+         "configuration().is_current(fence)", "configurations.at(commit).second.is_current(fence)", sim_group="SimLocks")
+mutation("further fences are not checked", "codec/fence.h", "    for (const Fence& fence : further) DQLITE_TRY(check_one(fence));\n", "",
+         unit_test="Proposals.each_fence_of_a_proposal_must_be_current")
+mutation("a connection's fence is left out", "vfs/sqlite/connection.cc", "    fencing.add(sibling->named_lock_.get());\n", "",
+         unit_test="LockClaim.a_former_holder_commits_nothing_until_it_gives_up_the_claim")
+mutation("the fence of an exclusive connection is left out", "vfs/sqlite/connection.cc",
+         "    if (sibling->is_write_of(writer)) fencing.add(sibling->exclusive_.claim());\n", "",
+         unit_test="ExclusiveMode.a_lost_lock_is_taken_again_if_the_database_is_unchanged")
 mutation("a renewal is confirmed without a majority", "raft/locks/lock_server.cc",
          "= {from, call.id};", "= {from, call.id, true};", sim_group="SimLocks")
 mutation("a new leader gives a holder half a period", ARBITER, "lock.tenure = {.renewed_at = now, .is_tool = is_tool};",
@@ -917,7 +924,7 @@ mutation("a stop releases the lock while the program runs", LIFECYCLE,
          "{kRunning, kStop, kLastRun}", "{kRunning, kStop, kLastRelease, Action::kEndRun}")
 mutation("a switchover gives up the last flush", LIFECYCLE, "{kFlushing, kKill,", "{kFlushing, kTerminate,")
 mutation("the previous holder always comes last", ARBITER, "is_previous && last.comes_last", "is_previous", sim_group="SimLocks")
-mutation("a restart awaits no launcher", ARBITER, " && !awaits_restart(lock, next, configuration, now)", "", sim_group="SimLocks")
+mutation("a restart awaits no launcher", ARBITER, "awaits_restart(lock, next, configuration, now))", "false)", sim_group="SimLocks")
 mutation("every election counts as a restart", ARBITER, " || lock.is_witnessed", "", sim_group="SimLocks")
 mutation("a grant counts as a run", "raft/locks/lock_history.cc", "if (lock.is_running)", "if (lock.fence.is_set())", sim_group="SimLocks")
 mutation("an unconfirmed release is forgotten at a restart", "raft/locks/lock_history.cc",
@@ -994,7 +1001,7 @@ mutation("files: a change of attributes is not stored", FILES + "holder/change_w
 mutation("files: what has changed while it was read is published", FILES + "holder/recorder.cc", "if (is_consistent) return publish(flushed_ns);",
          "if (is_consistent || round == 0) return publish(flushed_ns);")
 mutation("files: an overflow is ignored", FILES + "holder/change_watch.cc", "if ((event->mask & IN_Q_OVERFLOW) != 0) handle_overflow(changes);", "")
-mutation("files: a COMMIT does not wait", "vfs/sqlite/commit_group.cc", "fence_.is_set() ? await_files(timeout_ms_) : Status::ok()", "Status::ok()",
+mutation("files: a COMMIT does not wait", "vfs/sqlite/commit_group.cc", "fencing_.of_run.is_set() ? await_files(timeout_ms_) : Status::ok()", "Status::ok()",
          process_test="test_a_commit_waits_for_earlier_files_and_a_dead_watcher_ends_the_run")
 mutation("files: an answer does not wait", "extension/programs/run/single/relay_connection.cc", "if (barrier_->is_clear()) return;", "return;",
          process_test="test_an_answer_waits_for_earlier_files")

@@ -40,6 +40,23 @@ TEST(SimLocks, write_that_is_sent_again_is_checked_again) {
   CHECK(cluster.run_until([this] { return counters[Count::kFencedRefused] == 1; }));
 }
 
+TEST(SimLocks, lock_of_a_connection_outlives_a_leader_and_fences_its_former_holder) {
+  const LauncherPlan plan{.name = "sql.jobs", .write_interval = 0};
+  SimLauncher& holder = holder_on(followers[0], plan);
+  const SimLauncher& waiter = waiter_on(followers[1], plan);
+  leader->process()->hand_over();
+  cluster.run_for(2 * kPeriod);
+  CHECK(holder.runs_program() && !waiter.runs_program());
+
+  holder.pause();
+  await_start(waiter);
+  holder.host().process()->write_anywhere(0, kSecond, holder.fence());
+  waiter.host().process()->write_anywhere(0, kSecond, waiter.fence());
+  cluster.run_for(kSecond);
+  LONGS_EQUAL(1, counters[Count::kFencedRefused]);
+  LONGS_EQUAL(1, counters[Count::kFencedCommitted]);
+}
+
 // --- rule 2 ---
 
 TEST(SimLocks, uncommitted_grant_fences_a_write) {

@@ -307,6 +307,13 @@ TEST(SimStops, running_holder_is_not_awaited) {
   CHECK(cluster.stop_together({1, 2}) < 3 * kSecond);
 }
 
+TEST(SimStops, lock_of_a_connection_delays_no_stop) {
+  cluster.grow(3);
+  cluster.launch(3, {.name = "sql.jobs", .write_interval = 0});
+  CHECK(cluster.run_until([this] { return cluster.holder() == 3; }));
+  for (int number = 1; number <= 2; number++) CHECK(cluster.stop_together({number}) < kAtOnce);
+}
+
 TEST(SimStops, last_job_runs_after_the_others_have_exited) {
   cluster.grow(3);
   std::map<int, SimLauncher*> jobs;

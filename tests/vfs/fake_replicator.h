@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "codec/base/clock.h"
+#include "tests/vfs/fake_locks.h"
 #include "vfs/commit/replicator.h"
 #include "vfs/replica/node_storage.h"
 #include "vfs/replica/verification.h"
@@ -42,6 +43,7 @@ class FakeReplicator : public Replicator {
   Status bootstrap(Deadline) override { return found(false); }
   Status found(bool adopted);
   void propose(ReplicatedProposal proposal) override;
+  Status check_fence(const codec::Fence& fence) override { return locks.check(fence); }
   void expect_entry(uint64_t index) override;
   Status confirm_leadership(uint64_t term, Deadline deadline) override;
   Status read_barrier(Deadline deadline, const Cancel& is_cancelled = {}) override;
@@ -72,6 +74,7 @@ class FakeReplicator : public Replicator {
   std::string leader_address() override { return "127.0.0.1:9999"; }
 
   // --- what a test can make happen ---
+  FakeLocks locks;
   void pause();  // proposals are appended, but nothing is committed
   void resume();
   void commit_one();  // also while paused; returns when one more entry is applied

@@ -169,6 +169,14 @@ std::shared_ptr<NodeAccess> TestProvider::find(const std::string& directory) {
   return {std::shared_ptr<void>(), node_of(directory)};
 }
 
+Result<codec::LockAnswer> TestProvider::ask_for_lock(NodeAccess& node, const std::string&,
+                                                     const codec::LockRequest& request, int) {
+  std::lock_guard lock(mutex_);
+  const auto found = std::ranges::find(nodes_, node.directory(), &TestNode::directory);
+  if (found == nodes_.end()) return Status(Code::kNotFound, "no test node in " + node.directory());
+  return (*found)->cluster().locks.ask(request);
+}
+
 NodeAccess* TestProvider::node_of(const std::string& directory) {
   std::lock_guard lock(mutex_);
   if (const auto guest = guests_.find(directory); guest != guests_.end() && guest->second != nullptr)

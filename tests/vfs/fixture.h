@@ -67,6 +67,8 @@ class TestProvider : public NodeProvider {
 
   Result<OpenedNode> open(const OpenRequest& request, bool create) override;
   std::shared_ptr<NodeAccess> find(const std::string& directory) override;
+  Result<codec::LockAnswer> ask_for_lock(NodeAccess& node, const std::string& database,
+                                         const codec::LockRequest& request, int timeout_ms) override;
 
   void add(TestNode* node);
   void remove(TestNode* node);

@@ -49,7 +49,7 @@ TEST(Proposals, fence_follows_the_newest_appended_holder) {
   Cluster cluster(3);
   cluster.elect(1);
   const auto propose = [&cluster](codec::Fence fence) {
-    return cluster.try_propose(1, {.id = 1, .payload = command("a"), .fence = fence});
+    return cluster.try_propose(1, {.id = 1, .payload = command("a"), .fences = {fence}});
   };
   CHECK(cluster.core(1).set_lock({"app", {0, 7}, 1}).status().code() == Code::kRefused);
   CHECK(cluster.core(1).raise_feature_level(kFeatureLevelLocks).is_ok());
@@ -65,6 +65,30 @@ TEST(Proposals, fence_follows_the_newest_appended_holder) {
   CHECK_FALSE(cluster.core(1).is_configuration_committed());
   STRCMP_CONTAINS("lost its --single lock", propose(fence).message().c_str());
   CHECK(propose({}).is_ok());
+}
+
+TEST(Proposals, each_fence_of_a_proposal_must_be_current) {
+  Cluster cluster(3);
+  cluster.elect(1);
+  CHECK(cluster.core(1).raise_feature_level(kFeatureLevelLocks).is_ok());
+  cluster.tick_all();
+  const auto set_lock = [&cluster](const std::string& name, uint64_t claim) {
+    const codec::Fence fence{cluster.core(1).set_lock({name, {0, claim}, 1}).value(), claim};
+    cluster.tick_all();
+    return fence;
+  };
+  const auto propose = [&cluster](codec::Fences fences) {
+    return cluster.try_propose(1, {.id = 1, .payload = command("a"), .fences = std::move(fences)});
+  };
+  const codec::Fence run = set_lock("app", 7);
+  const codec::Fence kept = set_lock("sql.kept", 8);
+  const codec::Fence lost = set_lock("sql.lost", 9);
+  CHECK(propose({run, {kept, lost}}).is_ok());
+
+  set_lock("sql.lost", 10);
+  CHECK_EQUAL(codec::fenced_off(lost).message(), propose({run, {kept, lost}}).message());
+  CHECK_EQUAL(codec::fenced_off(lost).message(), propose({lost, {kept}}).message());
+  CHECK(propose({run, {kept}}).is_ok());
 }
 
 TEST(Proposals, A1_each_entry_of_a_stream_depends_on_the_one_before) {

@@ -49,6 +49,12 @@ TEST_GROUP(LockArbiter) {
             .member = member,
             .weight = weight};
   }
+  static Request connection_claim_of(NodeId member, const std::string& name = "sql.jobs") {
+    Request claim = claim_of(member);
+    claim.name = name;
+    claim.details.is_tool = true;
+    return claim;
+  }
   static Request unready(Request claim) {
     claim.is_ready = false;
     return claim;
@@ -89,6 +95,13 @@ TEST_GROUP(LockArbiter) {
       if (change->fence.claim != 0) configuration.locks.push_back(*change);
     }
     return view().member;
+  }
+  // Sends the claim, and returns the member that holds its lock then, or 0.
+  NodeId holder_after(const Request& claim) {
+    accept(claim);
+    settle();
+    const HeldLock* held = configuration.find_lock(claim.name);
+    return held != nullptr ? held->member : 0;
   }
   // Returns the renewal of a program that has started on `member`.
   Request start_on(NodeId member) {
@@ -498,6 +511,69 @@ TEST(LockArbiter, release_tells_a_new_leader_the_successor) {
   LONGS_EQUAL(0, settle());  // a waiter of a held lock may claim only now
   pass(1);
   LONGS_EQUAL(3, settle());
+}
+
+// --- the locks of connections ---
+
+TEST(LockArbiter, new_leader_grants_the_lock_of_a_connection_at_once) {
+  elect();
+  LONGS_EQUAL(0, holder_after(claim_of(1)));
+  LONGS_EQUAL(2, holder_after(connection_claim_of(2)));
+}
+
+TEST(LockArbiter, connection_awaits_neither_the_first_start_nor_a_restart) {
+  LONGS_EQUAL(2, holder_after(after_run_on(3, connection_claim_of(2, "sql.restart"))));
+  found();
+  LONGS_EQUAL(2, holder_after(with_data_from_1(connection_claim_of(2))));
+}
+
+TEST(LockArbiter, new_leader_gives_a_connection_a_full_period) {
+  LONGS_EQUAL(1, holder_after(connection_claim_of(1)));
+  pass(9000);
+  elect();
+  LONGS_EQUAL(1, holder_after(connection_claim_of(2)));
+  pass(9999);
+  LONGS_EQUAL(1, holder_after(connection_claim_of(2)));
+  pass(1);
+  LONGS_EQUAL(2, holder_after(connection_claim_of(2)));
+}
+
+TEST(LockArbiter, longest_waiting_connection_is_next_whatever_its_machine) {
+  Request holder = connection_claim_of(1);
+  LONGS_EQUAL(1, holder_after(holder));
+  holder.fence = configuration.locks.front().fence;
+  accept(holder);
+
+  Request heavy = connection_claim_of(2);
+  heavy.weight = 5;
+  accept(heavy);
+  pass(1);
+  Request neighbor = connection_claim_of(1);
+  neighbor.fence.claim = 7;
+  accept(neighbor);
+  LONGS_EQUAL(2, holder_after(release_of(holder)));
+}
+
+TEST(LockArbiter, connections_leave_names_to_the_launchers) {
+  for (size_t i = 0; i < LockArbiter::kMaxConnectionLocks; i++)
+    LONGS_EQUAL(1, holder_after(connection_claim_of(1, "sql." + std::to_string(i))));
+  STRCMP_CONTAINS("too many locks: the connections of the cluster already use 48 names",
+                  handle(connection_claim_of(2)).message().c_str());
+  accept(connection_claim_of(2, "sql.0"));  // a name in use takes waiters
+
+  Request launcher = claim_of(2);
+  for (size_t i = LockArbiter::kMaxConnectionLocks; i < LockArbiter::kMaxLocks; i++) {
+    launcher.name = std::to_string(i);
+    LONGS_EQUAL(2, holder_after(launcher));
+  }
+}
+
+TEST(LockArbiter, released_name_does_not_count) {
+  for (size_t i = 0; i < 2 * LockArbiter::kMaxLocks; i++) {
+    const Request claim = connection_claim_of(1, "sql." + std::to_string(i));
+    LONGS_EQUAL(1, holder_after(claim));
+    LONGS_EQUAL(0, holder_after(release_of(claim)));
+  }
 }
 
 // --- limits ---
