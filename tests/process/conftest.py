@@ -9,8 +9,8 @@ from processes import REPOSITORY, ScratchTest
 
 # Each of these files has a test or a group that takes more than 15 seconds.
 SLOW_FILES = {"crash_test.py", "ctl_contact_test.py", "ctl_timeout_test.py", "disposable_container_test.py", "files_test.py", "first_start_test.py",
-              "isolation_test.py", "own_sqlite_test.py", "pipeline_test.py", "restored_nodes_test.py", "sick_member_test.py",
-              "single_faults_test.py", "single_reality_test.py", "single_service_test.py"}
+              "isolation_test.py", "lock_campaign_test.py", "lock_test.py", "own_sqlite_test.py", "pipeline_test.py", "restored_nodes_test.py",
+              "sick_member_test.py", "single_faults_test.py", "single_reality_test.py", "single_service_test.py"}
 
 
 @pytest.fixture(autouse=True)
