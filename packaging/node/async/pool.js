@@ -187,7 +187,7 @@ class Source {
     const taken = [];
     /** @param {Thread} [thread] the worker that becomes free. A request that has a connection in it saves an open. */
     const giveSlots = (thread) => {
-      for (const slots of taken) slots.give(thread && slots === workers ? (source) => source.links.has(thread) : undefined);
+      for (const slots of taken) slots.give(thread && ((source) => source.links.has(thread)));
       if (--queues.requests === 0) queuesInUse.delete(this.#file);
     };
 
