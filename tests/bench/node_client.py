@@ -235,6 +235,9 @@ def start_poll_row(root: pathlib.Path, program: pathlib.Path, options: argparse.
 
 
 def run_rounds(rows: list[Row], rounds: int, seconds: float) -> None:
+    if not rows:
+        return
+
     # The first round starts the client's threads and finds the pollers' first index, so it does not count.
     for row in rows:
         row.measure(MODES, seconds)
@@ -259,7 +262,9 @@ def main() -> None:
         rows = [start_poll_row(root, program, options, running)] if "polls" in options.only else []
         if {"reads", "writes"} & set(options.only):
             rows = start_tenant_rows(root, program, options, running) + rows
-        run_rounds(rows, options.rounds, options.seconds)
+        # The writes come last, because their checkpoints would inflate the CPU times of the other rows.
+        for has_writes in (False, True):
+            run_rounds([row for row in rows if isinstance(row, Writes) == has_writes], options.rounds, options.seconds)
 
         table = Table(MODES)
         table.begin()
