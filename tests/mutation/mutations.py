@@ -569,7 +569,8 @@ mutation("what a crash left of spill files stays", "vfs/pages/spill_file.cc",
          "    DQLITE_TRY(files.remove(path.append(\"/\").append(name)));\n", "")
 mutation("a copy that differs is served", "vfs/database/database.cc", "  is_quarantined_ = true;\n", "")
 mutation("a lent state changes with the file", "vfs/database/state_reader.cc", "  database.readers().add(reader_);\n", "")
-mutation("a transaction has no limit", "vfs/sqlite/pending_write.cc", "(uint64_t{header.slot} + 1) * image.size() > max_mb_ << 20", "false")
+mutation("a transaction has no limit", "vfs/sqlite/pending_write.cc", "(uint64_t{header.slot} + 1) * image.size() > settings_.options().max_transaction_mb << 20",
+         "false")
 mutation("a checkpoint does not wait for a reader that would need too many old pages",
          "vfs/database/checkpoint_planner.cc", "if (!plan.older_connection ||", "if (true ||")
 mutation("a checkpoint that waits for readers goes further each time", "vfs/database/checkpoint_planner.cc",
@@ -1155,8 +1156,8 @@ mutation("node directory: a tool creates a second node beside a running launcher
 
 # --- fresh reads in the VFS ---
 READ_CHECK = "vfs/sqlite/read_check.cc"
-mutation("fresh reads: the first read after a start times out", READ_CHECK, "if (!exit_may_stop_node(has_own_timeout_)) return",
-         "if (exit_may_stop_node(has_own_timeout_)) return")
+mutation("fresh reads: the first read after a start times out", READ_CHECK, "if (!exit_may_stop_node(settings_.has_own_timeout())) return",
+         "if (exit_may_stop_node(settings_.has_own_timeout())) return")
 mutation("fresh reads: a writer needs no lease", READ_CHECK, "  if (allows_read()) {\n", "  if (allows_read() || is_writer()) {\n")
 mutation("fresh reads: a blob counts as statistics", READ_CHECK, " && sqlite3_column_count(statement) > 0", "")
 mutation("fresh reads: the statistics need a majority", READ_CHECK, "  if (is_for_statistics_) return SQLITE_OK;\n", "")
