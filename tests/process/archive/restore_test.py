@@ -67,6 +67,8 @@ class FunctionTest(ArchivingTest, ClusterTest):
         (self.directory / "archive").rename(self.directory / "moved")
         host.insert(1)
         self.assertIn("No such file", host.fails("SELECT dqlite_archive_now()")[1])
+        # Times have steps of 10 ms, and "0s" is not in the archive until the step of its first state has ended.
+        wait_until(lambda: "does not have the state" not in host.fails("SELECT dqlite_restore('old.db', '0s', 'moved')")[1], "the next step")
         for at in ("latest", "0s"):
             self.assertRegex(host.fails("SELECT dqlite_restore('old.db', ?, 'moved')", at)[1], "may lack the newest transactions.*'stale'")
         self.assertIn("expected 'stale'", host.fails("SELECT dqlite_restore('old.db', 'latest', 'moved', NULL, 1)")[1])
