@@ -67,6 +67,7 @@ class TestProvider : public NodeProvider {
 
   Result<OpenedNode> open(const OpenRequest& request, bool create) override;
   std::shared_ptr<NodeAccess> find(const std::string& directory) override;
+  bool exit_stops_node() override { return exit_stops_node_; }
   Result<codec::LockAnswer> ask_for_lock(NodeAccess& node, const std::string& database,
                                          const codec::LockRequest& request, int timeout_ms) override;
 
@@ -76,6 +77,8 @@ class TestProvider : public NodeProvider {
   void set_guest(const std::string& directory, NodeAccess* guest);
   // Makes the next open fail as if the system could start no thread.
   void refuse_thread() { refuses_thread_ = true; }
+  // While this is true, some waits have no time limit.
+  void set_exit_stops_node(bool stops) { exit_stops_node_ = stops; }
   // Sets ConnectionOptions::renumber_after for the connections that are opened from now on.
   void set_renumber_after(uint64_t frames) { renumber_after_ = frames; }
 
@@ -87,6 +90,7 @@ class TestProvider : public NodeProvider {
   std::map<std::string, NodeAccess*> guests_;
   std::vector<TestNode*> nodes_;
   std::atomic<bool> refuses_thread_{false};
+  std::atomic<bool> exit_stops_node_{true};
   std::atomic<uint64_t> renumber_after_{kRenumberAfter};
 };
 

@@ -20,7 +20,11 @@ TEST_GROUP(ExclusiveMode) {
   const std::string lock_name = lock_name_for_database("app.db");
 
   void setup() override {
+    TestProvider::instance().set_exit_stops_node(false);
     ordinary.run(kSchema);
+  }
+  void teardown() override {
+    TestProvider::instance().set_exit_stops_node(true);
   }
   // Returns a connection without a busy timeout that has set the mode, and has no lock yet.
   std::unique_ptr<Sql> connect(const std::string& parameters = "") {
