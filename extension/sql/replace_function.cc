@@ -179,7 +179,7 @@ Result<uint64_t> Replacement::replace_with(const std::string& typed) {
   const vfs::CommitTerms terms{.timeout_ms = timeout_ms, .fences = fencing.fences()};
   const vfs::RestoreSource pages{source.page_size(), page_count, read,
                                  connection.options().max_transaction_mb};
-  const Result<uint64_t> index = vfs::restore_pages(database, pages, terms, progress);
+  Result<uint64_t> index = vfs::restore_pages(database, pages, terms, progress);
   if (!index.is_ok()) return fencing.explain(index.status());
 
   // dqlite_position() must cover the commit, even if this node has not applied it in time.

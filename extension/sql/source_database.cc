@@ -81,7 +81,7 @@ Status SourceDatabase::check_pages(const Cancel& is_cancelled) {
     sqlite3_progress_handler(handle_.get(), kStepsBetweenSourceCancelChecks, ask,
                              const_cast<Cancel*>(&is_cancelled));
   }
-  const Status checked = vfs::check_pages(handle_.get());
+  Status checked = vfs::check_pages(handle_.get());
   if (can_cancel) sqlite3_progress_handler(handle_.get(), 0, nullptr, nullptr);
   if (checked.is_ok()) return checked;
 

@@ -254,6 +254,7 @@ struct DatabasesCursor : NodeCursor {
   }
 
   // NULL would tell a poller that nothing ever changes.
+  // NOLINTNEXTLINE(bugprone-derived-method-shadowing-base-method): the module calls it on the derived type
   int column(sqlite3_context* context, int number) const {
     if (number != kLastIndexColumn || value_at<int64_t>(row(), kLastIndexColumn) != nullptr)
       return RowCursor::column(context, number);
