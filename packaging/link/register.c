@@ -46,10 +46,10 @@ static void fill_routines(void) {
   LINK(progress_handler); LINK(reset); LINK(result_blob); LINK(result_blob64); LINK(result_double); LINK(result_error);
   LINK(result_error_code); LINK(result_error_nomem); LINK(result_int); LINK(result_int64); LINK(result_null);
   LINK(result_text); LINK(result_text64); LINK(result_zeroblob); LINK(set_authorizer); LINK(sql); LINK(step);
-  LINK(stmt_busy); LINK(stmt_readonly); LINK(stmt_status); LINK(strglob); LINK(stricmp); LINK(strlike); LINK(table_column_metadata);
-  LINK(threadsafe); LINK(total_changes); LINK(txn_state); LINK(uri_boolean); LINK(uri_key); LINK(uri_parameter);
-  LINK(user_data); LINK(value_blob); LINK(value_bytes); LINK(value_double); LINK(value_int); LINK(value_int64);
-  LINK(value_text); LINK(value_type); LINK(vfs_find); LINK(vfs_register); LINK(vtab_config);
+  LINK(stmt_busy); LINK(stmt_readonly); LINK(stmt_status); LINK(strglob); LINK(stricmp); LINK(strlike); LINK(system_errno);
+  LINK(table_column_metadata); LINK(threadsafe); LINK(total_changes); LINK(txn_state); LINK(uri_boolean); LINK(uri_key); LINK(uri_parameter);
+  LINK(user_data); LINK(value_blob); LINK(value_bytes); LINK(value_double); LINK(value_dup); LINK(value_free); LINK(value_int);
+  LINK(value_int64); LINK(value_numeric_type); LINK(value_text); LINK(value_type); LINK(vfs_find); LINK(vfs_register); LINK(vtab_config);
   table.slots[kIsInterruptedSlot] = linked_is_interrupted;
 }
 
