@@ -56,7 +56,7 @@ class RecipesTest(JavaScriptRuntimes):
         self.assertEqual(["from the shell", "from the recipe"], cluster.run("n1", "SELECT text FROM note;"))
 
     def check_php(self, text):
-        self.check("recipe.php", f"<?php {text}", "php", "-d", f"sqlite3.extension_dir={EXTENSION.parent}")
+        self.check("recipe.php", f"<?php {text}", "php", "-d", f"sqlite3.extension_dir={EXTENSION.resolve().parent}")
 
     def test_python(self):
         recipe, = code_blocks("python.md", "sqlite3")
@@ -91,10 +91,17 @@ class RecipesTest(JavaScriptRuntimes):
     def test_php(self):
         self.check_php(f'{recipes("PHP and Laravel")[0]}$database->exec("{INSERT}");')
 
-    def test_doctrine(self):
-        pdo, doctrine = recipes("PHP and Laravel")
-        self.check_php(f"require 'Doctrine/DBAL/autoload.php'; use Doctrine\\DBAL\\DriverManager; {pdo.splitlines()[0]}"
+    def check_doctrine(self, doctrine):
+        load = recipes("PHP and Laravel")[0].splitlines()[0]
+        self.check_php(f"require 'Doctrine/DBAL/autoload.php'; use Doctrine\\DBAL\\DriverManager; {load}"
                        f'{doctrine}$doctrine->executeStatement("{INSERT}");')
+
+    def test_doctrine(self):
+        self.check_doctrine(recipes("PHP and Laravel")[1])
+
+    def test_doctrine_with_a_uri(self):
+        doctrine = recipes("PHP and Laravel")[1].replace("'path' => getenv('DQLITE_DATABASE')", with_uri("Doctrine"))
+        self.check_doctrine(f'$uri = getenv("URI"); {doctrine}')
 
     def test_laravel(self):
         if not IS_LONG:

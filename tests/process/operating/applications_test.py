@@ -18,7 +18,6 @@ ONE_NODE = code_blocks(PAGE, "Open the database")[0].partition("db.execute")[0]
 REQUEST_TABLE, RUN_ONCE, DELETE_REQUESTS = code_blocks(PAGE, "Retrying")
 DIAGNOSIS, = code_blocks(PAGE, "Database is locked")
 THREE_NODES, = code_blocks(PAGE, "Developing on one machine")
-TAKE_JOB, = code_blocks(PAGE, "Polling for jobs")
 COMMITS, TRIGGERS, CHANGES, DELETE_CHANGES = code_blocks(PAGE, "Noticing changes on any machine")
 MIGRATE, = code_blocks("python.md", "Migrations")
 
@@ -59,7 +58,7 @@ def run_requests(name):
 
 class ApplicationsOnOneMachineTest(ScratchTest):
     def test_the_page_has_no_other_blocks(self):
-        self.assertEqual(2 * 12, (REPOSITORY / "docs" / PAGE).read_text().count("```"))  # readme_test.py runs the first two
+        self.assertEqual(2 * 11, (REPOSITORY / "docs" / PAGE).read_text().count("```"))  # readme_test.py runs the first two
 
     def test_one_node_starts_empty_after_its_files_are_deleted(self):
         add_python_module(self.directory)
@@ -240,22 +239,6 @@ class ApplicationsTest(ScratchTest):
         self.assertEqual([], self.cluster.run(self.followers[0], "BEGIN IMMEDIATE; INSERT INTO effect VALUES(1);"))
         self.assertIn("database is locked", str(self.cluster.run(self.leader, "PRAGMA busy_timeout = 1; INSERT INTO effect VALUES(2);")))
         wait_until(lambda: any(line.startswith("writer|app.db") for line in self.cluster.run(self.leader, DIAGNOSIS)), "the writer")
-
-    def test_an_idle_worker_needs_no_write_lock_and_a_job_is_taken_once(self):
-        def take_job(name):
-            return self.program(lambda: print(run_blocks(TAKE_JOB).take_job(connect(f"file:{name}/app.db?vfs=dqlite&timeout=60s"))))
-
-        def wait_for_jobs(count):
-            for name in self.followers:
-                self.cluster.wait_answer(name, "SELECT count(*) FROM job;", [count])
-
-        self.assertEqual([], self.cluster.run(self.leader, "CREATE TABLE job(id INTEGER PRIMARY KEY, taken DEFAULT 0);"))
-        wait_for_jobs("0")
-        self.assertEqual([], self.cluster.run(self.leader, "BEGIN IMMEDIATE; INSERT INTO job(id) VALUES(7);"))
-        self.assertEqual("None\n", take_job(self.followers[0]))
-        self.assertEqual([], self.cluster.run(self.leader, "COMMIT;"))
-        wait_for_jobs("1")
-        self.assertEqual(["7\n", "None\n"], [take_job(name) for name in self.followers])
 
     def test_a_consumer_gets_each_change_once_and_in_order(self):
         def consumer(name, last_id):
