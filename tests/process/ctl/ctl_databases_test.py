@@ -350,11 +350,12 @@ class ClusterTest(TenantsTest):
 
     def test_an_application_creates_a_tenant_from_a_template_and_restores_it(self):
         create, = blocks("tenants.md", "Copy a template", "sql")
-        create = create.replace("/usr/share/app/", "").replace("/var/lib/app", "n2")
+        create = create.replace("/var/lib/app", "n2")
         restore, = blocks("tenants.md", "Restore one tenant", "sql")
         with contextlib.closing(sqlite3.connect(self.directory / "template.db")) as template:
             template.executescript("CREATE TABLE t AS SELECT 7 AS x")
         creator = self.worker("n2/app.db")
+        creator.run(child.enter, "file:template.db?vfs=unix&mode=ro")
         creator.run(child.script, create)
         self.catch_up("n3")
         application = self.worker("n3/acme.db")
@@ -409,7 +410,7 @@ class ClusterTest(TenantsTest):
         renamed.insert(1)
         self.follow(*blocks("tenants.md", "Back up all databases"))
         self.assertEqual(["apex.db", "app.db", "template.db"], self.files("monday"))
-        self.assertEqual(*(self.read(f"monday/{name}.db", "SELECT sql FROM sqlite_schema") for name in ("template", "apex")))
+        self.assertEqual(*(self.read(f"monday/{name}.db", "SELECT sql FROM sqlite_schema ORDER BY name") for name in ("template", "apex")))
         self.assertEqual(3, self.follow(*blocks("tenants.md", "List the databases")).count(" ok\n"))
         self.follow(blocks("tenants.md", "Copy a template")[0].replace("acme", "apex"), code=1)
         self.assertIn(1, renamed.rows())
