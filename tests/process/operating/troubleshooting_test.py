@@ -1,11 +1,11 @@
-"""docs/messages.md quotes the product's own words, and its remedies work without `setup`."""
+"""docs/messages.md quotes the product's own words, its remedies work without `setup`, and the queries of Troubleshooting and Upgrade work."""
 
 import re
 import shutil
 import unittest
 
 from controlling import ControllingTest
-from manual import commands_without_setup, console_commands
+from manual import blocks, commands_without_setup, console_commands
 from processes import REPOSITORY, wait_until
 
 PAGE = "messages.md"
@@ -35,6 +35,30 @@ class QuotationsTest(unittest.TestCase):
         messages = quoted_messages()
         self.assertGreater(len(messages), 40)
         self.assertEqual([], [message for message in messages if message not in texts])
+
+
+class QueriesTest(ControllingTest):
+    def test_a_follower_names_the_long_transaction_of_another_machine(self):
+        query, = blocks("troubleshooting.md", "Commits are slow", "sql")
+        self.form()
+        self.nodes["n1"].insert(1)
+        self.nodes["n1"].sql("BEGIN IMMEDIATE")
+        wait_until(lambda: "a long write transaction is blocking other writers" in str(self.nodes["n2"].query(query)), "the message")
+
+    def test_the_first_query_needs_no_majority(self):
+        query, = blocks("troubleshooting.md", "Begin in SQL", "sql")
+        self.form()
+        self.nodes["n2"].kill()
+        self.nodes["n3"].kill()
+        wait_until(lambda: "no leader is known" in str(self.nodes["n1"].query(query)), "the message")
+
+    def test_the_queries_of_an_upgrade_show_the_versions_and_the_host(self):
+        members, host = blocks("upgrade.md", "Upgrade the library", "sql")
+        self.form()
+        node = self.nodes["n1"]
+        version, = node.sql("SELECT dqlite_version()")
+        wait_until(lambda: [tuple(row[2:]) for row in node.query(members)] == [(1, version, None)] * 3, "three ready members")
+        self.assertEqual([node.pid], [int(process) for process in node.sql(host)])
 
 
 class ProceduresTest(ControllingTest):
