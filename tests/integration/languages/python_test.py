@@ -2,16 +2,18 @@
 
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 
 from cluster import REPOSITORY, Cluster, wait_until
 from launching import LaunchingTest
-from manual import add_python_module, code_blocks
+from manual import add_python_module, code_blocks, section
 from newest import frameworks_python, newest
 from processes import SUPPORT
 
 PAGE = "python.md"
+SETTINGS_FOR_TESTS = re.search(r"--settings mysite\.(\w+)", section(PAGE, "Tests in Django"))[1]
 NODES = ("n1", "n2", "n3")
 
 
@@ -66,9 +68,9 @@ class DjangoTest(LaunchingTest):
         site = self.directory / "shop"
         shutil.copytree(pathlib.Path(__file__).with_name("django_site") / "shop", site)
         (site / "management/commands").mkdir(parents=True)
-        testing_settings, tests = code_blocks(PAGE, "Tests in Django")
+        settings_for_tests, tests = code_blocks(PAGE, "Tests in Django")
         own_settings = 'INSTALLED_APPS = ["django.contrib.contenttypes", "django.contrib.auth", "shop"]\nSECRET_KEY = "for tests"\n'
-        files = {"settings.py": code_blocks(PAGE, "Django")[0] + own_settings, "testing_settings.py": testing_settings, "tests.py": tests,
+        files = {"settings.py": code_blocks(PAGE, "Django")[0] + own_settings, f"{SETTINGS_FOR_TESTS}.py": settings_for_tests, "tests.py": tests,
                  "retries.py": code_blocks(PAGE, "Retries in Django")[0],
                  "management/commands/locked_migrate.py": code_blocks(PAGE, "Migrations in Django")[0]}
         for name, text in files.items():
@@ -76,7 +78,7 @@ class DjangoTest(LaunchingTest):
 
     def run_tests(self, label):
         """The variables of production are set, and must have no effect."""
-        done = self.execute(frameworks_python(), "-m", "django", "test", "--settings", "shop.testing_settings", label,
+        done = self.execute(frameworks_python(), "-m", "django", "test", "--settings", f"shop.{SETTINGS_FOR_TESTS}", label,
                             DQLITE_DATABASE=str(self.database), DQLITE_ARCHIVE=str(self.directory / "archive"))
         self.assertEqual(0, done.returncode, done.stderr)
         self.assertRegex(done.stderr, r"\nRan [1-9]\d* tests .*\n\nOK\nDestroying test database.*\n$")
@@ -90,6 +92,14 @@ class DjangoTest(LaunchingTest):
 
     def test_the_tests_of_the_manual(self):
         self.run_tests("shop.tests")
+
+    def test_the_settings_for_tests_do_not_disturb_a_run_without_them(self):
+        """Django imports every test*.py of the project while it looks for tests."""
+        (self.directory / "shop/test_plain.py").write_text("import django.test\nclass PlainTest(django.test.TestCase):\n    def test(self): pass\n")
+        done = self.execute(frameworks_python(), "-m", "django", "test", "--settings", "shop.settings", "-k", "PlainTest", "shop",
+                            DQLITE_DATABASE=str(self.database))
+        self.assertEqual(0, done.returncode, done.stderr)
+        self.assertIn("Ran 1 test ", done.stderr)
 
     def start_migrator(self, name, before_stock):
         variables = {"DQLITE_DATABASE": f"{self.directory}/{name}/app.db", "DQLITE_TIMEOUT": "60s", "BEFORE_STOCK": before_stock}
