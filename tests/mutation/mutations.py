@@ -569,8 +569,8 @@ mutation("what a crash left of spill files stays", "vfs/pages/spill_file.cc",
          "    DQLITE_TRY(files.remove(path.append(\"/\").append(name)));\n", "")
 mutation("a copy that differs is served", "vfs/database/database.cc", "  is_quarantined_ = true;\n", "")
 mutation("a lent state changes with the file", "vfs/database/state_reader.cc", "  database.readers().add(reader_);\n", "")
-mutation("a transaction has no limit", "vfs/sqlite/pending_write.cc", "(uint64_t{header.slot} + 1) * image.size() > settings_.options().max_transaction_mb << 20",
-         "false")
+mutation("a transaction has no limit", "vfs/sqlite/pending_write.cc",
+         "(uint64_t{header.slot} + 1) * image.size() > settings_.options().max_transaction_mb << 20", "false")
 mutation("a checkpoint does not wait for a reader that would need too many old pages",
          "vfs/database/checkpoint_planner.cc", "if (!plan.older_connection ||", "if (true ||")
 mutation("a checkpoint that waits for readers goes further each time", "vfs/database/checkpoint_planner.cc",
