@@ -6,6 +6,7 @@
 #include <system_error>
 
 #include "codec/base/fork.h"
+#include "codec/base/io/lock_range.h"
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
 
@@ -24,12 +25,8 @@ int open_marked_file(const std::string& directory) {
 }
 
 struct flock byte_of_mark(int type, uint64_t number) {
-  struct flock range {};
-  range.l_type = static_cast<decltype(range.l_type)>(type);
-  range.l_whence = SEEK_SET;
-  range.l_start = static_cast<off_t>(kFirstMarkByte + (number >> 2));  // an offset is signed
-  range.l_len = 1;
-  return range;
+  return base::lock_range(type, static_cast<off_t>(kFirstMarkByte + (number >> 2)),
+                          1);  // an offset is signed
 }
 
 }  // namespace
@@ -67,8 +64,7 @@ LockMark::~LockMark() {
   if (!file_ || !file_->is_ours()) return;
 
   // A child that was just forked may not have closed its copy of the descriptor yet.
-  struct flock all = byte_of_mark(F_UNLCK, 0);
-  all.l_len = 0;
+  struct flock all = base::lock_range(F_UNLCK, 0, 0);
   (void)::fcntl(file_->number(), F_OFD_SETLK, &all);
 }
 

@@ -7,6 +7,7 @@
 #include <cstdint>
 
 #include "codec/base/fork.h"
+#include "codec/base/io/lock_range.h"
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
 #include "codec/base/io/trusted_path.h"
@@ -29,15 +30,6 @@ std::string note_path_of(const base::Path& database) {
   return marks_path(database.directory) + "-" + std::to_string(mark_offset(database.name));
 }
 
-struct flock mark_range(int type, off_t offset, off_t length) {
-  struct flock range {};
-  range.l_type = static_cast<decltype(range.l_type)>(type);
-  range.l_whence = SEEK_SET;
-  range.l_start = offset;
-  range.l_len = length;
-  return range;
-}
-
 }  // namespace
 
 Status OpenMark::enable(const std::string& directory, bool is_enabled) {
@@ -51,7 +43,7 @@ bool OpenMark::is_enabled(const std::string& directory) {
 
 // The lock is tested first, because a connection leaves its note before it unlocks.
 bool OpenMark::is_set(const base::Path& database) {
-  struct flock range = mark_range(F_WRLCK, mark_offset(database.name), 1);
+  struct flock range = base::lock_range(F_WRLCK, mark_offset(database.name), 1);
   const int marks = base::open_file(marks_path(database.directory), O_RDONLY | O_NOFOLLOW);
   if (marks < 0) return true;
   const bool is_locked = ::fcntl(marks, F_OFD_GETLK, &range) != 0 || range.l_type != F_UNLCK;
@@ -71,7 +63,7 @@ OpenMark::OpenMark(const base::Path& database) {
   const int marks = base::open_file(marks_path(database.directory), O_RDONLY | O_NOFOLLOW);
   if (marks < 0) return;
   file_.emplace(marks);
-  struct flock range = mark_range(F_RDLCK, mark_offset(database.name), 1);
+  struct flock range = base::lock_range(F_RDLCK, mark_offset(database.name), 1);
   (void)::fcntl(marks, F_OFD_SETLK, &range);
 }
 
@@ -85,7 +77,7 @@ OpenMark::~OpenMark() {
     if (note >= 0) ::close(note);
   }
   // A child that was just forked may not have closed its copy of the descriptor yet.
-  struct flock all = mark_range(F_UNLCK, 0, 0);
+  struct flock all = base::lock_range(F_UNLCK, 0, 0);
   (void)::fcntl(file_->number(), F_OFD_SETLK, &all);
 }
 

@@ -10,6 +10,7 @@
 
 #include "codec/base/fork.h"
 #include "codec/base/io/file_error.h"
+#include "codec/base/io/lock_range.h"
 #include "codec/base/io/node_files.h"
 #include "codec/base/io/node_names.h"
 #include "codec/base/io/trusted_path.h"
@@ -34,17 +35,8 @@ Status close_generation_file(int descriptor, bool is_done, const std::string& pa
   return base::file_failure("use", path, error);
 }
 
-struct flock lock_range(short type, off_t first, off_t count) {
-  struct flock range {};
-  range.l_type = type;
-  range.l_whence = SEEK_SET;
-  range.l_start = first;
-  range.l_len = count;
-  return range;
-}
-
 void lock_byte(int descriptor, std::optional<off_t> byte, short type) {
-  struct flock range = lock_range(type, byte.value_or(0), 1);
+  struct flock range = base::lock_range(type, byte.value_or(0), 1);
   if (byte) ::fcntl(descriptor, F_OFD_SETLK, &range);
 }
 
@@ -52,7 +44,7 @@ void lock_byte(int descriptor, std::optional<off_t> byte, short type) {
 std::optional<off_t> locked_byte(const std::string& node_directory, off_t first, off_t count) {
   const int descriptor = base::open_file(generation_path(node_directory), O_RDWR | O_NOFOLLOW);
   if (descriptor < 0) return std::nullopt;
-  struct flock range = lock_range(F_WRLCK, first, count);
+  struct flock range = base::lock_range(F_WRLCK, first, count);
   const bool is_locked = ::fcntl(descriptor, F_OFD_GETLK, &range) == 0 && range.l_type != F_UNLCK;
   base::close_file(descriptor);
   return is_locked ? std::optional(std::max(range.l_start, first)) : std::nullopt;
