@@ -1,8 +1,6 @@
 #include "extension/sql/lock_functions.h"
 
 #include <algorithm>
-#include <csignal>
-#include <list>
 #include <memory>
 #include <optional>
 #include <thread>
@@ -12,7 +10,7 @@
 #include "codec/result_codes.h"
 #include "extension/server/gateway/failure.h"
 #include "extension/server/process/node_stopper.h"
-#include "extension/server/process/signal_watch.h"
+#include "extension/sql/stop_signals.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
 namespace dqlite::extension {
@@ -76,20 +74,6 @@ Status check_outside_transaction(const ConnectionNode& node, const char* functio
 LockResult lock_failure(const Status& status) {
   return {result_code(status), status.message()};
 }
-
-// An interpreter's signal handler only sets a flag, so its program could not be stopped during the wait.
-class StopSignals {
- public:
-  StopSignals() {
-    for (const int number : {SIGINT, SIGQUIT, SIGTERM}) {
-      if (!SignalWatch::has_default_action(number)) watches_.emplace_back(number);
-    }
-  }
-  [[nodiscard]] bool have_arrived() const { return std::ranges::any_of(watches_, &SignalWatch::has_arrived); }
-
- private:
-  std::list<SignalWatch> watches_;
-};
 
 // Returns when the call gives up if `last` remains the outcome.
 Deadline end_of_lock_wait(const LockAttempt& last, const LockOrder& order, Deadline began,
