@@ -195,6 +195,8 @@ class MemberRuntime {
   void repaired();
   void restored(const RepairMarker& marker);
   [[nodiscard]] std::string own_trouble() const;
+  [[nodiscard]] uint64_t silent_ms(NodeId id) const;
+  [[nodiscard]] Status lasting_refusal(NodeId id) const;
   [[nodiscard]] std::string problem_of(const Member& member) const;
   [[nodiscard]] bool has_followers() const;
   void update_shared_state();

@@ -211,6 +211,20 @@ class HealthTest(ClusterTest):
         self.wait_for(standby, "/ready", 200)
         self.assertEqual([1], self.nodes[standby].rows())
 
+    def test_a_member_that_restarts_at_once_is_not_taken_for_a_copy(self):
+        self.form()
+        query = "SELECT address, state, problem FROM dqlite_health WHERE state = 'refused'"
+        for restarted in NAMES * 3:
+            self.nodes[restarted].end()
+            self.open(restarted)
+
+            def is_ready():
+                for node in self.nodes.values():
+                    self.assertEqual([], node.query(query))
+                return self.nodes[restarted].sql("SELECT sum(is_ready) FROM dqlite_health") == [3]
+
+            wait_until(is_ready, "three ready members", TIMEOUT_S, longest_pause_s=0.01)
+
     def test_no_member_is_ready_while_the_only_voter_cannot_commit(self):
         leader, standby, _ = self.form_around_one_voter()
         replace_file(self, leader)
