@@ -299,6 +299,11 @@ void Core::set_leaving(NodeId peer, bool is_leaving) {
     found->second.is_stopping = is_leaving;
 }
 
+void Core::set_slow(NodeId peer, bool is_slow) {
+  if (const auto found = state_->peers.find(peer); found != state_->peers.end())
+    found->second.is_slow = is_slow;
+}
+
 NodeId Core::best_successor() const {
   return state_->best_successor();
 }

@@ -268,6 +268,8 @@ class Core {
   void set_max_voters(size_t count);
   // Leader only, for its term: a member that is leaving is not promoted, and is the last choice for a transfer.
   void set_leaving(NodeId peer, bool is_leaving);
+  // Leader only, for its term: a transfer without a target prefers an up-to-date voter that is not slow, whatever its weight.
+  void set_slow(NodeId peer, bool is_slow);
   // Leader only: returns the voter that a transfer without a target would choose, or 0.
   [[nodiscard]] NodeId best_successor() const;
   // Appends the first entry of a cluster: a configuration of this node alone, committed like any entry.

@@ -60,13 +60,14 @@ void Core::State::end_transfer(const Status& status) {
   out.transfer = status;
 }
 
-// Returns a voter that is able to lead: of those that have all committed entries the one with the lowest weight, and
-// otherwise the most up-to-date one. A voter that did not take leadership over when asked comes after those that were
-// asked less often, or it would be asked for ever.
+// Returns a voter that is able to lead: of those that have all committed entries one that is not slow, with the lowest
+// weight, and otherwise the most up-to-date one. A voter that did not take leadership over when asked comes after those
+// that were asked less often, or it would be asked for ever.
 NodeId Core::State::best_successor() const {
   const auto is_better = [this](const Progress& one, const Progress& other) {
     if (one.is_stopping != other.is_stopping) return other.is_stopping;
     if (one.failed_transfers != other.failed_transfers) return one.failed_transfers < other.failed_transfers;
+    if (one.is_slow != other.is_slow && (one.is_slow ? other : one).match >= commit) return other.is_slow;
     if (one.weight != other.weight && one.match >= commit && other.match >= commit)
       return one.weight < other.weight;
     return one.match > other.match;

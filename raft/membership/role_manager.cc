@@ -68,6 +68,7 @@ void RoleManager::tick(bool awaits_second_voter) {
   for (const MemberHealth& each : members) {
     core_.set_weight(each.member.id, each.weight);
     core_.set_leaving(each.member.id, each.is_leaving);
+    core_.set_slow(each.member.id, each.has_trouble || delays_commits_(each.member.id));
   }
 
   // No commit succeeds until the second member votes, so that change does not wait for the interval.

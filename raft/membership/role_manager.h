@@ -1,7 +1,7 @@
 // Keeps the wanted number of voters and standbys while this node leads: asks the policy
 // (raft/core/role_policy.h) about once a second, or at the next tick after a change, and makes the change that
-// it names. One change at a time: the core refuses another one. It also tells the core the weights of the members.
-// Loop thread.
+// it names. One change at a time: the core refuses another one. It also tells the core the weights of the members,
+// and which are slow. Loop thread.
 #pragma once
 
 #include <functional>
@@ -19,15 +19,17 @@ namespace dqlite::raft {
 
 class RoleManager {
  public:
-  // `has_trouble`: see MemberHealth.
+  // `has_trouble`: see MemberHealth. `delays_commits`: see ReadLeases::is_too_slow.
   RoleManager(Core& core, const net::Network& network, const HandshakePolicy& handshake,
-              const NodeOptions& options, const Replicas& replicas, std::function<bool(NodeId)> has_trouble)
+              const NodeOptions& options, const Replicas& replicas, std::function<bool(NodeId)> has_trouble,
+              std::function<bool(NodeId)> delays_commits)
       : core_(core),
         network_(network),
         handshake_(handshake),
         options_(options),
         replicas_(replicas),
-        has_trouble_(std::move(has_trouble)) {}
+        has_trouble_(std::move(has_trouble)),
+        delays_commits_(std::move(delays_commits)) {}
 
   // `awaits_second_voter`: see Node::set_awaits_second_voter.
   void tick(bool awaits_second_voter);
@@ -75,6 +77,7 @@ class RoleManager {
   const NodeOptions& options_;
   const Replicas& replicas_;
   const std::function<bool(NodeId)> has_trouble_;
+  const std::function<bool(NodeId)> delays_commits_;
   uint64_t now_ms_ = 0;
   uint64_t next_ms_ = 0;
   Term term_ = 0;

@@ -69,11 +69,13 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
                     [this](NodeId id) { return membership_handler_.check_majority_without(id); },
                     services.options.roles.grace_ms, static_cast<uint64_t>(services.options.tick_ms)}),
       handler_(core_, services.network, identity.cluster_id, &replacement_),
-      role_manager_(core_, services.network, services.handshake, services.options, replicas_,
-                    [this](NodeId id) {
-                      const std::optional<LagReports::Reply> reply = lags_.reply_of(id);
-                      return reply && !reply->is_ready_to_lead;
-                    }),
+      role_manager_(
+          core_, services.network, services.handshake, services.options, replicas_,
+          [this](NodeId id) {
+            const std::optional<LagReports::Reply> reply = lags_.reply_of(id);
+            return reply && !reply->is_ready_to_lead;
+          },
+          [this](NodeId id) { return read_leases_.is_too_slow(id); }),
       membership_handler_(
           core_, services.network, services.options.roles, levels_, replicas_, role_manager_,
           [this](const net::MemberReply& reply) { member_client_.handle_reply(core_.self(), reply); }),

@@ -35,7 +35,7 @@ class FarReaderTest(ControllingTest):
         self.http = f"127.0.0.1:{free_port()}"
         self.near = self.open("n1", f"tls=n1.key&http={self.http}")
         self.near.sql("CREATE TABLE t(x)")
-        self.open("n2", joins=True)
+        self.open("n2", "tls=n2.key&weight=1", joins=True)
         addresses = f"listen=127.0.0.1:{port}&advertise={self.addresses['n3']}&join={self.addresses['n1']}"
         self.far = self.enter(uri_of("n3", "app.db", f"timeout=60s&tls=n3.key&{addresses}"))
         self.expect_voters(self.far, 3)
@@ -68,6 +68,11 @@ class FarReaderTest(ControllingTest):
             self.assertEqual(list(range(row + 1)), self.far.rows())
             self.assertEqual(("fresh", 0), (self.far.status("reads"), self.far.status("read_lease")))
         self.assertRegex(self.ctl("status", *self.here("n2")), self.warning)
+
+    def test_a_transfer_without_a_target_avoids_it_despite_its_lower_weight(self):
+        self.expect_warning_under_load(self.near)
+        self.expect_rows(self.near, "SELECT max(lag) FROM dqlite_health", [0])
+        self.assertEqual([self.addresses["n2"]], self.near.sql("SELECT dqlite_transfer()"))
 
     def test_it_opens_the_database_that_has_a_name_now(self):
         guest = self.enter(uri_of("n3", "app.db"))

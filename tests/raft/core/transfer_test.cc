@@ -156,6 +156,22 @@ TEST(Transfer, to_anybody_takes_the_lowest_weight_among_the_voters_that_have_the
   }
 }
 
+TEST(Transfer, to_anybody_takes_a_slow_voter_only_if_the_other_lacks_committed_entries) {
+  for (const bool lags : {false, true}) {
+    Cluster cluster(3);
+    cluster.elect(1);
+    cluster.tick_all(3);
+    cluster.core(1).set_slow(2, true);
+    cluster.core(1).set_weight(3, 4);
+    if (lags) cluster.isolate(3);
+    cluster.propose(1, "a");
+    cluster.settle();
+    transfer(cluster, 1, 0);
+    cluster.settle();
+    CHECK_EQUAL(lags ? 2 : 3, cluster.core(2).leader());
+  }
+}
+
 TEST(Transfer, refusals_are_told_at_once) {
   Cluster cluster(1);
   cluster.elect(1);
