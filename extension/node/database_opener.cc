@@ -63,28 +63,27 @@ Deadline DatabaseOpener::deadline_for(const vfs::OpenParameters& parameters) con
   return Clock::now() + std::chrono::milliseconds(timeout_ms);
 }
 
-Status DatabaseOpener::check_parameters(const vfs::OpenParameters& parameters, vfs::Origin origin) {
+Status DatabaseOpener::check_parameters(const vfs::OpenParameters& parameters,
+                                        const std::optional<vfs::GuestPresence>& guest) {
   DQLITE_TRY(check_addresses(parameters));
   DQLITE_TRY(check_other_archive(parameters, settings_.values));
-  DQLITE_TRY(check_address_and_key(parameters, origin));
+  DQLITE_TRY(check_address_and_key(parameters, guest.has_value()));
 
   // The node would become a member that may vote.
   if (parameters.values.text(parameter::kRole) == "standby" && !settings_.replica.is_standby &&
       consensus_.node_state() <= raft::NodeState::kJoining)
     return {Code::kRefused, difference_warnings({{parameter::kRole.name, "standby"}}, settings_.values)};
 
-  node_.health().note_parameter_error(parameters.parameter_error);
-  node_.health().note_parameter_error(difference_warnings(given_values(parameters), settings_.values));
+  node_.health().note_parameter_error(parameters.parameter_error, guest);
+  node_.health().note_parameter_error(difference_warnings(given_values(parameters), settings_.values), guest);
   return Status::ok();
 }
 
-Status DatabaseOpener::check_address_and_key(const vfs::OpenParameters& parameters,
-                                             vfs::Origin origin) const {
+Status DatabaseOpener::check_address_and_key(const vfs::OpenParameters& parameters, bool is_guest) const {
   const std::string& running = settings_.addresses.listen;
   const std::string listen = listen_address(parameters, running);
   if (listen == running && settings_.security.fits(parameters)) return Status::ok();
 
-  const bool is_guest = origin == vfs::Origin::kGuest;
   const std::string runs = " in the URI, but the node of " + node_.directory() + " is already running in " +
                            (is_guest ? "process " + std::to_string(::getpid()) : "this process");
   const std::string end =

@@ -30,8 +30,9 @@ class DatabaseOpener {
                  std::function<bool()> has_guests);
 
   // Checks that the URI of a further open, in this process or in a guest, fits the running node. A value that has no
-  // effect becomes a warning.
-  Status check_parameters(const vfs::OpenParameters& parameters, vfs::Origin origin);
+  // effect becomes a warning. `guest` is unset for this process.
+  Status check_parameters(const vfs::OpenParameters& parameters,
+                          const std::optional<vfs::GuestPresence>& guest = {});
   // A join that outlasts the timeout continues in the background.
   Status open(const vfs::OpenRequest& request, bool create);
   // Returns why statements on a database that has just been opened will find it locked, or an empty text.
@@ -48,7 +49,7 @@ class DatabaseOpener {
  private:
   enum class Restore : uint8_t { kFinal, kUnmarked, kProvisional };
 
-  [[nodiscard]] Status check_address_and_key(const vfs::OpenParameters& parameters, vfs::Origin origin) const;
+  [[nodiscard]] Status check_address_and_key(const vfs::OpenParameters& parameters, bool is_guest) const;
   [[nodiscard]] Deadline deadline_for(const vfs::OpenParameters& parameters) const;
   Status prepare_and_open(const vfs::OpenRequest& request, bool create);
   Status confirm_missing_name(const vfs::OpenRequest& request, int timeout_ms);

@@ -26,17 +26,36 @@ void NodeHealth::add_notice(const std::string& notice) {
   if (notice_.empty()) notice_ = notice;
 }
 
-void NodeHealth::note_parameter_error(const std::string& errors) {
+void NodeHealth::ParameterError::add_guest(const vfs::GuestPresence& guest) {
+  std::erase_if(guests, [&](const auto& each) { return each.expired() || each.lock() == guest.lock(); });
+  guests.push_back(guest);
+}
+
+bool NodeHealth::ParameterError::applies() const {
+  return is_own || !std::ranges::all_of(guests, &vfs::GuestPresence::expired);
+}
+
+void NodeHealth::note_parameter_error(const std::string& errors,
+                                      const std::optional<vfs::GuestPresence>& guest) {
   constexpr size_t kMostErrors = std::size(parameter::kAll);
   for (const std::string& error : base::parts_of(errors, "\n")) {
     const std::string message = "configuration error: " + error;
+    bool is_new = false;
     {
       const MutexLock lock(mutex_);
-      if (std::ranges::contains(parameter_errors_, message)) continue;
-      if (parameter_errors_.size() == kMostErrors) parameter_errors_.erase(parameter_errors_.begin());
-      parameter_errors_.push_back(message);
+      auto found = std::ranges::find(parameter_errors_, message, &ParameterError::message);
+      is_new = found == parameter_errors_.end();
+      if (is_new) {
+        // The oldest error that no longer applies makes room, or else the oldest of all.
+        if (parameter_errors_.size() == kMostErrors)
+          parameter_errors_.erase(std::ranges::min_element(parameter_errors_, {}, &ParameterError::applies));
+        found = parameter_errors_.insert(parameter_errors_.end(), {message});
+      }
+
+      if (guest) found->add_guest(*guest);
+      found->is_own = found->is_own || !guest;
     }
-    base::queue_log(message);
+    if (is_new) base::queue_log(message);
   }
 }
 
@@ -114,7 +133,9 @@ void NodeHealth::add_warnings(HealthFacts& facts) {
   warnings.push_back(node_.stored_facts().writer().warning());
   {
     const MutexLock lock(mutex_);
-    std::ranges::copy(parameter_errors_, std::back_inserter(warnings));
+    for (const ParameterError& error : parameter_errors_) {
+      if (error.applies()) warnings.push_back(error.message);
+    }
     warnings.push_back(notice_);
   }
 

@@ -13,6 +13,7 @@
 #include "codec/base/threads/mutex.h"
 #include "extension/node/health/health.h"
 #include "extension/node/node_monitor.h"
+#include "vfs/sharing/lease_server.h"
 
 namespace dqlite::extension {
 
@@ -53,8 +54,9 @@ class NodeHealth {
 
   // Logs an event of this start. The first one stays a warning of the node.
   void add_notice(const std::string& notice);
-  // Logs why parameters of a URI have no effect. Each line of `errors` stays a warning of the node, up to a limit.
-  void note_parameter_error(const std::string& errors);
+  // Logs why parameters of a URI have no effect. Each line of `errors` is a warning, up to a limit, for as long as a process
+  // that has caused it uses the node. `guest` is unset for this process.
+  void note_parameter_error(const std::string& errors, const std::optional<vfs::GuestPresence>& guest = {});
   [[nodiscard]] ClientCounts& clients() { return clients_; }
   [[nodiscard]] NodeMonitor& monitor() { return monitor_; }
 
@@ -68,6 +70,16 @@ class NodeHealth {
   std::optional<raft::NodeStatus> report();
 
  private:
+  // It is kept when its guests have ended, so that a job with the same mistake is not logged at each run.
+  struct ParameterError {
+    std::string message;
+    bool is_own = false;  // true if this process has caused it
+    std::vector<vfs::GuestPresence> guests{};
+
+    void add_guest(const vfs::GuestPresence& guest);
+    [[nodiscard]] bool applies() const;
+  };
+
   [[nodiscard]] std::string address_conflict();
   void add_warnings(HealthFacts& facts);
 
@@ -78,7 +90,7 @@ class NodeHealth {
 
   Mutex mutex_;
   std::string notice_ DQLITE_GUARDED_BY(mutex_);
-  std::vector<std::string> parameter_errors_ DQLITE_GUARDED_BY(mutex_);  // the newest last
+  std::vector<ParameterError> parameter_errors_ DQLITE_GUARDED_BY(mutex_);  // the newest last
 };
 
 }  // namespace dqlite::extension

@@ -86,6 +86,7 @@ class LinkHandler {
   Replication& replication_ = storage_.replication();
   Link& link_;
   LinkPeer peer_;
+  std::shared_ptr<const void> presence_;
   LeaseSession session_{server_, link_, peer_};
   std::map<uint64_t, Mapped> mappings_;  // the address of a value is its key in the publisher
   uint64_t last_mapping_ = 0;
@@ -137,6 +138,7 @@ Status LinkHandler::check_hello() {
   if (!hello) return {Code::kBusy, "handshake failed: " + hello.status().message()};
   peer_.member = hello->member;
   peer_.name = hello->who.substr(0, kMaxPeerName);
+  presence_ = server_.presence_of(peer_.name);
   if (hello->oldest_version > sharing::kProtocolVersion ||
       hello->newest_version < sharing::kProtocolVersion) {
     return {
@@ -298,12 +300,22 @@ bool LinkHandler::serve(const sharing::Wait& request) {
 
 bool LinkHandler::serve(const sharing::Call& request) {
   Result<Bytes> result =
-      server_.service().call(request.request, [this] { return link_.wait_ended(Clock::now()); });
+      server_.service().call(request.request, presence_, [this] { return link_.wait_ended(Clock::now()); });
   if (!result) return refuse(result.status());
   return link_.send(sharing::Done{0, std::move(*result)}, Deadline::max()).is_ok();
 }
 
 }  // namespace
+
+std::shared_ptr<const void> LeaseServer::presence_of(const std::string& name) {
+  const MutexLock lock(mutex_);
+  std::shared_ptr<const void> presence = presences_.find(name);
+  if (presence == nullptr) {
+    presence = std::make_shared<bool>();
+    presences_.set(name, presence);
+  }
+  return presence;
+}
 
 void LeaseServer::admit(int descriptor, Bytes first_bytes, Origin origin,
                         base::SocketStream stream) noexcept {

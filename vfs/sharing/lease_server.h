@@ -52,6 +52,9 @@ struct LinkPeer {
   std::string name{};
 };
 
+// Expires when all links of a guest have ended.
+using GuestPresence = std::weak_ptr<const void>;
+
 // What the extension decides for a LeaseServer. Called on the threads of the links.
 class LeaseService {
  public:
@@ -61,7 +64,7 @@ class LeaseService {
   // Checks the hello of a guest.
   virtual Status admit_guest(const sharing::Hello& /*hello*/) { return Status::ok(); }
   // Answers GuestNode::call. `is_cancelled` returns true when nobody waits for the reply any more.
-  virtual Result<Bytes> call(ByteView request, const Cancel& is_cancelled) = 0;
+  virtual Result<Bytes> call(ByteView request, const GuestPresence& caller, const Cancel& is_cancelled) = 0;
 };
 
 class LeaseServer {
@@ -104,6 +107,8 @@ class LeaseServer {
   [[nodiscard]] LeaseTable& leases() { return leases_; }
   [[nodiscard]] const SharedReadLease* read_lease() const { return read_lease_; }
   void count_guest(int change) { guests_ += change; }
+  // Returns the object that all links of the named process share. See GuestPresence.
+  std::shared_ptr<const void> presence_of(const std::string& name);
   // Returns the database that a request means. `id`: see sharing::kAnyDatabase.
   Result<SharedDatabase> open_database(const std::string& name, uint64_t id, Origin origin);
   // These two do what the publisher's do, and start and retire the publisher.
@@ -147,6 +152,7 @@ class LeaseServer {
   Mutex mutex_;
   Condition thread_exits_;
   std::list<Served> served_ DQLITE_GUARDED_BY(mutex_);
+  WeakMap<std::string, const void> presences_ DQLITE_GUARDED_BY(mutex_);
   Deadline trimmed_at_ DQLITE_GUARDED_BY(mutex_) = Clock::now();
   bool is_closed_ DQLITE_GUARDED_BY(mutex_) = false;
   Mutex counting_;  // taken before the listener's mutex

@@ -161,8 +161,7 @@ Result<vfs::OpenedNode> NodeRegistry::open_once(const vfs::OpenRequest& request,
                                       "; pass the parameter in the first open, or set DQLITE_MAY_HOST");
   }
   LocalNode& node = server->node();
-  Status status =
-      is_first ? Status::ok() : node.opener().check_parameters(request.parameters, vfs::Origin::kOwnProcess);
+  Status status = is_first ? Status::ok() : node.opener().check_parameters(request.parameters);
   if (status) status = node.opener().open(request, create);
   if (!status) return status;
 

@@ -44,7 +44,7 @@ Result<HostSettings> send_open(vfs::GuestNode& guest, const OpenCall& call, Dead
 }
 
 // `rest` is what follows the first byte.
-Result<Bytes> answer_open(LocalNode& node, ByteView rest) {
+Result<Bytes> answer_open(LocalNode& node, ByteView rest, const vfs::GuestPresence& guest) {
   const Result<OpenCall> decoded = codec::sharing::decode_fields<OpenCall>(rest);
   if (!decoded || (decoded->name != vfs::kNodeOnly && !codec::is_database_name(decoded->name)))
     return Status(Code::kInvalid, "the request to open a database is malformed");
@@ -63,7 +63,7 @@ Result<Bytes> answer_open(LocalNode& node, ByteView rest) {
   if (!call.remove_after_ms.empty())
     request.parameters.values.set(parameter::kRemoveAfter, call.remove_after_ms.front());
   request.may_call_sqlite = Gateway::may_call_sqlite();
-  Status status = node.opener().check_parameters(request.parameters, vfs::Origin::kGuest);
+  Status status = node.opener().check_parameters(request.parameters, guest);
   if (status && call.only_attaches == 0) status = node.opener().open(request, call.create != 0);
   if (!status) return status;
 
@@ -100,9 +100,10 @@ Status check_guest_version(const codec::sharing::Hello& hello, const std::string
                 raft::net::kOldestPeerRelease, directory, DQLITE_VERSION)};
 }
 
-Result<Bytes> NodeLeaseService::call(ByteView request, const Cancel& is_cancelled) {
+Result<Bytes> NodeLeaseService::call(ByteView request, const vfs::GuestPresence& caller,
+                                     const Cancel& is_cancelled) {
   const uint8_t kind = request.empty() ? 0 : request.front();
-  if (kind == kOpenCall) return answer_open(node_, request.subspan(1));
+  if (kind == kOpenCall) return answer_open(node_, request.subspan(1), caller);
   if (kind == kCommandRequest) return answer_call(node_, request.subspan(1), is_cancelled);
   return Status(Code::kUnsupported, "unknown request: the process that runs the node does not support it");
 }

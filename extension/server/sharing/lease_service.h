@@ -18,7 +18,7 @@ class NodeLeaseService final : public vfs::LeaseService {
 
   Status admit_member(const codec::sharing::Hello& hello) override;
   Status admit_guest(const codec::sharing::Hello& hello) override;
-  Result<Bytes> call(ByteView request, const Cancel& is_cancelled) override;
+  Result<Bytes> call(ByteView request, const vfs::GuestPresence& caller, const Cancel& is_cancelled) override;
 
  private:
   LocalNode& node_;
@@ -49,7 +49,7 @@ HostSettings settings_of(const NodeSettings& settings);
 // Called in the guest; may be retried. Waits and fails as vfs::GuestNode::call does.
 Result<HostSettings> open_at_host(vfs::GuestNode& guest, const vfs::OpenRequest& request, bool create,
                                   Deadline deadline, const Cancel& is_cancelled);
-// Like `open_at_host`, but opens nothing. Each line of `warnings` becomes a warning of the node.
+// Like `open_at_host`, but opens nothing. Each line of `warnings` is a warning of the node while this process is its guest.
 Result<HostSettings> report_to_host(vfs::GuestNode& guest, const std::string& warnings, Deadline deadline,
                                     const Cancel& is_cancelled);
 

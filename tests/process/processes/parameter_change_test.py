@@ -80,6 +80,21 @@ class ParameterChange(SharingTest):
         self.assertEqual([0], guest.sql(WEIGHT))
         self.assertIn("weight=3 has no effect", self.warnings(guest))
 
+    def test_a_warning_ends_with_the_last_guest_that_has_caused_it(self):
+        host = self.first_host()
+        first = self.enter(URI + "&weight=2&vaters=5")
+        second = self.enter(URI + "&weight=2")
+        self.assertIn("did you mean 'voters'?", self.warnings(host))
+
+        first.end()
+        wait_until(lambda: "voters" not in self.warnings(host), "the end of the first guest's warning", TIMEOUT_S)
+        self.assertIn("weight=2 has no effect", self.warnings(host))
+        second.kill()
+        wait_until(lambda: "weight" not in self.warnings(host), "the end of the common warning", TIMEOUT_S)
+
+        self.enter(URI + "&weight=2")
+        self.assertIn("weight=2 has no effect", self.warnings(host))
+
     def test_a_guest_repeats_its_warnings_to_each_new_host(self):
         old = self.first_host()
         self.enter(URI + "&may_host=0&weight=2&vaters=5")

@@ -148,7 +148,7 @@ class Machine final : public Process, private LeaseService {
   void open_guest_listener();
   Status admit_member(const sharing::Hello&) override { return Status::ok(); }
   // Returns the request.
-  Result<Bytes> call(ByteView request, const Cancel&) override {
+  Result<Bytes> call(ByteView request, const GuestPresence&, const Cancel&) override {
     return Bytes(request.begin(), request.end());
   }
 
