@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 4.4)
-project(dqlite VERSION 0.41.0 LANGUAGES C CXX)
+project(dqlite VERSION 0.42.0 LANGUAGES C CXX)
 
 # DQLITE_SANITIZE is empty, "address" (which includes undefined behaviour) or "thread".
 set(DQLITE_SANITIZE "" CACHE STRING "Sanitizer build: address or thread")
