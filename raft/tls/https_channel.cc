@@ -29,9 +29,9 @@ Result<HttpsChannel> HttpsChannel::begin(const HttpsTrust& trust, const std::str
   if (ssl == nullptr) return openssl_failure("start a connection");
   SSL_set_bio(ssl, BIO_new(BIO_s_mem()), BIO_new(BIO_s_mem()));
   SSL_set_hostflags(ssl, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS);
-  const bool is_named =
-      X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), host.c_str()) == 1 ||
-      (SSL_set1_host(ssl, host.c_str()) == 1 && SSL_set_tlsext_host_name(ssl, host.c_str()) == 1);
+  const bool is_named = X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), host.c_str()) == 1 ||
+                        (X509_VERIFY_PARAM_set1_host(SSL_get0_param(ssl), host.c_str(), 0) == 1 &&
+                         SSL_set_tlsext_host_name(ssl, host.c_str()) == 1);
   if (!is_named || SSL_get_rbio(ssl) == nullptr || SSL_get_wbio(ssl) == nullptr)
     return openssl_failure("start a connection");
   SSL_set_connect_state(ssl);
