@@ -244,7 +244,7 @@ class ReplicaTest(ControllingTest):
         node = self.open("n1", "remove_after=1h")
         self.assertIn("already running without it", self.refusal(self.uri("n1", "role=standby")))
         node.sql("CREATE TABLE t(x)")
-        self.enter(self.uri("n1", "role=standby")).end()
+        self.enter(self.uri("n1", "role=standby"))
         self.expect_warning(node, "already running without it")
 
     def test_the_only_voter_keeps_its_vote_and_its_leadership_until_it_can_be_replaced(self):
