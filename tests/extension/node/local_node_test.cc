@@ -108,13 +108,11 @@ TEST(LocalNode, nothing_is_stored_if_the_http_port_cannot_be_opened) {
 TEST(LocalNode, a_further_open_must_fit_the_running_node) {
   const std::unique_ptr<LocalNode> node = started();
   CHECK_FALSE(node->settings().inherits_guests);
-  CHECK_SUCCEEDS(node->opener().check_parameters({}, vfs::Origin::kOwnProcess));
+  CHECK_SUCCEEDS(node->opener().check_parameters({}));
   parameters.listen = "127.0.0.1:9001";
-  CHECK_HAS("stop the process",
-            node->opener().check_parameters(parameters, vfs::Origin::kOwnProcess).message());
+  CHECK_HAS("stop the process", node->opener().check_parameters(parameters).message());
   has_guests = true;
-  CHECK_HAS("stop all programs",
-            node->opener().check_parameters(parameters, vfs::Origin::kOwnProcess).message());
+  CHECK_HAS("stop all programs", node->opener().check_parameters(parameters).message());
 }
 
 TEST(LocalNode, the_first_notice_and_all_parameter_errors_are_warnings) {
@@ -122,9 +120,24 @@ TEST(LocalNode, the_first_notice_and_all_parameter_errors_are_warnings) {
   for (const std::string number : {"1", "2"}) {
     node->health().add_notice("notice " + number);
     parameters.parameter_error = "error " + number;
-    CHECK_SUCCEEDS(node->opener().check_parameters(parameters, vfs::Origin::kGuest));
+    CHECK_SUCCEEDS(node->opener().check_parameters(parameters));
   }
   CHECK_HAS("error 1\nconfiguration error: error 2\nnotice 1\n", warnings_of(*node));
+}
+
+TEST(LocalNode, the_parameter_error_of_a_guest_ends_with_it_and_makes_room_first) {
+  const std::unique_ptr<LocalNode> node = started();
+  node->health().note_parameter_error("own error");
+  for (size_t number = 0; number <= std::size(parameter::kAll); number++) {
+    std::shared_ptr<const void> guest = std::make_shared<bool>();
+    parameters.parameter_error = "guest error " + std::to_string(number);
+    CHECK_SUCCEEDS(node->opener().check_parameters(parameters, guest));
+    CHECK_HAS(parameters.parameter_error.c_str(), warnings_of(*node));
+
+    guest.reset();
+    CHECK_FALSE(warnings_of(*node).contains("guest error"));
+  }
+  CHECK_HAS("own error", warnings_of(*node));
 }
 
 TEST(LocalNode, the_health_check_notices_that_the_directory_was_moved) {

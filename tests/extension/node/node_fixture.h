@@ -15,7 +15,7 @@ namespace dqlite::extension::test {
 
 struct NoLeaseService : vfs::LeaseService {
   Status admit_member(const codec::sharing::Hello&) override { return Status::ok(); }
-  Result<Bytes> call(ByteView, const Cancel&) override { return Bytes(); }
+  Result<Bytes> call(ByteView, const vfs::GuestPresence&, const Cancel&) override { return Bytes(); }
 };
 
 // Serves nobody, and passes the name of each step of a stop to `on_step`.
