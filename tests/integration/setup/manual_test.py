@@ -3,6 +3,7 @@
 import re
 import unittest
 
+import production_page
 from cluster import REPOSITORY
 from manual import Command, blocks, console_commands
 from transcripts import TranscriptTest, shows
@@ -18,9 +19,10 @@ WantedBy=multi-user.target
 
 class CoverageTest(unittest.TestCase):
     def test_every_section_with_a_transcript_is_followed(self):
+        """production_test.py follows all sections of its page."""
         source = "".join(path.read_text() for path in REPOSITORY.glob("tests/integration/setup/*_test.py"))
         source += (REPOSITORY / "tests/process/files/files_repair_test.py").read_text()  # needs no systemd
-        sections = {(page.name, heading) for page in (REPOSITORY / "docs").glob("*.md")
+        sections = {(page.name, heading) for page in (REPOSITORY / "docs").glob("*.md") if page.name != production_page.PAGE
                     for heading, text in re.findall(r"^#+ ([^\n]*)\n(.*?)(?=^#+ |\Z)", page.read_text(), re.M | re.S) if "```console" in text}
         self.assertEqual(set(), sections - set(re.findall(r'"([\w-]+\.md)", "(.*?)"', source)))
 
