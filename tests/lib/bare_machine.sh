@@ -54,6 +54,7 @@ in_machine chown -R tester: /home/tester
 # Neither Debian has the compiler, CMake or Node.js in the required versions.
 install -t "$machine/usr/local/bin" "$(command -v micromamba)" "$(command -v node)"
 tar -C / -c ".$(npm root --global)/npm" ".$(command -v npm)" | tar -C "$machine" -x
+echo "export NODE_USE_SYSTEM_CA=1" >"$machine/etc/profile.d/node.sh"  # for a mirror of npm's registry; see debian_root.sh
 as_user "sudo apt-get install -y -q --no-install-recommends ca-certificates libatomic1 && sudo packaging/toolchain.sh"
 
 as_user "examples/cluster.sh"
