@@ -218,7 +218,6 @@ class SingleInstanceTest(unittest.TestCase):
             for number in 2 3; do sed -i "s/=app-node.service/=app-node$number.service/" app-single$number.service; done""")
         vm.run(f"systemctl enable --now {shlex.join(cls.launchers)}")
         vm.wait_for(f"dqlite-ctl wait {DATABASE}")
-        vm.run(MIGRATE)
         cls.notes = []
 
     @classmethod
