@@ -68,6 +68,7 @@ void RoleManager::tick(bool awaits_second_voter) {
   for (const MemberHealth& each : members) {
     core_.set_weight(each.member.id, each.weight);
     core_.set_leaving(each.member.id, each.is_leaving);
+    // A member with a full disk, or one that is catching up, would lead no better than a slow one.
     core_.set_slow(each.member.id, each.has_trouble || delays_commits_(each.member.id));
   }
 
