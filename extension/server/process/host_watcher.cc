@@ -315,7 +315,10 @@ void HostWatcher::watch() {
     if (is_next(announce())) take_over();
     if (own_node_ != nullptr) return;
     greet_new_host();
-    if (!guest_.watch_host(Clock::now() + kWatchStep)) backoff.pause(Deadline::max());
+    if (guest_.watch_host(Clock::now() + kWatchStep)) continue;
+
+    informed_generation_ = 0;  // the warnings of this process end with its links, even if the host stays
+    backoff.pause(Deadline::max());
   }
 }
 
