@@ -113,7 +113,7 @@ constexpr Subcommand kSubcommands[] = {
      .most_arguments = 1,
      .summary = "transfer leadership to another member",
      .details =
-         "MEMBER is an id or an address. Without it, the up-to-date voter with the lowest weight becomes the leader.\n"
+         "MEMBER is an id or an address. Without it, the healthy voter with the lowest weight becomes the leader.\n"
          "If the leader is the only voter, its vote moves too.",
      .example = "10.0.0.2:9001 --database /var/lib/app/app.db",
      .run = transfer_leadership},
