@@ -277,14 +277,14 @@ class StaticProgramTest(VolatileDisksTest):
         self.assertEqual(node, self.active_node())
 
     def newest_on_disk(self, node):
-        """Returns the last transaction in a copy of the files as the cut has left them, or -1 if the database is missing or corrupt."""
-        _, output = self.vm.attempt(f"""
+        """Returns the last transaction in a copy of the files as the cut has left them, or -1 if the database is missing, empty or corrupt."""
+        status, output = self.vm.attempt(f"""
             rm -f /tmp/app.db*
             cp /mnt/{node}/data/app.db* /tmp
             sqlite3 /tmp/app.db 'PRAGMA quick_check' 'SELECT max(number) FROM change'
         """)
         result, _, newest = output.partition("\n")
-        return int(newest) if result == "ok" else -1
+        return int(newest) if status == 0 and result == "ok" else -1
 
     def test_every_disk_serves_an_intact_database_with_all_answered_transactions(self):
         has_lost = False
