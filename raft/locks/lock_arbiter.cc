@@ -205,7 +205,10 @@ Status LockArbiter::claim(const codec::LockRequest& request, Deadline now) {
     if (has_started || request.is_ready) lock.tenure.renewed_at = now;
     lock.tenure.is_tool = request.details.is_tool;
     lock.tenure.is_running |= has_started && !request.details.is_tool;
-    if (has_started) lock.tenure.forward = request.forward;
+    if (has_started) {
+      lock.tenure.forward = request.forward;
+      lock.tenure.obstacle = request.details.obstacle;
+    }
     lock.tenure.forward_problem = request.forward_problem;
     lock.tenure.report = request.report;
     lock.tenure.waits = request.details.waits;
@@ -326,8 +329,10 @@ bool LockArbiter::awaits_restart(const Lock& lock, const codec::LockRequest& nex
 }
 
 // Returns why the program would not work under this waiter, or an empty text.
-std::string LockArbiter::obstacle_of(const codec::LockRequest& claim) const {
-  if (!claim.details.obstacle.empty()) return claim.details.obstacle;
+std::string LockArbiter::obstacle_of(const Lock& lock, const codec::LockRequest& claim) const {
+  // What the holder has too does not stop the program. An example is a web server in front of it, on the forwarded port.
+  const std::string& obstacle = claim.details.obstacle;
+  if (!obstacle.empty() && obstacle != lock.tenure.obstacle) return obstacle;
   if (!claim.report.files_problem.empty()) return claim.report.files_problem;
   return services_.has_failed_on(claim.name, claim.member) ? "its last run there has failed" : "";
 }
@@ -350,7 +355,7 @@ std::vector<const LockArbiter::Waiter*> LockArbiter::queue_of(const Lock& lock) 
     const codec::LockRequest& request = waiter->request;
     // The previous holder may have changes that no other machine has.
     const bool returns = request.member == lock.last_run.member && !lock.last_run.comes_last;
-    const bool is_unfit = !returns && !obstacle_of(request).empty();
+    const bool is_unfit = !returns && !obstacle_of(lock, request).empty();
     return std::tuple(!request.is_ready, leaving_.contains(request.member), request.member != lock.successor,
                       request.member != first_holder_for(request), is_unfit,
                       rank_for_lock(request.member, request.weight, lock.last_run), waiter->waits_since);
@@ -406,7 +411,7 @@ codec::LockView LockArbiter::view_of_lock(const std::string& name, const Lock& l
 
     const std::string address = address_in(configuration, request.member);
     view.waiters.push_back(
-        {request.member, address, request.is_ready, obstacle_of(request), request.details.unreached});
+        {request.member, address, request.is_ready, obstacle_of(lock, request), request.details.unreached});
     if (view.forward_problem.empty()) view.forward_problem = request.forward_problem;
     if (!request.details.waits.empty()) view.waits.push_back(address + ": " + request.details.waits);
   }

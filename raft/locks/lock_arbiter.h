@@ -88,6 +88,7 @@ class LockArbiter {
     std::string forward_problem{};
     codec::RunReport report{};
     std::string waits{};
+    std::string obstacle{};  // set with `is_running`; the program runs in spite of it
     bool is_stopping = false;
     bool is_switching = false;
     bool is_forced = false;
@@ -121,7 +122,7 @@ class LockArbiter {
   Status switch_over(const codec::LockRequest& request, const Configuration& configuration, Deadline now);
   [[nodiscard]] bool has_launchers(const std::string& name) const;
   [[nodiscard]] bool is_in_use(const std::string& name) const;
-  [[nodiscard]] std::string obstacle_of(const codec::LockRequest& claim) const;
+  [[nodiscard]] std::string obstacle_of(const Lock& lock, const codec::LockRequest& claim) const;
   [[nodiscard]] codec::LockView view_of_lock(const std::string& name, const Lock& lock,
                                              const Configuration& configuration) const;
   [[nodiscard]] std::vector<const Waiter*> queue_of(const Lock& lock) const;

@@ -46,11 +46,7 @@ class Events:
     def crash(self):
         active = self.active(self.machines)
         active.run(f"pkill -KILL --oldest -f '{self.PROCESS}'")
-        if active.show(self.UNIT, "Restart") == "no":
-            self.assertIn("has failed on this machine", active.wait_for("! dqlite-ctl status"))
-            active.run(f"systemctl start {self.UNIT}")
-        else:
-            active.wait_for(f"test $(systemctl show --value -p NRestarts {self.UNIT}) = 1")
+        active.wait_for(f"test $(systemctl show --value -p NRestarts {self.UNIT}) = 1")
         self.add("crashed", self.machines)
 
     def kill(self):
@@ -80,6 +76,7 @@ class Events:
         self.add("replicated", self.machines)
         self.assertNotIn("warning", "".join(machine.run("dqlite-ctl status") for machine in self.machines))
         self.reload()
+        first.wait_for("dqlite-ctl status | grep 'failover: yes'")
         self.crash()
         self.kill()
         self.change_unit()

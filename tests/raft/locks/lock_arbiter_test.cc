@@ -407,6 +407,28 @@ TEST(LockArbiter, view_shows_whether_the_program_has_started) {
   LONGS_EQUAL(77, view().since_unix_ms);
 }
 
+TEST(LockArbiter, obstacle_with_which_the_holder_runs_does_not_count_for_a_waiter) {
+  const auto with_obstacle = [](Request claim, const std::string& obstacle) {
+    claim.details.obstacle = obstacle;
+    return claim;
+  };
+  Request holder = with_obstacle(claim_of(1), "port 80 is taken");
+  accept(holder);
+  now += ServiceMemory::kDownTime;
+  accept(holder);
+  LONGS_EQUAL(1, settle());
+
+  accept(with_obstacle(claim_of(2), "port 25 is taken"));
+  accept(with_obstacle(claim_of(3), "port 80 is taken"));
+  accept(holder);
+  CHECK(std::ranges::none_of(view().waiters, &std::string::empty, &codec::LockView::Waiter::obstacle));
+
+  holder.fence = view().fence;
+  accept(holder);
+  LONGS_EQUAL(3, view().waiters.front().member);
+  CHECK(view().waiters.front().obstacle.empty() && view().waiters.back().obstacle == "port 25 is taken");
+}
+
 TEST(LockArbiter, tool_neither_runs_the_program_nor_hides_that_its_service_is_down) {
   Request service = unready(claim_of(2));
   service.report.service = codec::RunReport::Service::kStarting;

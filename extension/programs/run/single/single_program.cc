@@ -142,6 +142,7 @@ void SingleProgram::handle_decision(Claimant::Action decision) {
     case Claimant::Action::kNone:
       return;
     case Claimant::Action::kStartProgram:
+      successor_check_.note_start();
       return handle(Event::kGranted);
     case Claimant::Action::kTerminateProgram:
       if (claimant_->service().must_replace()) {

@@ -17,6 +17,8 @@ class SuccessorCheck {
 
   // Called with each confirmed answer to a waiter. Repeats the checks every few seconds.
   void follow(const codec::LockAnswer& answer, Deadline now);
+  // Called just before the program starts. A port that is taken then belongs to another service, which the waiters may have too.
+  void note_start() { obstacle_ = taken_port(); }
   // Returns an empty text if nothing is known that would stop the program.
   [[nodiscard]] const std::string& obstacle() const { return obstacle_; }
 
