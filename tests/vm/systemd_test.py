@@ -218,6 +218,7 @@ class SingleInstanceTest(unittest.TestCase):
             for number in 2 3; do sed -i "s/=app-node.service/=app-node$number.service/" app-single$number.service; done""")
         vm.run(f"systemctl enable --now {shlex.join(cls.launchers)}")
         vm.wait_for(f"dqlite-ctl wait {DATABASE}")
+        vm.wait_for(request(1, port=8080))  # the first request creates the database
         cls.notes = []
 
     @classmethod
