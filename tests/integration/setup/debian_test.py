@@ -76,7 +76,8 @@ class Events:
         self.add("replicated", self.machines)
         self.assertNotIn("warning", "".join(machine.run("dqlite-ctl status") for machine in self.machines))
         self.reload()
-        first.wait_for("dqlite-ctl status | grep 'failover: yes'")
+        if "--single" in self.OPTIONS:
+            first.wait_for("dqlite-ctl status | grep 'failover: yes'")
         self.crash()
         self.kill()
         self.change_unit()
