@@ -306,7 +306,7 @@ step unit quick tests "unit tests" unit
 step sim full seeds "whole nodes in virtual time, $sim_seeds seeds" nice -n 5 tests/sim/run --seeds $sim_seeds "${sim_options[@]}"
 step mixed-short ci tests "clusters with members of the previous release" mixed_tests
 step tutorial ci tests "setup, a failover and the way back, under a real systemd" tests/integration/setup/run --tutorial
-step packages release tests "the wheel, the npm package and the .deb, installed" tests/packages/run
+step packages release tests "the wheel, the npm package and the .deb, installed" with_product tests/packages/run
 step model release checks "the models of the read leases and their planted faults, with spin" check_model
 step corpus release checks "the fuzzers' corpus and seeded mutations of it" when_idle tests/fuzz/run --replay
 step scripts ci checks "flake8, mypy, shellcheck, ESLint and TypeScript" check_scripts
