@@ -164,7 +164,7 @@ std::map<std::string, Bytes> present_bodies() {
        dqlite::write_fields(sharing::Grant{0xa2, 0xa3, 0xa4, 0xa5, 0, 0xa6, 0xa7, {}, 1, 0xad})},
       {"lease_proposal", dqlite::write_fields(sharing::Proposal{0xa9, 0xaa, {3, 4}})},
       {"lease_proposal_with_fence",
-       dqlite::write_fields(sharing::Proposal{0xa9, 0xaa, {3, 4}, {0xab, 0xac}})}};
+       dqlite::write_fields(sharing::Proposal{0xa9, 0xaa, {3, 4}, {{0xab, 0xac}}})}};
   for (const auto& [name, frame] : present_frames())
     all[name].assign(frame.begin() + kFrameHeaderSize, frame.end());
   return all;
