@@ -1,5 +1,5 @@
 #!/bin/bash
-# Measures all figures of README.md and docs/performance.md, in one run of about an hour. See README.md here.
+# Measures the figures of README.md and docs/performance.md, except those of scale.py and soak.py. See README.md here.
 set -u
 cd "$(dirname "${BASH_SOURCE[0]}")" || exit
 
@@ -11,9 +11,18 @@ code=0
 ./cluster.sh mix/single mix/tenants={6,100}/reconnect --rounds 5 || code=1
 ./everyday.sh || code=1
 ./frameworks.sh --old ../../build/released/cbb191dc || code=1
+./node_client.sh --seconds 2 || code=1
 ./sick_member.sh || code=1
 ./program.sh --only writer --only open --only idle || code=1
+./files.sh || code=1
+./forward.sh --old ../../build/released/cbb191dc || code=1
+./opens.sh || code=1
+./names.sh || code=1
+./static.sh || code=1
+./program_static_limits.py ../../build/released/cbb191dc --only job --only sizes || code=1
 ./run.sh --only latency --only writers --only guest_writes --only read_first --only selects --only encryption --rounds 5 --seconds 0.4 || code=1
+./compare.py ../../build/released/cbb191dc/dqlite.so --only first_read --rounds 3 || code=1
+./reads.py || code=1
 ./failover.sh --rounds 30 || code=1
 ./storage.sh --mb 100,1000 --rounds 3 || code=1
 ./databases.py --rounds 3 || code=1
