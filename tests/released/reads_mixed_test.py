@@ -105,4 +105,8 @@ class MixedReadsTest(ScratchTest):
 
             self.guests[follower].send(READ)
             host.resume()
-            self.assertEqual([self.acknowledged], self.guests[follower].answer(), follower)
+            outcome = self.guests[follower].outcome()
+            # The previous release may refuse the read if the host resumes while the schema is being loaded.
+            if self.guest_libraries[follower] != EXTENSION and "read snapshot lost" in str(outcome):
+                outcome = self.guests[follower].attempt(READ)
+            self.assertEqual((0, [self.acknowledged]), tuple(outcome), follower)
