@@ -1181,4 +1181,4 @@ SERVICES = "raft/locks/service_memory.cc"
 mutation("services: a run counts at once after a crash", SERVICES, "now < *run.serves_since + kLastingTime", "false", sim_group="SimServices")
 mutation("services: a new leader starts the time anew", SERVICES, "time_before(now, view.down_ms)", "now", sim_group="SimServices")
 mutation("services: a restart hides a crashing program", SERVICES, "!service.has_crashed || now >=", "true || now >=", sim_group="SimServices")
-mutation("services: an unfit waiter keeps its place", ARBITER, "!returns && !obstacle_of(request).empty()", "!returns && false", sim_group="SimServices")
+mutation("services: an unfit waiter keeps its place", ARBITER, "!returns && !obstacle_of(lock, request).empty()", "!returns && false", sim_group="SimServices")
