@@ -7,6 +7,11 @@ namespace {
 
 // Returns the answer of the leader, or else of a follower, or else of any other member.
 std::optional<Failover> best_failover_answer(const ClusterReport& report) {
+  // The holders in the report are those that the asking node knows. Without a leader, another member's answer may concern a newer one.
+  const auto self = std::ranges::find_if(report.members, &MemberReport::is_self);
+  if (self != report.members.end() && self->state == ReportedState::kLeaderless && self->own.failover)
+    return self->own.failover;
+
   std::optional<Failover> best;
   for (const MemberReport& member : report.members) {
     if (!member.own.failover) continue;

@@ -34,6 +34,15 @@ TEST_GROUP(ReportVerdict) {
   }
 };
 
+TEST(ReportVerdict, a_node_without_a_leader_adopts_no_promise_of_a_failover) {
+  members[0].is_self = true;
+  members[0].own.failover = {"no leader is known"};
+  expect_failover("yes");
+
+  members[0].state = ReportedState::kLeaderless;
+  expect_failover("no: no leader is known");
+}
+
 TEST(ReportVerdict, the_leaders_answer_on_failover_counts_and_otherwise_a_followers) {
   for (MemberReport& each : members) each.own.failover = {"says " + each.address};
   expect_failover("no: says n2");
