@@ -12,6 +12,8 @@ def add_npm_package(directory: pathlib.Path, extension: pathlib.Path) -> None:
     sources = package / "packaging" / "node"
     shutil.copytree(REPOSITORY / "packaging" / "node", sources, ignore=shutil.ignore_patterns("built", "node_modules"))
     shutil.copy(REPOSITORY / "package.json", package)
+    # Without a package of its own, a directory inside the repository would import the repository's package, which has no library.
+    (directory / "package.json").write_text("{}")
 
     platform = subprocess.run(["node", "--print", "require('./platform.js')"], cwd=sources, check=True, stdout=subprocess.PIPE, text=True)
     binaries = sources / "built" / platform.stdout.strip()
