@@ -21,11 +21,10 @@ from process import EXTENSION, Process, free_port, scratch, start_measure
 from program import SingleCluster, call, count_wake_ups
 from report import Table, in_turn, ratios
 from sharing_rows import WRITER, together
-from subjects import INSERT, READ_THEN_WRITE, READ_WORK_WRITE, SELECT, Extension, Subject
+from subjects import INSERT, PAUSE_SECONDS, READ_THEN_WRITE, READ_WORK_WRITE, SELECT, Extension, Subject
 
 THIS = "this"
 LOWEST_RATIO = 0.9
-PAUSE_SECONDS = 61  # longer than a node keeps its read lease after the last read
 
 
 class Build:

@@ -4,12 +4,13 @@ affects all of them."""
 import argparse
 import statistics
 import subprocess
+import time
 
 from costs import machine_ticks
 from process import scratch
 from report import Table
 from rows import ROWS
-from subjects import Dqlite, Etcd, Extension, Stock
+from subjects import PAUSE_SECONDS, Dqlite, Etcd, Extension, Stock
 
 SUBJECTS = (Extension, Stock, Dqlite, Etcd)
 
@@ -28,6 +29,8 @@ class Bench:
         if kind not in self._started:
             (self.root / kind.name).mkdir()
             self._started[kind] = kind(self.root / kind.name)
+            if kind is Extension and not self.quick:
+                time.sleep(PAUSE_SECONDS)  # the followers read when they joined, so only the first minute's COMMITs would wait for them
         return self._started[kind]
 
     def in_rounds(self, things):

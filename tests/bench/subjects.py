@@ -16,6 +16,7 @@ from process import EXTENSION, REPOSITORY, TABLE, Process, free_port, start_clus
 
 PEERS = REPOSITORY / "build" / "peers"
 NODELAY = REPOSITORY / "build" / "nodelay.so"
+PAUSE_SECONDS = 61  # longer than a node keeps its read lease after the last read
 
 # The statements of the loads. `t` has ROWS rows before anything is measured.
 ROWS = 100_000
