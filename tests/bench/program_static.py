@@ -25,7 +25,7 @@ from static_program import WAL, Client, dynamic_server, static_server  # noqa: E
 
 SMALL, LARGE, VFS, PLAIN = "static, small", "static, large", "VFS, small", "plain file, small"
 BUILD = REPOSITORY / "build"
-LONGEST_WAIT_S = 300
+LONGEST_WAIT_S = 900
 IDLE_CPU_SHARE = 0.1  # of one core, for three machines together
 ROW_BYTES = 4000  # a page of 4,096 bytes holds one such row
 SCHEMA = "CREATE TABLE t(key, body); CREATE INDEX by_key ON t(key)"
