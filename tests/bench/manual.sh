@@ -1,5 +1,5 @@
 #!/bin/bash
-# Measures the figures of README.md and docs/performance.md, except those of scale.py and soak.py, in about 100 minutes. See README.md here.
+# Measures the figures of README.md and docs/performance.md, except those of scale.py and soak.py, in about 90 minutes. See README.md here.
 set -u
 cd "$(dirname "${BASH_SOURCE[0]}")" || exit
 
