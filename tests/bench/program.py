@@ -18,12 +18,12 @@ from cluster_machines import Disk, Network
 from cluster_subjects import PostgresServers
 from process import REPOSITORY, Process, free_port, scratch, wait_until
 from report import Table, ratios
+from subjects import PAUSE_SECONDS
 
 THIS, OLD, POSTGRES, FULL, NORMAL = "this", "old", "PostgreSQL", "SQLite, FULL", "SQLite, NORMAL"
 WORKER = (sys.executable, pathlib.Path(__file__).with_name("program_worker.py"))
 SECONDS_BEFORE_WRITES = 30
 IDLE_SECONDS = 5
-READ_LEASE_SECONDS = 60  # a machine renews its lease for this long after a read
 
 Figures = dict[str, list[float]]
 
@@ -172,7 +172,7 @@ class Benchmark:
             time.sleep(IDLE_SECONDS)
             return (self._clusters[name].wake_ups() - before) / IDLE_SECONDS / len(MACHINES)
 
-        time.sleep(READ_LEASE_SECONDS + IDLE_SECONDS)
+        time.sleep(PAUSE_SECONDS + IDLE_SECONDS)
         wake_ups = self._measure("wake-ups a second of an idle machine", list(self._clusters), once)
         self.table.require("wake-ups", wake_ups[THIS], at_most=60)
 
